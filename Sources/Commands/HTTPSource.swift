@@ -23,6 +23,7 @@ struct HTTPSource: WorkSource {
     self.client = client
     self.worker = worker
     assignment = Assignment(job)
+    assignment.maxResultBytes = item["max_result_bytes"]?.intValue.map { Int($0) }
     for (name, value) in item["secrets"]?.objectValue?.members ?? [] {
       assignment.secrets[VariableName(trusted: name)] = value.stringValue
     }
@@ -52,10 +53,12 @@ struct HTTPSource: WorkSource {
   }
 
   func finish(_ report: AttemptReport) async throws(WorkSourceError) {
+    var report = report
     do throws(WorkSourceError) { try await keep(report.unstored) } catch {
-      // Output that is refused must not cost the job its result.
+      // Output that is refused must not cost the job its result, unless it leaves a large log cut short.
       if case .transient = error { throw error }
       await worker.noteRefusedOutput(of: job.id, error)
+      if report.isStreamed, report.end.isSuccess { report.end = .aborted("its output was refused: \(error)") }
     }
     do throws(ClientError) { try await worker.deliver(report, of: lease) } catch { throw WorkSourceError(error) }
   }

@@ -52,10 +52,20 @@ struct JobShow: AsyncParsableCommand {
       let outcome = [attempt["outcome"]?.cell ?? "running", attempt["reason"]?.stringValue.map(summary)]
       let site = attempt[cell: "node"] + (attempt["worker"].map { " (worker \($0.cell))" } ?? "")
       return [attempt[cell: "attempt"], site, attempt[cell: "started_at"], attempt[cell: "ended_at"]]
-        + [outcome.compactMap(\.self).joined(separator: ": ")]
+        + usage(of: attempt) + [outcome.compactMap(\.self).joined(separator: ": ")]
     }
-    let list = Table(["ATTEMPT", "NODE", "STARTED", "ENDED", "OUTCOME"], rightAligned: ["ATTEMPT"], rows: history)
+    let list = Table(
+      ["ATTEMPT", "NODE", "STARTED", "ENDED", "CPU", "MEMORY", "OUTCOME"], rightAligned: ["ATTEMPT", "CPU", "MEMORY"],
+      rows: history)
     return table.rendered + "\n" + list.rendered(dropping: ["ENDED", "STARTED"])
+  }
+
+  /// Returns the cells for an attempt's CPU time and peak memory.
+  private static func usage(of attempt: JSON) -> [String] {
+    [
+      attempt["cpu_seconds"]?.doubleValue.map { "\(($0 * 1000).rounded() / 1000) s" } ?? "-",
+      attempt["peak_memory_bytes"]?.doubleValue.map { "\(($0 * 10 / 1_048_576).rounded() / 10) MiB" } ?? "-",
+    ]
   }
 
   private static let maximumWidth = 200

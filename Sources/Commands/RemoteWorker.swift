@@ -84,7 +84,7 @@ actor RemoteWorker {
         // `work.fetch` allows 100 jobs.
         var params = request(for: min(concurrency - jobs, 100))
         params["wait_seconds"] = .int(Int64(Self.pollSeconds))
-        begin(try await call("work.fetch", params, adding: "features", Self.features), requestedAt: requestedAt)
+        begin(try await call("work.fetch", params, adding: ["features": Self.features]), requestedAt: requestedAt)
         hasWarned = false
       } catch {
         // An unknown runner is a mistake at first. Later it may return, as its cluster restarts.
@@ -149,40 +149,44 @@ actor RemoteWorker {
         lacksResources = true
       }
       _ = try await node.client.call("work.release", .object(params))
-    case .interrupted where stopRequests > 1: _ = try await call("work.release", params, adding: "started", true)
-    case .interrupted(let reason), .aborted(let reason): try await finish(lease, WorkOutcome(.error(reason)))
+    case .interrupted where stopRequests > 1: _ = try await call("work.release", params, adding: ["started": true])
+    case .interrupted(let reason), .aborted(let reason):
+      try await finish(lease, WorkOutcome(.error(reason)), report.usage)
     case .finished(let outcome):
-      do throws(ClientError) { try await finish(lease, outcome) } catch {
+      do throws(ClientError) { try await finish(lease, outcome, report.usage) } catch {
         guard outcome.isSuccess, !error.isTransient, !error.has(ErrorCode.wrongState) else { throw error }
         // The result was rejected, e.g. as too large. Report an error instead, or the job would run again.
-        try await finish(lease, WorkOutcome(.error("its result was refused: \(error)")))
+        try await finish(lease, WorkOutcome(.error("its result was refused: \(error)")), report.usage)
       }
     }
   }
 
   /// Reports an outcome, and fetches the next job for its slot in the same call.
-  private func finish(_ lease: WorkLease, _ outcome: WorkOutcome) async throws(ClientError) {
+  private func finish(_ lease: WorkLease, _ outcome: WorkOutcome, _ usage: ResourceUsage?) async throws(ClientError) {
     var params = outcome.members
     params["lease"] = .string(lease.text)
+    var added: JSONObject = [:]
+    added["cpu_seconds"] = usage?.cpuSeconds.map { .double($0) }
+    added["peak_memory_bytes"] = usage?.peakMemoryBytes.map { .int(Int64($0)) }
     if fetchesWithFinish, stopRequests == 0, !lacksResources {
       let requestedAt = ContinuousClock.now
       var next = request(for: 1)
       next["features"] = Self.features
-      let response = try await call("work.finish", params, adding: "next", .object(next))
+      added["next"] = .object(next)
+      let response = try await call("work.finish", params, adding: added)
       if response == .null { fetchesWithFinish = false }
       begin(response, requestedAt: requestedAt)
     } else {
-      _ = try await node.client.call("work.finish", .object(params))
+      _ = try await call("work.finish", params, adding: added)
     }
     logger.info("job ended", metadata: ["job": "\(lease.job)", "outcome": outcome.isSuccess ? "completed" : "failed"])
   }
 
-  /// Calls a method with a field that older nodes reject, and then without it.
+  /// Calls a method with fields that older nodes reject, and then without them.
   private func call(
-    _ method: String, _ params: JSONObject, adding field: String, _ value: JSON
+    _ method: String, _ params: JSONObject, adding fields: JSONObject
   ) async throws(ClientError) -> JSON {
-    var extended = params
-    extended[field] = value
+    let extended = JSONObject(members: params.members + fields.members)
     do throws(ClientError) { return try await node.client.call(method, .object(extended)) } catch {
       guard error.has(ErrorCode.invalidParams) else { throw error }
       return try await node.client.call(method, .object(params))

@@ -4,7 +4,8 @@ extension JobProcess {
   /// Describes the attempt, once `run` has returned `ending` and the output is complete.
   func report(_ ending: JobEnding, timeoutSeconds: Double) -> AttemptReport {
     var report = describe(ending, timeoutSeconds: timeoutSeconds)
-    report.output = output
+    (report.usage, report.isStreamed) = (usage, isStreamed)
+    if !isStreamed { report.output = output }
     if !report.end.isSuccess || hasMoreThanResult { report.unstored = unstoredPieces }
     return report
   }

@@ -44,7 +44,14 @@ package actor JobProcess {
   /// The number of output bytes received since `keepOutput` last flushed.
   private var unstoredBytes = 0
   /// This much new output is flushed immediately; less is flushed after a second.
-  private static var flushThreshold: Int { 65_536 }
+  private var flushThreshold: Int { isLarge ? Self.backlogLimit / 2 : 65_536 }
+  /// With this much unstored output, a large one is not read further, which blocks the job's writes.
+  private static var backlogLimit: Int { 1 << 20 }
+  private var isLarge: Bool { max(stdout.headCount, stderr.headCount) > OutputPiece.inlineBytes }
+  private var waitsForStore = false
+  private var isPaused = false
+  /// After `run`: what the job consumed, if its launcher could tell.
+  private(set) var usage: ResourceUsage?
 
   /// Starts the job. On the loop.
   /// - Parameters:
@@ -104,6 +111,7 @@ package actor JobProcess {
   /// Feeds `input`, collects the output, and returns when the launcher has finished with the job.
   /// - Parameter timeout: from now until SIGTERM; `nil` for no limit.
   package func run(input: [UInt8]?, inputFile: OpenFile? = nil, timeout: Duration?) async -> JobEnding {
+    openStreams = (streams.stdout == nil ? 0 : 1) + (streams.stderr == nil ? 0 : 1)
     collect(streams.stdout, isStderr: false)
     collect(streams.stderr, isStderr: true)
     if let timeout, cause == nil {
@@ -121,6 +129,9 @@ package actor JobProcess {
     timer.cancel()
     streams.stdin?.close()
     let report = launcher?.report(command: command) ?? .missing
+    // No more is left than the pipes hold.
+    stopWaitingForStore()
+    if case .ended = report { usage = launcher?.usage }
     if case .missing = report { hasSurvivors = true }
     if case .failed(let error) = report { return .notStarted(error) }
     if let cause { return cause }
@@ -187,7 +198,42 @@ package actor JobProcess {
     timer.schedule(after: killGrace) { [unowned self] in self.assumeIsolated { $0.killAll() } }
   }
 
-  /// The job's output so far.
+  /// Lets large output leave memory once `spoolOutput` has stored it, and slows the job to the store's pace.
+  /// - Parameter resultBytes: the size up to which standard output is still needed as the result.
+  func streamOutput(resultBytes: Int) {
+    stdout.memoryLimit = max(resultBytes, OutputPiece.inlineBytes)
+    stderr.memoryLimit = OutputPiece.inlineBytes
+    waitsForStore = true
+  }
+
+  /// Reads the job's output from now on, however much of it is unstored.
+  func stopWaitingForStore() {
+    waitsForStore = false
+    adjustReading()
+  }
+
+  private func adjustReading() {
+    let backlog = stdout.headCount - spool.stdoutBytesStored + stderr.headCount - spool.stderrBytesStored
+    guard isPaused != (waitsForStore && isLarge && backlog >= Self.backlogLimit) else { return }
+    isPaused.toggle()
+    for (stream, isStderr) in [(streams.stdout, false), (streams.stderr, true)] where stream?.isClosed == false {
+      if isPaused { stream?.stopReading() } else { collect(stream, isStderr: isStderr) }
+    }
+  }
+
+  /// Whether a part of the output may be only in the store.
+  var isStreamed: Bool { stdout.isStreamed || stderr.isStreamed }
+
+  /// Reads a range of the output so far.
+  package func read(_ request: OutputRequest, of record: JobRecord, in store: any JobStore) async throws(JobStoreError)
+    -> OutputPart
+  {
+    guard isStreamed else { return request.part(of: output, attempt: record.attempt, isFinal: false) }
+    return try await store.read(
+      request, of: record, attempt: record.attempt, isFinal: false, pending: (spool.nextPieceNumber, unstoredPieces))
+  }
+
+  /// The job's output so far, unless `isStreamed`.
   package var output: JobOutput {
     var output = JobOutput(
       stdout: stdout.bytes, stderr: stderr.bytes, stdoutDropped: stdout.dropped, stderrDropped: stderr.dropped,
@@ -197,11 +243,11 @@ package actor JobProcess {
     return output
   }
 
-  /// Passes new output to `keep` every second or every 64 KiB, until the task is cancelled.
+  /// Passes new output to `keep` every second or at `flushThreshold`, until the task is cancelled.
   package func spoolOutput(_ keep: ([OutputPiece]) async throws(JobStoreError) -> Void) async {
     while true {
       await outputWaiters.waitUnlessCancelled(while: { unstoredBytes == 0 })
-      await outputWaiters.waitUnlessCancelled(while: { unstoredBytes < Self.flushThreshold }, atMost: .seconds(1))
+      await outputWaiters.waitUnlessCancelled(while: { unstoredBytes < flushThreshold }, atMost: .seconds(1))
       if Task.isCancelled { return }
       do throws(JobStoreError) { try await keepOutput(keep) } catch {
         // The final write includes all output anyway; retry in case the store recovers before then.
@@ -213,7 +259,8 @@ package actor JobProcess {
   /// Whether the job's result cannot stand in for its output: there is standard error, standard output was cut, or
   /// pieces are already stored.
   var hasMoreThanResult: Bool {
-    hasPieces || stderr.count > 0 || stdout.dropped > 0 || String(validating: stdout.bytes, as: UTF8.self) == nil
+    hasPieces || isStreamed || stderr.count > 0 || stdout.dropped > 0
+      || String(validating: stdout.bytes, as: UTF8.self) == nil
   }
 
   /// Flushes the output that has not been stored yet.
@@ -228,6 +275,9 @@ package actor JobProcess {
       hasPieces = true
       try await keep(pieces)
       spool = next
+      stdout.release(upTo: spool.stdoutBytesStored)
+      stderr.release(upTo: spool.stderrBytesStored)
+      adjustReading()
     } catch {
       unstoredBytes += new
       throw error
@@ -268,7 +318,6 @@ package actor JobProcess {
 
   private func collect(_ stream: PipeStream?, isStderr: Bool) {
     guard let stream else { return }
-    openStreams += 1
     stream.startReading { [unowned self] event in
       self.assumeIsolated { me in
         guard case .bytes(let bytes) = event else { return me.ended(stream) }
@@ -287,7 +336,8 @@ package actor JobProcess {
     outputSignal.signal()
     let before = unstoredBytes
     unstoredBytes += bytes.count
-    if before == 0 || before < Self.flushThreshold && unstoredBytes >= Self.flushThreshold { outputWaiters.resumeAll() }
+    adjustReading()
+    if before == 0 || before < flushThreshold && unstoredBytes >= flushThreshold { outputWaiters.resumeAll() }
   }
 
   private func ended(_ stream: PipeStream) {

@@ -29,11 +29,13 @@ package struct LaunchOrder: Sendable {
   /// The time from which the command must not start any more, as `GuardProcess.nowMilliseconds`; `nil` for no limit.
   package var deadline: Int64?
 
-  package static let version: UInt64 = 5
-  /// The header consists of 26 fields of 64 bits.
-  static let headerSize = 26 * 8
+  package static let version: UInt64 = 6
+  /// The header consists of 28 fields of 64 bits.
+  static let headerSize = 28 * 8
   /// The byte offset of the `LaunchReport` in the header.
   static let reportOffset = 19 * 8
+  /// The byte offset of the CPU time and the peak memory.
+  static let usageOffset = 26 * 8
   private static let unsetLimit = UInt64.max
   /// Added to the node's nice value, so that jobs run at a lower priority.
   static let niceIncrement: UInt64 = 5

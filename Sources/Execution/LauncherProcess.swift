@@ -119,6 +119,16 @@ package final class LauncherProcess: @unchecked Sendable {
   /// - Parameter command: the job's program, for error messages.
   func report(command: String) -> LaunchReport { LaunchReport(from: orderFile, command: command) }
 
+  /// What the job's processes have consumed, once it has ended.
+  var usage: ResourceUsage? {
+    orderFile.read(at: LaunchOrder.usageOffset, count: 16).withUnsafeBytes { bytes in
+      guard bytes.count == 16 else { return nil }
+      return ResourceUsage(
+        cpuMicroseconds: bytes.loadUnaligned(as: Int.self),
+        peakMemoryBytes: bytes.loadUnaligned(fromByteOffset: 8, as: Int.self) &* 1024)
+    }
+  }
+
   /// Sends a signal to the launcher, unless it has ended.
   package func kill(_ signal: Int32) {
     wasSignalled = true

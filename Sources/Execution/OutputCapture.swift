@@ -1,8 +1,14 @@
+import JobModel
+
 /// A bounded capture of one output stream: its head, its tail and the number of bytes dropped in between. The tail is
 /// kept because it usually explains a failure.
 package struct OutputCapture {
-  /// The first bytes.
+  /// The first bytes, without the `released` ones.
   private(set) var head: [UInt8] = []
+  /// How many bytes from the start are only in the store.
+  private(set) var released = 0
+  /// The size up to which the whole capture stays in memory.
+  var memoryLimit = Int.max
   /// The latest bytes after the head. The buffer may exceed `tailLimit`, so that it rarely needs compacting.
   private var tailBuffer: [UInt8] = []
   /// The total number of bytes written, including dropped ones.
@@ -22,7 +28,11 @@ package struct OutputCapture {
 
   package mutating func append(_ chunk: UnsafeRawBufferPointer) {
     count += chunk.count
-    let first = min(chunk.count, limit - tailLimit - head.count)
+    let first = min(chunk.count, limit - tailLimit - headCount)
+    if head.count + first > max(head.capacity, OutputPiece.inlineBytes), !isStreamed, memoryLimit < limit {
+      // Doubling would hold two copies at a time, whereas capacity that is never touched takes no memory.
+      head.reserveCapacity(memoryLimit + 2 * OutputPiece.inlineBytes)
+    }
     head.append(contentsOf: chunk.prefix(first))
     guard first < chunk.count else { return }
     let capacity = max(tailLimit, Self.explanationBytes)
@@ -30,14 +40,28 @@ package struct OutputCapture {
     if tailBuffer.count > 2 * capacity { tailBuffer.removeFirst(tailBuffer.count - capacity) }
   }
 
+  /// The length of the head, including the released bytes.
+  var headCount: Int { released + head.count }
+  /// Whether the capture has outgrown `memoryLimit`, so that `bytes` may be incomplete.
+  var isStreamed: Bool { min(count, limit) > memoryLimit }
+
+  /// Frees the first `stored` bytes of a streamed capture, except those that `end(maximum:)` needs.
+  mutating func release(upTo stored: Int) {
+    let surplus = min(stored - released, head.count - Self.explanationBytes)
+    guard isStreamed, surplus > 0 else { return }
+    head = Array(head[surplus...])
+    released += surplus
+  }
+
   /// How many bytes are not kept.
   package var dropped: Int { max(0, count - limit) }
   /// The retained tail.
-  package var end: ArraySlice<UInt8> { tailBuffer.suffix(min(tailLimit, count - head.count)) }
+  package var end: ArraySlice<UInt8> { tailBuffer.suffix(min(tailLimit, count - headCount)) }
   package var bytes: [UInt8] { end.isEmpty ? head : head + end }
 
   /// The capture as text, with invalid UTF-8 repaired. A marker replaces dropped bytes, at character boundaries.
   package var text: String {
+    if isStreamed { return ResultNotice.text(bytes: count, end: end(maximum: 1024)) }
     guard dropped > 0 else { return String(decoding: bytes, as: UTF8.self) }
     let first = String(decoding: head.dropLast(Self.incompleteSuffixLength(of: head)), as: UTF8.self)
     let last = String(decoding: Self.droppingPartialCharacter(end), as: UTF8.self)
@@ -47,9 +71,9 @@ package struct OutputCapture {
   /// Returns at most the last `maximum` bytes as text, trimmed of white space and starting at a character boundary.
   package func end(maximum: Int = OutputCapture.explanationBytes) -> String {
     // `tailBuffer` is contiguous with the head as long as nothing was discarded from it.
-    let isWhole = count == head.count + tailBuffer.count
+    let isWhole = count == headCount + tailBuffer.count
     let last = isWhole ? head.suffix(maximum) + tailBuffer : tailBuffer[...]
-    let isCut = last.count > maximum || dropped > 0 || head.count > maximum
+    let isCut = last.count > maximum || dropped > 0 || headCount > maximum
     let part = isCut ? Self.droppingPartialCharacter(last.suffix(maximum)) : last.suffix(maximum)
     let trimmed = part.drop(while: Self.isSpace)
     let stop = trimmed.lastIndex { !Self.isSpace($0) } ?? trimmed.startIndex - 1

@@ -151,10 +151,14 @@ public actor WorkExecution {
     _ process: JobProcess, _ attempt: Attempt, _ assignment: Assignment, stdin: OpenFile?, by executor: ProcessExecutor,
     for source: any WorkSource
   ) async throws(UVError) -> AttemptReport {
+    if let limit = assignment.maxResultBytes { await process.streamOutput(resultBytes: limit) }
     let recording = DelayedTask(after: Self.timeUntilRecorded, on: loop) {
       await source.noteRunning(process.pid)
       await process.spoolOutput { (pieces) async throws(JobStoreError) in
-        do throws(WorkSourceError) { try await source.keep(pieces) } catch { throw .unavailable("\(error)") }
+        do throws(WorkSourceError) { try await source.keep(pieces) } catch {
+          if case .refused = error { await process.stopWaitingForStore() }
+          throw .unavailable("\(error)")
+        }
       }
     }
     let (job, seconds) = (assignment.job, assignment.timeoutSeconds)

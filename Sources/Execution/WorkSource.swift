@@ -42,6 +42,9 @@ package struct Assignment: Sendable {
   let timeoutSeconds: Double
   /// Called on the loop once the job's command runs. It costs the job a launcher of its own.
   let onExec: (@Sendable () -> Void)?
+  /// The largest standard output that becomes the result. `nil` keeps all output in memory, for an owner that could not
+  /// serve it from pieces.
+  package var maxResultBytes: Int?
   /// The values of the job's `secret_env`. They are kept apart from the job, which is stored and shown.
   package var secrets: [VariableName: String] = [:]
 

@@ -27,6 +27,7 @@ package struct ExecutionParts: Sendable {
     on loop: EventLoop, logger: Logger
   ) async throws {
     var settings = configuration.jobs.options
+    settings.maxResultBytes = configuration.api.maxResponseBytes
     settings.instance = instance
     settings.retainedEvents = configuration.retention.events
     let inherited = processEnvironment()

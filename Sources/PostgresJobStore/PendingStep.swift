@@ -31,6 +31,7 @@ struct PendingStep: QueuedStep {
   var group: UInt64?
   /// The requesting API key, as the job's events name it; empty for a node's own actions.
   var who = JobEvent.caller
+  var ending = ResourceUsage.ending
   /// Whether the step was sent before and its outcome is unknown.
   var isInDoubt = false
   /// How often the step was queued again after a failure.
@@ -72,7 +73,7 @@ struct PendingStep: QueuedStep {
 
   /// Returns a step of another kind for the same job and caller.
   func replaced(by kind: Kind) -> PendingStep {
-    PendingStep(id: id, kind: kind, number: number, token: token, caller: caller, who: who)
+    PendingStep(id: id, kind: kind, number: number, token: token, caller: caller, who: who, ending: ending)
   }
 
   /// The approximate size of the step's data. The constants estimate fixed overhead, and a finished job's output

@@ -22,7 +22,7 @@ extension PostgresJobStore {
       Statement(
         name: "pieces",
         sql: """
-          SELECT p.stdout, p.stderr, p.stdout_dropped, p.stderr_dropped
+          SELECT p.stdout, p.stderr, p.stdout_dropped, p.stderr_dropped, p.number
           FROM hero_pieces AS p JOIN hero_jobs AS j ON j.id = p.job
           WHERE p.job = $1 AND p.attempt = CASE WHEN $2 = 0 THEN j.attempt ELSE $2 END ORDER BY p.number
           """, parameters: [.text(id.rawValue), wantedAttempt]),
@@ -32,7 +32,8 @@ extension PostgresJobStore {
     // The job's row holds the last attempt's complete output if its `stderr` is not NULL. Otherwise the result of a
     // completed job is its output, unless a remote worker has sent the output in pieces (`hero_pieces`). Column 3 is
     // `stderr`, 6 is whether the latest attempt is wanted, and 7 whether a remote worker leased the job.
-    let isWhole = row.data(3) != nil || status == .completed && (!row.bool(7)! || results[1].first == nil)
+    let lastPiece = results[1].rows.map { Int($0.int(4)!) }.max()
+    let isWhole = row.data(3) != nil || Self.isImplied(status, isLeased: row.bool(7)!, lastPiece: lastPiece)
     if status.isFinal, row.bool(6)!, isWhole {
       return JobOutput(row, at: 2, result: row.encodedText(1).flatMap { JobResult($0, of: status) })
     }

@@ -187,7 +187,9 @@ struct StepStatements {
         name: "drop pieces",
         sql: """
           DELETE FROM hero_pieces AS p USING hero_jobs AS j WHERE \(Self.piecesOfJob) AND abs(p.attempt) = j.attempt AND \(isStored)
-            AND (j.lease IS NULL OR j.stderr IS NOT NULL)
+            AND (j.stderr IS NOT NULL OR j.lease IS NULL AND NOT EXISTS (
+              SELECT 1 FROM hero_pieces AS s WHERE \(SQL.lookup("s.job", "j.id")) AND abs(s.attempt) = j.attempt
+                AND abs(s.number) = \(OutputPiece.seal.number)))
           """, parameters: [ids]),
       Statement(
         sql: """
@@ -390,8 +392,9 @@ struct StepStatements {
     .texts(
       steps.map { step in
         guard case .transition(let transition) = step.kind else { return "" }
-        return JobEvent(transition, attempt: 0, at: NodeName(trusted: writer.node), by: step.who)?
-          .text(at: SQL.timeMark, attempt: SQL.attemptMark) ?? ""
+        var event = JobEvent(transition, attempt: 0, at: NodeName(trusted: writer.node), by: step.who)
+        event?.usage = step.ending?.usage(for: transition, of: step.id)
+        return event?.text(at: SQL.timeMark, attempt: SQL.attemptMark) ?? ""
       })
   }
 

@@ -22,6 +22,7 @@ struct PendingStep: QueuedStep {
   let position: Int64?
   /// The API key that requested the step; empty for a node's own action.
   let who = JobEvent.caller
+  let ending = ResourceUsage.ending
   let continuation: CheckedContinuation<Result<JobRecord, JobStoreError>, Never>
 
   func refuse(_ error: JobStoreError) { continuation.resume(returning: .failure(error)) }
@@ -90,7 +91,8 @@ struct JobChange: Sendable {
         JobEvent(.moved, at: .now, node: node, attempt: incoming.record.attempt, reason: "from \(incoming.giver)"))
     case .transition(let transition):
       if case .retry = transition { movesOutput = true }
-      if let event = JobEvent(transition, attempt: record?.attempt ?? 0, at: node, by: step.who) {
+      if var event = JobEvent(transition, attempt: record?.attempt ?? 0, at: node, by: step.who) {
+        event.usage = step.ending?.usage(for: transition, of: id)
         events.append(event)
       }
     case .delete, .dropCreated: events.append(JobEvent(.deleted, at: .now, node: node, who: step.who))
@@ -180,6 +182,10 @@ struct Commit: Sendable {
     case forgetMoved(TransferID)
     /// Stores a part of an attempt's output.
     case piece(OutputPiece, of: JobID, attempt: Int)
+    /// Stores output that a placeholder stands for.
+    case page(OutputPage, of: JobID)
+    /// Stores output of a transfer.
+    case stage([AttemptPiece], TransferID)
     /// Deletes the parts of an attempt's output.
     case dropPieces(of: JobID, attempt: Int)
     /// Gives an admitted job the output that came with its transfer.
@@ -263,8 +269,14 @@ struct Commit: Sendable {
       try database.run("DELETE FROM runners WHERE name = ? AND new_owner IS NOT NULL", [.text(name.rawValue)])
     case .keep(let job):
       try database.run(JobRow.insertIncoming, JobRow.incomingValues(job))
-      for piece in job.pieces {
-        let values = JobRow.pieceValues(piece.piece, of: job.transfer.rawValue, attempt: piece.attempt)
+      try write(.stage(job.pieces, job.transfer), to: database)
+    case .page(let page, let id):
+      guard try PieceRows(of: id).incompleteAttempts(in: database) > 0 else { break }
+      for piece in page.pieces { try write(.piece(piece.piece, of: id, attempt: piece.attempt), to: database) }
+      if page.completes { try write(.dropPieces(of: id, attempt: 0), to: database) }
+    case .stage(let pieces, let transfer):
+      for piece in pieces {
+        let values = JobRow.pieceValues(piece.piece, of: transfer.rawValue, attempt: piece.attempt)
         try database.run(JobRow.insertIncomingPiece, values)
       }
     case .drop(let id):

@@ -88,7 +88,8 @@ enum JobRow {
     """
     DELETE FROM pieces WHERE (job, attempt) = (
       SELECT seq, attempt FROM jobs LEFT JOIN outputs USING (seq)
-      WHERE id = ? AND (status = 3 AND lease IS NULL OR outputs.stderr IS NOT NULL))
+      WHERE id = ? AND (outputs.stderr IS NOT NULL OR status = 3 AND lease IS NULL AND NOT EXISTS (
+        SELECT 1 FROM pieces AS p WHERE (p.job, p.attempt, p.number) = (seq, jobs.attempt, \(OutputPiece.seal.number)))))
     """,
     """
     INSERT INTO pieces (job, attempt, number, stdout, stderr, stdout_dropped, stderr_dropped)
@@ -174,12 +175,19 @@ enum JobRow {
       .first
   }
 
+  /// Reads the output of a finished job's last attempt from `outputs` or its result; `nil` if it is in `pieces`.
+  static func wholeOutput(of record: JobRecord, attempt: Int, in database: Database) throws -> JobOutput? {
+    guard record.status.isFinal, attempt == record.attempt else { return nil }
+    if let output = try storedOutput(of: record, in: database) { return output }
+    // A remote worker may have reported only a result.
+    let last = try PieceRows(of: record.job.id).lastNumber(attempt: attempt, in: database)
+    let isImplied = last == nil || record.status == .completed && record.lease == nil && last != OutputPiece.seal.number
+    return isImplied ? JobOutput(impliedBy: record.result) : nil
+  }
+
   /// Reads the output of one attempt of a job: from `outputs`, from `pieces`, or as implied by the result.
   static func output(of record: JobRecord, attempt: Int, in database: Database) throws -> JobOutput {
-    if record.status.isFinal, attempt == record.attempt {
-      if let output = try storedOutput(of: record, in: database) { return output }
-      if record.status == .completed, record.lease == nil { return JobOutput(impliedBy: record.result) }
-    }
+    if let output = try wholeOutput(of: record, attempt: attempt, in: database) { return output }
     let sql = """
       SELECT stdout, stderr, stdout_dropped, stderr_dropped FROM pieces
       WHERE job = (SELECT seq FROM jobs WHERE id = ?) AND attempt = ? ORDER BY number
@@ -187,8 +195,6 @@ enum JobRow {
     let pieces = try database.fetch(sql, [.text(record.job.id.rawValue), .integer(Int64(attempt))]) {
       JobOutput($0, at: 0, result: nil)
     }
-    // A remote worker may have reported only a result.
-    if pieces.isEmpty, attempt == record.attempt { return JobOutput(impliedBy: record.result) }
     return JobOutput(pieces: pieces)
   }
 

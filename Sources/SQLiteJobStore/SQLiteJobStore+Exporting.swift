@@ -35,7 +35,7 @@ extension SQLiteJobStore {
   public func export(
     from position: ExportPosition, limit: Int, maximumBytes: Int
   ) async throws(JobStoreError) -> ExportPage {
-    ExportPage(try await wholeJobs(from: position, limit: limit, maximumBytes: maximumBytes))
+    try await exportPage(wholeJobs(from: position, limit: limit, maximumBytes: maximumBytes))
   }
 
   package func wholeJobs(
@@ -52,6 +52,12 @@ extension SQLiteJobStore {
       for place in places.prefix(limit) where bytes <= maximumBytes {
         try select.run([.integer(place.seq)]) { row in
           let record = try JobRow.record(row)
+          if record.attempt > 0, try PieceRows(of: record.job.id).needPages(in: database) {
+            let output = try JobRow.wholeOutput(of: record, attempt: record.attempt, in: database)
+            jobs.append(WholeJob(paging: record, output: output, history: row.text(JobColumns.count) ?? ""))
+            bytes += jobs.last!.approximateBytes + OutputPiece.inlineBytes
+            return
+          }
           let output =
             try record.status.isFinal ? JobRow.output(of: record, attempt: record.attempt, in: database) : nil
           let pieces = try Self.pieces(

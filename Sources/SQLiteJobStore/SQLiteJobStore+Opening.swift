@@ -80,6 +80,8 @@ extension SQLiteJobStore {
         try checkIntegrity(database)
         // SQLite silently opens a file read-only if it must. Any write then fails, also one that changes nothing.
         try database.execute("DELETE FROM meta WHERE FALSE")
+        // Output is staged before its job, which may never have followed.
+        try database.execute("DELETE FROM incoming_pieces WHERE transfer NOT IN (SELECT transfer FROM incoming)")
         // Until the first write there is nothing that a crash could damage, so the start need not wait for the mark.
         pool.precedeNextWrite(with: "INSERT OR REPLACE INTO meta VALUES ('is_open', '1')")
         let instance = try database.text("SELECT value FROM meta WHERE key = 'instance'")

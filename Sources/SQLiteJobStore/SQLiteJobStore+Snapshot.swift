@@ -37,7 +37,10 @@ extension SQLiteJobStore {
     return try await connections.reading { database in
       var jobs: [TransferID: WholeJob] = [:]
       for job in incoming {
-        let pieces = try Self.pieces(in: "incoming_pieces WHERE transfer = ?", [.text(job.transfer.rawValue)], database)
+        let pieces =
+          try PieceRows(staged: job.transfer).needPages(in: database)
+          ? [.placeholder(for: job.record)]
+          : Self.pieces(in: "incoming_pieces WHERE transfer = ?", [.text(job.transfer.rawValue)], database)
         jobs[job.transfer] = WholeJob(record: job.record, history: job.history, pieces: pieces)
       }
       return jobs

@@ -17,6 +17,8 @@ final class ClusterSnapshot: ExportSource {
   private var parts: [ExportPart] = [.ended, .queuedOrRunning, .created]
   /// For each node with more jobs in the current part: those that have arrived, and where the others begin.
   private var streams: [(node: NodeName, jobs: ArraySlice<WholeJob>, next: ExportPosition?)] = []
+  /// The nodes that have the paged output of the latest page of jobs.
+  private var outputNodes: [WholeJob: NodeName] = [:]
   private var nodesWithWebhooks: [NodeName] = []
   private var nodesWithFiles: [NodeName] = []
   private var keptAt = ContinuousClock.now
@@ -65,6 +67,7 @@ final class ClusterSnapshot: ExportSource {
   /// Merges the nodes' jobs by their places, which restores the order of a queue that is split between two owners.
   func jobs(from _: ExportPosition) async throws(SupervisorError) -> WholeJobPage {
     let part = parts[0]
+    outputNodes = [:]
     if streams.isEmpty { streams = nodes.map { ($0, [], ExportPosition(part)) } }
     var (jobs, bytes) = ([WholeJob](), 0)
     while jobs.count < StoreSnapshot.pageJobs, bytes < StoreSnapshot.pageBytes {
@@ -76,6 +79,7 @@ final class ClusterSnapshot: ExportSource {
       }
       jobs.append(streams[first].jobs.removeFirst())
       bytes += jobs.last!.approximateBytes
+      if jobs.last!.hasPagedOutput { outputNodes[jobs.last!] = streams[first].node }
     }
     return WholeJobPage(jobs: jobs, next: parts.first.map { ExportPosition($0) })
   }
@@ -98,6 +102,10 @@ final class ClusterSnapshot: ExportSource {
       nodesWithFiles.removeFirst()
     }
     return nil
+  }
+
+  func output(of job: WholeJob, from place: PiecePlace) async throws(SupervisorError) -> OutputPage {
+    try await registry.perform(ExportCall(.output, of: id, WirePair(job.record.job.id, place)), at: outputNodes[job]!)
   }
 
   func nextWebhooks() async throws(SupervisorError) -> [PendingWebhook] {

@@ -79,7 +79,7 @@ package struct ExportFile {
           last = Beginning(
             header: header!, checkpoint: checkpoint, seal: reader.seal.copy(), byteCount: reader.byteCount,
             isComplete: reader.isComplete)
-        case .record, .runner, .job, .webhook: break
+        case .record, .output, .files, .runner, .job, .webhook: break
         }
       }
     } catch .truncated {

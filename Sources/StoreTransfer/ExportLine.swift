@@ -10,6 +10,7 @@ import Terminal
 ///     {"record":{…}}                                         one per key, schedule, setting and the like
 ///     {"runner":{…}}                                         one per runner
 ///     {"job":{…}}                                            one per job, grouped by `ExportPart`
+///     {"output":{…}}                                         a page of the preceding job's output, if that is large
 ///     {"checkpoint":{…}}                                     after each page; an export can resume here
 ///     {"webhook":{…}}                                        one per undelivered message
 ///     {"end":{…}}                                            the last line
@@ -20,6 +21,7 @@ enum ExportLine {
   case runner(RegisteredRunner)
   case record(Record)
   case job(WholeJob)
+  case output(OutputPage)
   case files(ExportedFiles)
   case webhook(PendingWebhook)
   case checkpoint(ExportCheckpoint)
@@ -78,6 +80,8 @@ extension ExportLine {
     case .webhook(let message): return ["webhook": .exported(message)]
     case .files(let files): return ["files": files.json]
     case .job(let job): return ["job": .exported(job)]
+    case .output(let page):
+      return ["output": ["pieces": .array(page.pieces.map { .exported($0) }), "completes": .bool(page.completes)]]
     case .checkpoint(let checkpoint): return ["checkpoint": checkpoint.json]
     case .end(let checkpoint): return ["end": checkpoint.json]
     }
@@ -96,6 +100,10 @@ extension ExportLine {
     case "webhook": self = .webhook(try PendingWebhook(ExportFields(first.value, "the message")))
     case "files": self = .files(try ExportedFiles(ExportFields(first.value, "the line of files")))
     case "job": self = .job(try WholeJob(ExportFields(first.value, "the job")))
+    case "output":
+      let fields = try ExportFields(first.value, "the output")
+      let pieces = try fields.list("pieces").map { piece throws(ExportLineError) in try AttemptPiece(piece) }
+      self = .output(OutputPage(pieces: pieces, completes: try fields.bool("completes")))
     case "checkpoint": self = .checkpoint(try ExportCheckpoint(ExportFields(first.value, "the checkpoint")))
     case "end": self = .end(try ExportCheckpoint(ExportFields(first.value, "the end")))
     default: throw ExportLineError(reason: "is of an unknown kind, \(quoted(first.key))")

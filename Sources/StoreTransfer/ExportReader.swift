@@ -112,7 +112,7 @@ package struct ExportReader {
       hasHeader = true
     case .runner: runnerCount += 1
     case .job: jobCount += 1
-    case .record, .files, .webhook: break
+    case .record, .output, .files, .webhook: break
     case .checkpoint(let written), .end(let written):
       guard written.runners == runnerCount, written.jobs == jobCount, written.checksum == checksum else {
         throw ExportLineError(reason: "does not match the preceding lines")

@@ -125,6 +125,9 @@ package actor ExportService {
       let page: WirePair<ExportPosition, Int> = try call.value()
       return try await existing(snapshots[id]).jobs(from: page.first, maximumBytes: page.second)
     case .files: return try await existing(snapshots[id]).nextFiles().map { [$0] } ?? [ExportedFiles]()
+    case .output:
+      let page: WirePair<JobID, PiecePlace> = try call.value()
+      return try await existing(snapshots[id]).output(of: page.first, from: page.second)
     case .webhooks: return try await existing(snapshots[id]).nextWebhooks()
     case .keep: _ = try existing(snapshots[id])
     case .close: await close(id)

@@ -10,6 +10,8 @@ protocol ExportSource: AnyObject {
   func nextFiles() async throws(SupervisorError) -> ExportedFiles?
   /// Returns the page after the previous one, whose `next` is `position`.
   func jobs(from position: ExportPosition) async throws(SupervisorError) -> WholeJobPage
+  /// Reads the paged output of a job of the latest page.
+  func output(of job: WholeJob, from place: PiecePlace) async throws(SupervisorError) -> OutputPage
   /// Returns further undelivered messages; none at the end.
   func nextWebhooks() async throws(SupervisorError) -> [PendingWebhook]
 }
@@ -21,6 +23,8 @@ final class ExportWriter {
     /// A resumed export repeats this stage, because its snapshot may have new jobs.
     case files(ExportPosition)
     case jobs(ExportPosition)
+    /// Writing the output of a job, and then the rest of its page.
+    case output(WholeJob, PiecePlace, rest: WholeJobPage)
     case webhooks, ended
   }
 
@@ -44,6 +48,17 @@ final class ExportWriter {
   func next() async throws(SupervisorError) -> [UInt8] {
     var bytes: [UInt8] = []
     func add(_ line: ExportLine) { seal.append(line.json, to: &bytes) }
+    func add(_ page: WholeJobPage) {
+      for (index, job) in page.jobs.enumerated() {
+        add(.job(job))
+        jobCount += 1
+        guard job.hasPagedOutput else { continue }
+        stage = .output(job, .start, rest: WholeJobPage(jobs: Array(page.jobs[(index + 1)...]), next: page.next))
+        return
+      }
+      if let next = page.next { add(.checkpoint(checkpoint(at: next))) }
+      stage = page.next.map(Stage.jobs) ?? .webhooks
+    }
     switch stage {
     case .header:
       add(.header(ExportHeader(createdAt: .now, store: source.identity)))
@@ -53,11 +68,11 @@ final class ExportWriter {
     case .files(let position):
       if let files = try await source.nextFiles() { add(.files(files)) } else { stage = .jobs(position) }
     case .jobs(let position):
-      let page = try await source.jobs(from: position)
-      for job in page.jobs { add(.job(job)) }
-      jobCount += page.jobs.count
-      if let next = page.next { add(.checkpoint(checkpoint(at: next))) }
-      stage = page.next.map(Stage.jobs) ?? .webhooks
+      add(try await source.jobs(from: position))
+    case .output(let job, let place, let rest):
+      let page = try await source.output(of: job, from: place)
+      add(.output(page))
+      if let next = page.next { stage = .output(job, next, rest: rest) } else { add(rest) }
     case .webhooks:
       let messages = try await source.nextWebhooks()
       for message in messages { add(.webhook(message)) }

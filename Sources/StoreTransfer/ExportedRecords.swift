@@ -96,6 +96,7 @@ extension WholeJob {
       history: try fields.optional("history", fields.text) ?? "")
     artifacts = try fields.optional("artifact_set", fields.text)
     for piece in try fields.optional("pieces", fields.list) ?? [] { pieces.append(try AttemptPiece(piece)) }
+    if pieces.contains(AttemptPiece(attempt: record.attempt, piece: .seal)) { output = nil }
   }
 }
 

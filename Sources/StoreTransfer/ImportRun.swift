@@ -24,6 +24,8 @@ package struct ImportRun {
   private var runnersWithBacklog: Set<RunnerName> = []
   private var batch: [WholeJob] = []
   private var batchBytes = 0
+  /// The id under which the latest job was stored.
+  private var lastJob: JobID?
 
   /// The limits of one transaction, in jobs and approximate bytes.
   private static let maximumBatchJobs = 1000
@@ -77,6 +79,9 @@ package struct ImportRun {
       batch.append(job)
       batchBytes += job.approximateBytes
       if batch.count == Self.maximumBatchJobs || batchBytes > Self.maximumBatchBytes { try await writeBatch() }
+    case .output(let page):
+      try await writeBatch()
+      if let lastJob { try await store.jobs.add(page, to: lastJob) }
     case .webhook(let message):
       try await writeBatch()
       try await webhooks?.add(message)
@@ -93,7 +98,9 @@ package struct ImportRun {
     }
     let jobs = batch
     (batch, batchBytes) = ([], 0)
-    for (record, adoption) in zip(jobs.map(\.record), try await store.jobs.adopt(jobs)) {
+    for (job, adoption) in zip(jobs, try await store.jobs.adopt(jobs)) {
+      let record = job.record
+      lastJob = adoption.id(of: job)
       switch adoption {
       case .added: summary.jobs += 1
       case .present: summary.presentJobs += 1

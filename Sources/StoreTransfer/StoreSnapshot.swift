@@ -84,6 +84,19 @@ final class StoreSnapshot: ExportSource {
     return page
   }
 
+  func output(of job: WholeJob, from place: PiecePlace) async throws(SupervisorError) -> OutputPage {
+    try await output(of: job.record.job.id, from: place)
+  }
+
+  func output(of id: JobID, from place: PiecePlace) async throws(SupervisorError) -> OutputPage {
+    if case .sqlite(let store) = store,
+      let transfer = staged.first(where: { $1.hasPagedOutput && $1.record.job.id == id })?.key
+    {
+      return try await mappingStoreErrors(await store.outputPage(staged: transfer, from: place))
+    }
+    return try await mappingStoreErrors(await store.jobs.outputPage(of: id, from: place, bytes: OutputPage.bytes))
+  }
+
   func nextWebhooks() async throws(SupervisorError) -> [PendingWebhook] {
     try await mappingStoreErrors(await readWebhooks())
   }

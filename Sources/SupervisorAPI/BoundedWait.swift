@@ -4,6 +4,14 @@ import Supervisor
 // `wait_seconds` of `job.run` and `job.result`, for clients behind proxies that time out long requests.
 
 extension SupervisorAPI {
+  /// Encodes the result of `job.run` or `job.result`, which is never a notice in place of the output.
+  func response(_ result: JobResult, of id: JobID) async throws(JSONRPCError) -> JSON {
+    if case .success(let text) = result, ResultNotice.matches(text), await registry.isNotice(result, of: id) {
+      throw .responseTooBig(limit: maximumResponseBytes, hint: "read the output with job.logs")
+    }
+    return .result(result)
+  }
+
   /// The result of a job, if it ends in time.
   /// - Parameter seconds: how long to wait at most; `nil` for no limit.
   /// - Throws: `notFinished` (-32011) with the job's state on timeout. The job keeps running.

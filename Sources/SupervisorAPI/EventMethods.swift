@@ -18,6 +18,7 @@ extension SupervisorAPI {
         var job = JSON.details(details, dependents: dependents.filter { grant.allows($0.runner) }.map(\.id))
         job["truncated"] = .bool(
           try await mapErrors { () async throws(SupervisorError) in try await registry.isTruncated(details) })
+        if await registry.isNotice(details.record.result, of: details.record.job.id) { job["result_in_log"] = true }
         // Not in the header, about which clients warn: the job itself is complete.
         if !unreachable.isEmpty { job["unreachable"] = .nodeNames(unreachable) }
         // Measuring serializes the job a second time. An escaped byte takes at most six, which leaves room for the rest.
@@ -145,6 +146,8 @@ extension JSON {
     if let end = attempt.end {
       object["outcome"] = .string(end.kind == .requeued ? "lost" : end.kind == .retrying ? "failed" : end.kind.rawValue)
       if !end.reason.isEmpty { object["reason"] = .string(end.reason) }
+      object["cpu_seconds"] = end.usage?.cpuSeconds.map { .double($0) }
+      object["peak_memory_bytes"] = end.usage?.peakMemoryBytes.map { .int(Int64($0)) }
     }
     return .object(object)
   }

@@ -20,10 +20,12 @@ extension SupervisorAPI {
         audit?.accepted("job.run", params, call, authenticator)
         if let seconds = try params.waitSeconds() {
           try await start(job, grant, call)
-          return .result(try await result(job.id, grant, within: seconds))
+          return try await response(result(job.id, grant, within: seconds), of: job.id)
         }
-        return .result(
-          try await creating(by: grant, call) { () async throws(SupervisorError) in try await registry.run(job) })
+        let result = try await creating(by: grant, call) { () async throws(SupervisorError) in
+          try await registry.run(job)
+        }
+        return try await response(result, of: job.id)
       }
       // A JSON-RPC notification (a call without an id) gets no result, so it starts the job without waiting for its
       // end. Waiting would only delay later responses.
@@ -77,7 +79,7 @@ extension SupervisorAPI {
         let id: JobID = try params.name("job_id")
         let result = try await result(id, grant, within: try params.waitSeconds())
         try authenticator.recheck(params, call)
-        return .result(result)
+        return try await response(result, of: id)
       }
       .notified { (params, call) throws(JSONRPCError) in
         _ = try authenticator.admit(.jobReading, params, call)

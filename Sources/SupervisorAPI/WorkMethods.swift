@@ -51,9 +51,12 @@ extension SupervisorAPI {
       },
       "work.finish": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.require(
-          .working, params, call, fields: ["secret", "lease", "success", "error", "exit_status", "cause", "next"])
+          .working, params, call,
+          fields: [
+            "secret", "lease", "success", "error", "exit_status", "cause", "next", "cpu_seconds", "peak_memory_bytes",
+          ])
         let lease = try Self.lease(try params.required("lease", "a lease"), params.field("lease"), grant)
-        let outcome = try params.workOutcome()
+        let (outcome, usage) = (try params.workOutcome(), try params.resourceUsage())
         if params.optional("next") != nil {
           let next = try params.params("next")
           try next.refuseOthers(than: ["runner", "worker", "executors", "features", "max"])
@@ -61,10 +64,12 @@ extension SupervisorAPI {
           try grant.require(request.runner)
           return await deliver(
             try await mapErrors { () async throws(SupervisorError) in
-              try await registry.finish(lease, outcome, fetching: request)
+              try await registry.finish(lease, outcome, usage: usage, fetching: request)
             })
         }
-        try await mapErrors { () async throws(SupervisorError) in try await registry.finish(lease, outcome) }
+        try await mapErrors { () async throws(SupervisorError) in
+          try await registry.finish(lease, outcome, usage: usage)
+        }
         return .null
       },
       "work.release": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
@@ -95,6 +100,7 @@ extension SupervisorAPI {
     var item: JSONObject = [
       "job": .leased(job.record), "attempt": .int(Int64(job.record.attempt)), "lease": .string(job.lease.text),
       "lease_seconds": .int(Int64(job.seconds)), "max_output_bytes": .int(Int64(registry.maxOutputBytes)),
+      "max_result_bytes": .int(Int64(maximumResponseBytes)),
     ]
     if job.record.job.features.contains(.secrets) {
       let values = try secrets.variables(of: job.record.job)
@@ -183,7 +189,20 @@ extension Params {
     // The bytes in this piece follow the dropped ones.
     if output.stdoutDropped > 0 { output.stdoutTailBytes = output.stdout.count }
     if output.stderrDropped > 0 { output.stderrTailBytes = output.stderr.count }
-    return OutputPiece(number: Int(try int("number", in: 0...Int64(Int32.max), default: 0)), output: output)
+    return OutputPiece(
+      number: try optionalInt("number", in: 0...OutputPiece.tailNumber) ?? OutputPiece.unnumbered, output: output)
+  }
+
+  fileprivate func resourceUsage() throws(JSONRPCError) -> ResourceUsage? {
+    var microseconds: Int?
+    if let value = optional("cpu_seconds") {
+      guard let seconds = value.doubleValue, (0...1e12).contains(seconds) else {
+        throw invalid("cpu_seconds", expected: "a number of seconds from 0 to 1e12")
+      }
+      microseconds = Int((seconds * 1e6).rounded())
+    }
+    return ResourceUsage(
+      cpuMicroseconds: microseconds, peakMemoryBytes: try optionalInt("peak_memory_bytes", in: 0...(1 << 53)))
   }
 
   fileprivate func workOutcome() throws(JSONRPCError) -> WorkOutcome {

@@ -151,7 +151,12 @@ import Testing
     let holdings = NodeHoldings(runners: 1, running: 2, queued: 3, inDoubt: 4, finished: 5, webhooks: 6)
     try await peer.returning(holdings) { try await node.holdings() }
     try await peer.returning(Optional(holdings)) { try await node.decommission() }
-    try await node.adoptJobs([WholeJob(record: record, output: nil, history: "h", pieces: [])], ages: [9])
+    try await peer.returning([id]) {
+      try await node.adoptJobs([WholeJob(record: record, output: nil, history: "h", pieces: [])], ages: [9])
+    }
+    let outputPage = OutputPage(pieces: [AttemptPiece(attempt: 1, piece: .seal)], completes: false)
+    try await peer.returning(outputPage) { try await node.outputPage(of: id, from: .start) }
+    try await node.adoptOutput(outputPage, of: id)
     let jobEnd = LoggedEvent(
       position: 1, job: id, runner: runner, callerID: "me", event: JobEvent(.completed, at: time, node: other))
     try await peer.returning(true) {

@@ -58,7 +58,7 @@ enum {
 
 enum { LIMIT_MEMORY, LIMIT_CPU, LIMIT_FILES, LIMIT_PROCESSES, LIMIT_COUNT };
 
-#define ORDER_VERSION 5
+#define ORDER_VERSION 6
 #define UNLIMITED UINT64_MAX
 
 /* The header of the memory file, written by LaunchOrder.swift. NUL-terminated strings follow: the wrapper's argv
@@ -80,6 +80,7 @@ struct order {
   uint64_t has_ended, status;  /* 1 and the status of wait(2), once the job's main process has ended */
   uint64_t survivors;          /* 1 if a process of the job could not be killed */
   uint64_t main_ended, main_status; /* like `has_ended` and `status`, but written by the sandbox's init */
+  uint64_t cpu_microseconds, peak_kibibytes; /* the sum and the maximum over the reaped processes (getrusage(2)) */
 };
 
 /* The argv and envp for execve(2). */

@@ -257,9 +257,13 @@ static int reap(struct order *order, pid_t job) {
   }
   for (;;) {
     int status;
-    pid_t reaped = waitpid(-1, &status, WNOHANG);
+    struct rusage usage;
+    pid_t reaped = wait4(-1, &status, WNOHANG, &usage);
     if (reaped == 0) return 1;
     if (reaped < 0) return errno != ECHILD;
+    order->cpu_microseconds += (usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) * UINT64_C(1000000);
+    order->cpu_microseconds += usage.ru_utime.tv_usec + usage.ru_stime.tv_usec;
+    if ((uint64_t)usage.ru_maxrss > order->peak_kibibytes) order->peak_kibibytes = usage.ru_maxrss;
     if (reaped != job) continue;
     /* In a sandbox, `job` is the init process, so prefer the status that it recorded for the job's main process. */
     order->status = order->main_ended ? order->main_status : (uint64_t)status;

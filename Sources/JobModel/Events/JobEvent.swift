@@ -53,6 +53,8 @@ public struct JobEvent: Hashable, Sendable {
   public let reason: String
   /// The requesting API key, as the audit log names it; empty for a node's own actions.
   public let who: String
+  /// What the attempt consumed, if this event ends one.
+  package var usage: ResourceUsage?
 
   /// The length to which a reason is truncated; the job's result keeps the full text.
   public static let maximumReasonBytes = 300
@@ -172,6 +174,14 @@ extension Collection<JobEvent> {
       bytes.append(utf8: field)
     }
     for event in self {
+      if let usage = event.usage {
+        // A line of its own, which older nodes skip. With more fields, they would skip the event.
+        bytes.append(utf8: "usage\t")
+        if let time = usage.cpuMicroseconds { bytes.append(decimal: Int64(time)) }
+        bytes.append(UInt8(ascii: "\t"))
+        if let size = usage.peakMemoryBytes { bytes.append(decimal: Int64(size)) }
+        bytes.append(UInt8(ascii: "\n"))
+      }
       if let time { bytes.append(utf8: time) } else { bytes.append(decimal: event.at.milliseconds) }
       append(field: event.kind.rawValue)
       append(field: attempt ?? "")
@@ -197,16 +207,22 @@ extension JobEvent {
 
   /// Parses lines written by `text`, skipping any that only a newer version understands.
   public static func list(_ text: String) -> [JobEvent] {
-    text.utf8.split(separator: UInt8(ascii: "\n")).compactMap { line in
+    var usage: ResourceUsage?
+    return text.utf8.split(separator: UInt8(ascii: "\n")).compactMap { line in
       let fields = line.split(separator: UInt8(ascii: "\t"), omittingEmptySubsequences: false)
         .map { String(Substring($0)) }
+      if fields.count == 3, fields[0].isExactly("usage") {
+        usage = ResourceUsage(cpuMicroseconds: Int(fields[1]), peakMemoryBytes: Int(fields[2]))
+      }
       guard fields.count == 5 || fields.count == 6, let milliseconds = Int64(fields[0]),
         let kind = Kind(exactly: fields[1]),
         let attempt = Int(fields[2])
       else { return nil }
-      return JobEvent(
+      var event = JobEvent(
         kind, at: Timestamp(milliseconds: milliseconds), node: NodeName(trusted: fields[3]), attempt: attempt,
         reason: fields[4], who: fields.count > 5 ? fields[5] : "")
+      event.usage = usage.take()
+      return event
     }
   }
 }

@@ -53,23 +53,14 @@ public struct OutputPart: Hashable, Sendable {
 extension OutputRequest {
   /// Extracts the requested range from `output`.
   package func part(of output: JobOutput, attempt: Int, isFinal: Bool) -> OutputPart {
-    let isOtherAttempt = self.attempt != 0 && self.attempt != attempt
-    // `bytes` is the stream's head followed by a tail of `end` bytes; `dropped` bytes are missing between the two.
-    func stream(_ bytes: [UInt8], _ dropped: Int, end: Int, from requestedOffset: Int?) -> OutputPart.Stream {
-      guard let requestedOffset else { return OutputPart.Stream() }
-      // Offsets count every byte that the job wrote, so they jump where bytes were dropped.
-      let headLength = bytes.count - end
-      let resumeIndex =
-        requestedOffset <= headLength ? requestedOffset : max(headLength, min(requestedOffset - dropped, bytes.count))
-      let start =
-        tail.map { max(end > 0 ? headLength : 0, Self.start(ofLast: $0, in: bytes)) }
-        ?? (isOtherAttempt ? 0 : resumeIndex)
-      let stop = min(start + limit, start < headLength ? headLength : bytes.count)
-      // At the end of the head, the offset jumps over the dropped bytes once a tail follows or the output is final.
-      let skipsDropped = start == headLength && (end > 0 || isFinal)
-      return OutputPart.Stream(
-        offset: start > headLength || skipsDropped ? start + dropped : start, bytes: Array(bytes[start..<stop]),
-        isAtEnd: stop == bytes.count && (dropped == 0 || end > 0 || skipsDropped || !isFinal), dropped: dropped)
+    func stream(_ bytes: [UInt8], _ dropped: Int, end: Int, from offset: Int?) -> OutputPart.Stream {
+      guard let offset else { return OutputPart.Stream() }
+      var lines = tail.map { LastLines($0, of: bytes.count) }
+      lines?.prepend(bytes)
+      let shape = StreamShape(count: bytes.count, dropped: dropped, end: end)
+      var (stream, range) = locate(in: shape, from: offset, lines: lines, attempt: attempt, isFinal: isFinal)
+      stream.bytes = Array(bytes[range])
+      return stream
     }
     return OutputPart(
       attempt: attempt, isFinal: isFinal,
@@ -77,18 +68,49 @@ extension OutputRequest {
       stderr: stream(output.stderr, output.stderrDropped, end: output.stderrTailBytes, from: stderr))
   }
 
-  /// Returns the index at which the last `count` lines begin.
-  private static func start(ofLast count: Int, in bytes: [UInt8]) -> Int {
-    var rest = count
-    // A trailing newline ends the last line; it does not start another.
-    var place = bytes.last == UInt8(ascii: "\n") ? bytes.count - 1 : bytes.count
-    while place > 0 {
-      if bytes[place - 1] == UInt8(ascii: "\n") {
-        rest -= 1
-        if rest == 0 { return place }
-      }
-      place -= 1
+  /// Returns the response for one stream without its bytes, and where those are among the kept ones.
+  func locate(in shape: StreamShape, from offset: Int, lines: LastLines?, attempt: Int, isFinal: Bool) -> (
+    OutputPart.Stream, Range<Int>
+  ) {
+    let (count, dropped, end) = (shape.count, shape.dropped, shape.end)
+    let isOtherAttempt = self.attempt != 0 && self.attempt != attempt
+    // Offsets count every byte that the job wrote, so they jump where bytes were dropped.
+    let headLength = count - end
+    let resumeIndex = offset <= headLength ? offset : max(headLength, min(offset - dropped, count))
+    let start = lines.map { max(end > 0 ? headLength : 0, $0.start) } ?? (isOtherAttempt ? 0 : resumeIndex)
+    let stop = min(start + limit, start < headLength ? headLength : count)
+    // At the end of the head, the offset jumps over the dropped bytes once a tail follows or the output is final.
+    let skipsDropped = start == headLength && (end > 0 || isFinal)
+    let stream = OutputPart.Stream(
+      offset: start > headLength || skipsDropped ? start + dropped : start,
+      isAtEnd: stop == count && (dropped == 0 || end > 0 || skipsDropped || !isFinal), dropped: dropped)
+    return (stream, start..<stop)
+  }
+}
+
+/// A stream's `count` kept bytes are its head and a tail of `end` bytes; `dropped` bytes are missing between the two.
+struct StreamShape {
+  var count = 0
+  var dropped = 0
+  var end = 0
+}
+
+/// Finds where the last lines of a stream begin, given its parts from last to first.
+struct LastLines {
+  private var missing: Int
+  private let length: Int
+  private(set) var start: Int
+
+  init(_ count: Int, of length: Int) { (missing, self.length, start) = (count, length, length) }
+
+  var isFound: Bool { missing == 0 }
+
+  mutating func prepend(_ bytes: [UInt8]) {
+    for byte in bytes.reversed() {
+      // A trailing newline ends the last line; it does not start another.
+      if byte == UInt8(ascii: "\n"), start < length { missing -= 1 }
+      if isFound { return }
+      start -= 1
     }
-    return count == 0 ? bytes.count : 0
   }
 }

@@ -71,8 +71,15 @@ package struct AttemptReport: Sendable {
   /// The part of `output` that is not stored in pieces yet.
   package var unstored: [OutputPiece] = []
   package var obstacle: Obstacle?
+  /// Whether the output was too large to keep in memory, so that the pieces are its only copy.
+  package var isStreamed = false
+  package var usage: ResourceUsage?
 
-  package init(_ end: AttemptEnd, summary: String? = nil, output: JobOutput? = nil, obstacle: Obstacle? = nil) {
+  package init(
+    _ end: AttemptEnd, summary: String? = nil, output: JobOutput? = nil, obstacle: Obstacle? = nil,
+    usage: ResourceUsage? = nil
+  ) {
+    self.usage = usage
     self.end = end
     self.summary = summary
     self.output = output

@@ -8,6 +8,8 @@ public struct JobSettings: Sendable {
   public var instance: String
   /// Bytes kept of each of a job's two output streams.
   public var maxOutputBytes = 1 << 20
+  /// Standard output beyond this size is only in the log, since no response could carry it as a result.
+  package var maxResultBytes = Int.max
   package var fileLimits = FileLimits()
   /// How long an upload is kept for a job to use it.
   package var uploadTime = Duration.seconds(3600)

@@ -3,7 +3,7 @@ import Cluster
 /// Everything that a store holds about one job, except its process and lease, which mean nothing in another store.
 package struct WholeJob: Hashable, Sendable {
   package var record: JobRecord
-  /// The last attempt's output; `nil` until the job has ended.
+  /// The last attempt's output; `nil` until the job has ended, and if it follows in pages.
   package var output: JobOutput?
   /// Lines of `JobEvent`; empty for a job from before histories were kept.
   package var history: String

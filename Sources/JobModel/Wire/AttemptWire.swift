@@ -29,6 +29,7 @@ extension AttemptReport: WireValue {
     case .expired, .detached: writer.addInteger(4 as UInt8)
     }
     writer.add(summary)
+    writer.add(usage)
     writer.add(output.map { OutputPiece(number: 0, output: $0) })
   }
 
@@ -42,6 +43,7 @@ extension AttemptReport: WireValue {
     default: throw MalformedWire("an unknown end of an attempt")
     }
     summary = try reader.value()
+    usage = try reader.value(ResourceUsage?.self)
     if let piece = try reader.value(OutputPiece?.self) { (output, unstored) = (piece.output, [piece]) }
   }
 }

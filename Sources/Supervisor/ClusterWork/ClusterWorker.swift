@@ -62,6 +62,7 @@ actor ClusterWorker {
     self.loop = loop
     tasks = BackgroundTasks(on: loop)
     changes = Waiters(on: loop)
+    execution.membersReadSeals.withLock { $0 = { [weak view] in view?.ownership.allTakeReports == true } }
   }
 
   /// The jobs that this node executes for other owners, or has ordered.
@@ -180,7 +181,8 @@ actor ClusterWorker {
 
   private func execute(_ job: LeasedJob, from owner: NodeName, requestedAt: ContinuousClock.Instant) async {
     let source = PeerSource(
-      leased: job, owner: owner, worker: self, view: view, peers: peers, routing: routing, lifecycle: lifecycle)
+      leased: job, owner: owner, worker: self, view: view, peers: peers, routing: routing, lifecycle: lifecycle,
+      maxResultBytes: execution.settings.maxResultBytes)
     await execution.work.run(
       job.record.job, by: job.lease, lasting: .seconds(job.seconds), requestedAt: requestedAt, from: source)
     if jobs.removeValue(forKey: job.lease) == .executing {

@@ -11,6 +11,7 @@ struct PeerSource: WorkSource {
   let peers: Peers
   let routing: any JobRouting
   let lifecycle: NodeLifecycle
+  var maxResultBytes: Int?
   private var lease: WorkLease { leased.lease }
 
   /// Up to this much output travels with the report, and is stored in the same commit.
@@ -18,7 +19,11 @@ struct PeerSource: WorkSource {
   /// Half of the largest peer message.
   private static let resultBytes = 128 << 20
 
-  func fetch() async -> Assignment? { Assignment(leased.record.job) }
+  func fetch() async -> Assignment? {
+    var assignment = Assignment(leased.record.job)
+    assignment.maxResultBytes = maxResultBytes
+    return assignment
+  }
 
   func renew(within time: Duration) async throws(WorkSourceError) -> RenewalState {
     do throws(WorkSourceError) {

@@ -53,23 +53,37 @@ actor JobHandover: NodeActor {
     try await ownership.names.handOver(
       jobs.map(\.record.job), to: receiver,
       copy: { () async throws(SupervisorError) in
-        try await self.peers.ask(receiver, within: nil, "finished jobs") { try await $0.adoptJobs(jobs, ages: ages) }
+        let ids = try await self.peers.ask(receiver, within: nil, "finished jobs") {
+          try await $0.adoptJobs(jobs, ages: ages)
+        }
+        for (job, id) in zip(jobs, ids) where job.hasPagedOutput {
+          try await self.sendOutput(of: job.record.job.id, as: id, to: receiver)
+        }
       },
       remove: { () async throws(SupervisorError) in try await self.remove(jobs.map(\.record), movedTo: receiver) })
     return true
   }
 
   /// Stores a peer's page durably. The jobs keep their ages, or retention would delete newer jobs in their place.
-  func receive(_ jobs: [WholeJob], ages: [Int]) async throws(SupervisorError) {
+  /// - Returns: the ids that they have here.
+  func receive(_ jobs: [WholeJob], ages: [Int]) async throws(SupervisorError) -> [JobID] {
     let whole = try wholeJobStore()
     try await files.gather(for: jobs)
-    let ids = try await zip(jobs, mappingStoreErrors(await whole.adopt(jobs))).map { job, adoption in
-      switch adoption {
-      case .added, .present: job.record.job.id
-      case .renamed(let id), .otherResult(let id): id
-      }
-    }
+    let ids = try await zip(jobs, mappingStoreErrors(await whole.adopt(jobs))).map { $1.id(of: $0) }
     try await mappingStoreErrors(await whole.setAges(ages, ofFinished: ids))
+    return ids
+  }
+
+  private func sendOutput(of id: JobID, as adopted: JobID, to receiver: NodeName) async throws(SupervisorError) {
+    let whole = try wholeJobStore()
+    var next: PiecePlace? = .start
+    while let place = next {
+      let page = try await mappingStoreErrors(await whole.outputPage(of: id, from: place, bytes: OutputPage.bytes))
+      // If retention has deleted the job meanwhile, the copy must not pass for complete.
+      if page.completes { _ = try await mappingStoreErrors(await whole.record(id)) }
+      try await peers.ask(receiver, "the output of job \(id)") { try await $0.adoptOutput(page, of: adopted) }
+      next = page.next
+    }
   }
 
   private func firstPage(of part: ExportPart) async throws(SupervisorError) -> [WholeJob] {

@@ -148,11 +148,11 @@ actor NodeMaintenance: NodeActor {
 
   // MARK: Taking
 
-  func adopt(_ page: [WholeJob], ages: [Int]) async throws(SupervisorError) {
+  func adopt(_ page: [WholeJob], ages: [Int]) async throws(SupervisorError) -> [JobID] {
     guard let jobs else { throw .nodeUnavailable(nil, "node \(node) uses a shared store") }
     try beginAdoption()
     defer { adoptions -= 1 }
-    try await jobs.receive(page, ages: ages)
+    return try await jobs.receive(page, ages: ages)
   }
 
   /// - Returns: `false` if the messages' webhook is not configured on this node.

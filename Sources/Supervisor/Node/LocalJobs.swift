@@ -164,12 +164,11 @@ actor LocalJobs: NodeActor {
       let record = try await record(id)
       try scope.check(record.job)
       let wanted = request.wanted ?? record.attempt
-      let (output, signal, seen) = try await output(of: record, attempt: wanted)
       // The attempt can write no more if a later one has started, or if it was requested by number and no longer runs,
       // even though its job may await another attempt.
       let isOver = wanted < record.attempt || request.wanted == record.attempt && record.status != .running
-      let part = request.part(
-        of: output, attempt: min(wanted, record.attempt), isFinal: record.status.isFinal || isOver)
+      let (part, signal, seen) = try await read(
+        request, of: record, attempt: wanted, isFinal: record.status.isFinal || isOver)
       let remaining = ContinuousClock.now.duration(to: deadline)
       let hasUpdate = !part.isEmpty || part.isFinal || request.attempt != 0 && request.attempt != part.attempt
       guard !hasUpdate, remaining > .zero, !Task.isCancelled else { return part }
@@ -187,27 +186,28 @@ actor LocalJobs: NodeActor {
   /// Returns an attempt's output and the signal that announces more. `seen` is the signal's count from before the
   /// output was read, to be passed to `wait(after:)`. The signal is `nil` if the attempt does not run here; the caller
   /// then waits for the job's next transition.
-  private func output(
-    of record: JobRecord, attempt: Int
-  ) async throws(SupervisorError) -> (output: JobOutput, signal: ChangeSignal?, seen: UInt64) {
-    let id = record.job.id
+  private func read(
+    _ request: OutputRequest, of record: JobRecord, attempt: Int, isFinal: Bool
+  ) async throws(SupervisorError) -> (part: OutputPart, signal: ChangeSignal?, seen: UInt64) {
+    let (id, store) = (record.job.id, services.store)
+    let nothing = request.part(of: JobOutput(), attempt: min(attempt, record.attempt), isFinal: isFinal)
     guard record.status == .running, attempt == record.attempt, let runner = await local.held.holder(of: id) else {
       // An attempt that does not exist has no output.
-      guard attempt > 0, attempt <= record.attempt else { return (JobOutput(), nil, 0) }
-      let output = try await mappingStoreErrors(await services.store.output(id, attempt: attempt))
-      return (output, nil, 0)
+      guard attempt > 0, attempt <= record.attempt else { return (nothing, nil, 0) }
+      return (
+        try await mappingStoreErrors(await store.read(request, of: record, attempt: attempt, isFinal: isFinal)), nil, 0
+      )
     }
     if let signal = await runner.running[id]?.lease?.outputSignal {
       let seen = signal.count
-      let output = try await mappingStoreErrors(await services.store.output(id))
-      return (output, signal, seen)
+      let part = try await mappingStoreErrors(await store.read(request, of: record, attempt: attempt, isFinal: false))
+      return (part, signal, seen)
     }
     let seenProcessCount = runner.processSignal.count
-    guard let process = await runner.process(of: id) else {
-      return (JobOutput(), runner.processSignal, seenProcessCount)
-    }
+    guard let process = await runner.process(of: id) else { return (nothing, runner.processSignal, seenProcessCount) }
     let seenOutputCount = process.outputSignal.count
-    return (await process.output, process.outputSignal, seenOutputCount)
+    let part = try await mappingStoreErrors(await process.read(request, of: record, in: store))
+    return (part, process.outputSignal, seenOutputCount)
   }
 
   func record(_ id: JobID) async throws(SupervisorError) -> JobRecord {

@@ -11,6 +11,8 @@ final class NodeExecution: Sendable {
   let settings: JobSettings
   /// The jobs of other owners that this node has ordered, and whose outcomes it has not delivered yet.
   let peerJobs = Atomic(0)
+  /// Whether no member is so old that it would take a result for the output of an `OutputPiece.seal`.
+  let membersReadSeals = Mutex<@Sendable () -> Bool>({ false })
   private let tasks: BackgroundTasks
   private let loop: EventLoop
   private let logger: Logger
@@ -31,6 +33,12 @@ final class NodeExecution: Sendable {
     self.tasks = tasks
     self.loop = loop
     self.logger = logger
+  }
+
+  /// The `Assignment.maxResultBytes` of this node's own jobs.
+  var maxResultBytes: Int? {
+    settings.maxOutputBytes > OutputPiece.inlineBytes && membersReadSeals.withLock({ $0() })
+      ? settings.maxResultBytes : nil
   }
 
   /// How long a job may take to end and to be reported, once it is told to stop.

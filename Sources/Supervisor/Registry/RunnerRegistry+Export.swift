@@ -9,7 +9,7 @@ package struct ExportCall: WireValue {
     /// Returns the next bytes of the file, at the node that assembles it.
     case read
     /// The steps at each node that contributes its store, in this order.
-    case open, suspend, resume, describe, settle, files, jobs, webhooks, keep, close
+    case open, suspend, resume, describe, settle, files, jobs, output, webhooks, keep, close
   }
 
   package typealias Handler = @Sendable (ExportCall) async throws(SupervisorError) -> any WireValue

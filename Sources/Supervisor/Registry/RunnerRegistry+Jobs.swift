@@ -101,7 +101,18 @@ extension RunnerRegistry {
     } catch .store(.notFound), .moving {
       // The job was deleted meanwhile, or awaits its next attempt on another node.
       return false
+    } catch {
+      if case .store(JobStoreError.incompleteOutput) = error { return false }
+      throw error
     }
+  }
+
+  /// Whether a job's result is a `ResultNotice`, and not its standard output.
+  package nonisolated func isNotice(_ result: JobResult?, of id: JobID) async -> Bool {
+    guard case .success(let text)? = result, ResultNotice.matches(text) else { return false }
+    // A job that has printed such a text itself has no more in its log.
+    guard let rest = try? await output(id, OutputRequest(stdout: text.utf8.count, limit: 1)).stdout else { return true }
+    return !rest.bytes.isEmpty || rest.dropped > 0
   }
 
   /// Reads a job's output. Long-polls if there is nothing new and the job may still write.

@@ -49,16 +49,27 @@ extension RunnerRegistry {
     try await askHolder(of: lease) { try await $0.finish(lease, outcome) }
   }
 
+  /// Like `finish`, with what the attempt consumed. That is lost if it must be forwarded while members are older.
+  package func finish(_ lease: WorkLease, _ outcome: WorkOutcome, usage: ResourceUsage?) async throws(SupervisorError) {
+    guard usage != nil, view.ownership.allTakeReports else { return try await finish(lease, outcome) }
+    let report = AttemptReport(.finished(outcome), usage: usage)
+    _ = try await askHolder(of: lease) { try await $0.reportWork(lease, report, next: nil) }
+  }
+
   /// Like `finish`, but also leases the jobs that are ready. A fetch that fails returns none.
-  package func finish(_ lease: WorkLease, _ outcome: WorkOutcome, fetching request: WorkRequest)
+  package func finish(
+    _ lease: WorkLease, _ outcome: WorkOutcome, usage: ResourceUsage? = nil, fetching request: WorkRequest
+  )
     async throws(SupervisorError) -> [LeasedJob]
   {
     let next: @Sendable () async -> [LeasedJob] = { (try? await self.fetch(request)) ?? [] }
     guard await context.held.contains(lease.job) else {
-      try await finish(lease, outcome)
+      try await finish(lease, outcome, usage: usage)
       return await next()
     }
-    do { return try await localJobs.finish(lease, AttemptReport(.finished(outcome)), fetching: next) } catch .store(
+    do {
+      return try await localJobs.finish(lease, AttemptReport(.finished(outcome), usage: usage), fetching: next)
+    } catch .store(
       .notFound)
     {
       throw .leaseOver(lease.job)

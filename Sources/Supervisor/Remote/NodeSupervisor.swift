@@ -212,6 +212,11 @@ public distributed actor NodeSupervisor {
     await self.jobs.accept(jobs, kind)
   }
 
+  /// Reads the output of a job that this node has offered to the caller.
+  distributed func outputPage(of id: JobID, from place: PiecePlace) async throws -> OutputPage {
+    try await jobs.outputPage(of: id, from: place)
+  }
+
   // MARK: Maintenance
 
   distributed func holdings() async throws -> NodeHoldings { try await maintenance.holdings() }
@@ -219,10 +224,13 @@ public distributed actor NodeSupervisor {
   /// Continues this node's decommissioning. Returns what it still holds, or `nil` once it shuts down.
   distributed func decommission() async throws -> NodeHoldings? { try await maintenance.decommission() }
 
-  /// Stores the jobs of a peer that is being decommissioned. Returns once they are on disk.
-  distributed func adoptJobs(_ jobs: [WholeJob], ages: [Int]) async throws {
+  /// Stores the jobs of a peer that is being decommissioned. Returns their ids here, once they are on disk.
+  distributed func adoptJobs(_ jobs: [WholeJob], ages: [Int]) async throws -> [JobID] {
     try await maintenance.adopt(jobs, ages: ages)
   }
+
+  /// Likewise for the output that was too large to come with such a job.
+  distributed func adoptOutput(_ page: OutputPage, of id: JobID) async throws { try await jobs.add(page, to: id) }
 
   /// Likewise for webhook messages. Returns `false` if this node lacks their webhook.
   distributed func adoptWebhooks(_ messages: [PendingWebhook]) async throws -> Bool {

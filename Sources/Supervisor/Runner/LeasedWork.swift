@@ -10,6 +10,8 @@ actor LeasedWork {
   /// The state machine of the lease; unrelated to a queue being on hold.
   private var hold: LeaseHold
   private var output = UploadedOutput()
+  /// The number for a piece that comes without one, and whether it allows for those that an earlier owner stored.
+  private var nextPiece = (number: 0, coversStore: false)
   /// What the worker has reported, if that has ended the lease.
   private(set) var report: AttemptReport?
   private var stage = Stage.held
@@ -85,11 +87,31 @@ actor LeasedWork {
   /// - Returns: `false` if it would exceed this node's output limit; `nil` if the lease is not in force.
   func keep(_ piece: OutputPiece, of lease: WorkLease) async throws(SupervisorError) -> Bool? {
     guard hold.lease.number == lease.number, hold.ending == nil else { return nil }
+    var piece = piece
+    if piece.number == OutputPiece.unnumbered {
+      try await mappingStoreErrors(await countStoredPieces(of: lease.job))
+      guard hold.ending == nil else { return nil }
+      piece.number = nextPiece.number
+    }
+    notePiece(piece.number)
     // The setting is per stream, and there are two: stdout and stderr.
     let replacement = output.replacement(for: piece, limit: 2 * maxOutputBytes)
     try await mappingStoreErrors(await store.keep(replacement ?? [piece], of: lease.job, attempt: attempt))
     outputSignal.signal()
     return replacement == nil
+  }
+
+  private func notePiece(_ number: Int) {
+    // The last two numbers are for what follows dropped bytes.
+    if number < OutputPiece.tailNumber - 1 { nextPiece.number = max(nextPiece.number, number + 1) }
+  }
+
+  private func countStoredPieces(of id: JobID) async throws(JobStoreError) {
+    guard !nextPiece.coversStore, let store = store as? any PagedOutputStore else { return }
+    if case .pieces(let stored) = try await store.storedOutput(of: store.record(id), attempt: attempt) {
+      for outline in stored { notePiece(outline.piece.number) }
+    }
+    nextPiece.coversStore = true
   }
 
   /// Ends the lease and waits until the resulting transition is on disk.

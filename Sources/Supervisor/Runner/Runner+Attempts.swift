@@ -53,7 +53,9 @@ extension Runner {
     var accepted: (@Sendable () -> Void)?
     if !returns { accepted = { [self] in assumeIsolated { $0.releaseSlots(of: id) } } }
     let written = await ClusterSystem.$origin.withValue(attempt.stoppedBy ?? ClusterSystem.origin) {
-      await self.recorder.end(record, by: step, reason: reason, accepted: accepted)
+      await ResourceUsage.$ending.withValue(report.usage.map { ResourceUsage.Ending($0, of: id) }) {
+        await self.recorder.end(record, by: step, reason: reason, accepted: accepted)
+      }
     }
     guard let written else { return false }
     if step.isEnd {

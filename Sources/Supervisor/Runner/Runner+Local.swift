@@ -48,7 +48,9 @@ extension Runner {
     // A queue on hold starts one trial job, and resumes when that job's command runs.
     var onExec: (@Sendable () -> Void)?
     if await gate.isTrial(id, of: queue) { onExec = { [gate, queue] in gate.assumeIsolated { $0.started(queue, id) } } }
-    return Assignment(record.job, timeoutSeconds: timeoutSeconds(of: record.job), onExec: onExec)
+    var assignment = Assignment(record.job, timeoutSeconds: timeoutSeconds(of: record.job), onExec: onExec)
+    if let limit = execution.maxResultBytes, store is any PagedOutputStore { assignment.maxResultBytes = limit }
+    return assignment
   }
 
   func keep(_ pieces: [OutputPiece], of id: JobID) async throws(JobStoreError) {
@@ -78,10 +80,27 @@ extension Runner {
         return await putBack(id, .waits(.machine(code: error.code, user: user), reason: "\(error)"))
       }
     }
+    let report = report.isStreamed ? await sealOutput(of: id, report) : report
     guard let held = running[id], case .running(let record) = held.phase,
       let step = held.step(after: report, record, settings, at: store.time.now)
     else { return }
     await recordEnd(of: record, by: step, report)
+  }
+
+  /// Stores the rest of an output that has no other copy. A job must not complete without it.
+  private func sealOutput(of id: JobID, _ full: AttemptReport) async -> AttemptReport {
+    var report = full
+    report.unstored = []
+    while !isSuperseded(id) {
+      do throws(JobStoreError) { try await keep(full.unstored + [.seal], of: id) } catch {
+        if case .unavailable = error, running[id]?.stop == nil, (try? await loop.sleep(for: .seconds(1))) != nil {
+          continue
+        }
+        if report.end.isSuccess { report.end = .interrupted("its output could not be stored: \(error)") }
+      }
+      break
+    }
+    return report
   }
 
   /// Undoes a job's start: it returns to the backlog and the attempt does not count.

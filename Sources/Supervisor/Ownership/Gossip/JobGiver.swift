@@ -55,8 +55,8 @@ actor JobGiver: NodeActor {
   /// The limits of one transfer batch, in jobs and in bytes.
   private static var batchJobs: Int { 64 }
   private static var batchBytes: Int { 4 << 20 }
-  /// The approximate limit on the output that moves with a job. Whole attempts move, the latest first, so the output of
-  /// the latest attempt always moves in full.
+  /// The approximate limit on the output in an offer, which is all that a node of protocol 5 gets. Whole attempts
+  /// move, the latest first.
   private static var movedOutputBytes: Int { 1 << 20 }
 
   /// The registrations of the released runners.
@@ -341,7 +341,7 @@ actor JobGiver: NodeActor {
         let histories = try? await store.histories(records.map(\.job.id))
         return Release(
           offers: offers, activity: activity, histories: histories?.map { $0 ?? "" } ?? [],
-          pieces: await pieces(of: records))
+          pieces: await pieces(of: records, paging: request.acceptsUnmet))
       }
       // A backlog without an offer may be due to a failed read, whose end nothing signals.
       await signals.changes.wait(after: seenChangeCount, atMost: activity.hasBacklog || isWithheld ? .seconds(1) : nil)
@@ -367,10 +367,17 @@ actor JobGiver: NodeActor {
   }
 
   /// Returns the output of each offered job's earlier attempts.
-  private func pieces(of records: [JobRecord]) async -> [[AttemptPiece]] {
+  /// - Parameter paging: whether the receiver can fetch large output in pages.
+  private func pieces(of records: [JobRecord], paging: Bool) async -> [[AttemptPiece]] {
     guard records.contains(where: { $0.attempt > 0 }) else { return [] }
     var pieces: [[AttemptPiece]] = []
     for record in records {
+      if paging, record.attempt > 0, let store = store as? any OutputStagingStore,
+        (try? await store.needsPages(record.job.id)) != false
+      {
+        pieces.append([.placeholder(for: record)])
+        continue
+      }
       let own =
         record.attempt > 0
         ? try? await store.pieces(of: record.job.id, atMost: Self.movedOutputBytes) : nil

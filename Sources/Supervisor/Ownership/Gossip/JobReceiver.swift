@@ -204,7 +204,10 @@ actor JobReceiver: NodeActor {
         pieces: release.pieces.isEmpty ? [] : release.pieces[index])
     }
     try await files.gather(for: jobs.map(\.record.job), from: transfer.giver)
-    try await staged.add(jobs)
+    do throws(SupervisorError) { try await staged.add(stagingOutput(of: jobs)) } catch {
+      try? await store.drop(jobs.map(\.transfer))
+      throw error
+    }
     await retries.start { await self.claimStaged() }
     let ids = jobs.map(\.transfer)
     let verdicts = try await claim(ids, from: transfer.giver)
@@ -218,6 +221,28 @@ actor JobReceiver: NodeActor {
     // That range ends before the first offered job that was not moved.
     let arrived = zip(jobs, verdicts).prefix { $0.1 }.compactMap(\.0.record.position).last
     if let arrived { await runner.queue.advance(transfer, to: arrived) }
+  }
+
+  /// Copies the output that was too large for an offer, and returns the jobs without the placeholders for it.
+  private func stagingOutput(of offered: [IncomingJob]) async throws(SupervisorError) -> [IncomingJob] {
+    var jobs = offered
+    for (index, job) in offered.enumerated() where job.pieces.first?.isPlaceholder == true {
+      let id = job.record.job.id
+      var next: PiecePlace? = .start
+      while let place = next {
+        let page = try await peers.ask(job.giver, "the output of job \(id)") {
+          try await $0.outputPage(of: id, from: place)
+        }
+        if let store = store as? any OutputStagingStore {
+          try await mappingStoreErrors(await store.stage(page.pieces, of: job.transfer))
+        } else {
+          jobs[index].pieces += page.pieces
+        }
+        if page.completes { jobs[index].pieces.removeFirst() }
+        next = page.next
+      }
+    }
+    return jobs
   }
 
   // MARK: Decisions

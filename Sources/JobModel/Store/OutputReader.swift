@@ -1,0 +1,99 @@
+extension JobStore {
+  /// Reads a range of an attempt's output, and no more of its pieces than that takes.
+  /// - Parameter pending: the pieces of a running attempt that may not be stored yet. They replace the stored ones from
+  ///   the number `first` on.
+  package func read(
+    _ request: OutputRequest, of record: JobRecord, attempt: Int, isFinal: Bool,
+    pending: (first: Int, pieces: [OutputPiece])? = nil
+  ) async throws(JobStoreError) -> OutputPart {
+    guard let store = self as? any PagedOutputStore else {
+      return request.part(of: try await output(record.job.id, attempt: attempt), attempt: attempt, isFinal: isFinal)
+    }
+    var record = record
+    for _ in 0..<5 {
+      var outlines: [PieceOutline] = []
+      switch try await store.storedOutput(of: record, attempt: attempt) {
+      case .whole(let output): if pending == nil { return request.part(of: output, attempt: attempt, isFinal: isFinal) }
+      case .pieces(let stored): outlines = stored
+      }
+      if let pending {
+        outlines = outlines.filter { $0.piece.number < pending.first } + pending.pieces.map { PieceOutline($0) }
+      }
+      var reader = OutputReader(store: store, id: record.job.id, attempt: attempt, outlines: outlines)
+      if let stdout = try await reader.read(request, isStderr: false, isFinal: isFinal),
+        let stderr = try await reader.read(request, isStderr: true, isFinal: isFinal)
+      {
+        return OutputPart(attempt: attempt, isFinal: isFinal, stdout: stdout, stderr: stderr)
+      }
+      record = try await self.record(record.job.id)
+    }
+    throw .unavailable("the job's output keeps being replaced")
+  }
+}
+
+/// Reads ranges of an output that is stored in pieces. Its methods return `nil` if a piece no longer fits its outline.
+private struct OutputReader {
+  let store: any PagedOutputStore
+  let id: JobID
+  let attempt: Int
+  let outlines: [PieceOutline]
+  /// The page that was read last, by piece number.
+  var page: [Int: JobOutput] = [:]
+
+  mutating func read(_ request: OutputRequest, isStderr: Bool, isFinal: Bool) async throws(JobStoreError)
+    -> OutputPart.Stream?
+  {
+    guard let offset = isStderr ? request.stderr : request.stdout else { return OutputPart.Stream() }
+    var shape = StreamShape()
+    for outline in outlines {
+      let output = outline.piece.output
+      shape.count += outline.size(isStderr)
+      shape.dropped += isStderr ? output.stderrDropped : output.stdoutDropped
+      shape.end += isStderr ? output.stderrTailBytes : output.stdoutTailBytes
+    }
+    var lines = request.tail.map { LastLines($0, of: shape.count) }
+    for index in outlines.indices.reversed() where lines?.isFound == false {
+      guard let bytes = try await bytes(at: index, isStderr, ahead: nil) else { return nil }
+      lines?.prepend(bytes)
+    }
+    var (stream, range) = request.locate(in: shape, from: offset, lines: lines, attempt: attempt, isFinal: isFinal)
+    var start = 0
+    for index in outlines.indices where start < range.upperBound {
+      let end = start + outlines[index].size(isStderr)
+      let wanted = range.clamped(to: start..<end)
+      if !wanted.isEmpty {
+        guard let bytes = try await bytes(at: index, isStderr, ahead: range.upperBound - start) else { return nil }
+        stream.bytes += bytes[(wanted.lowerBound - start)..<(wanted.upperBound - start)]
+      }
+      start = end
+    }
+    return stream
+  }
+
+  /// - Parameter ahead: how many bytes from this piece on will be needed; `nil` when reading backwards.
+  private mutating func bytes(at index: Int, _ isStderr: Bool, ahead: Int?) async throws(JobStoreError) -> [UInt8]? {
+    let outline = outlines[index]
+    func fitting(_ output: JobOutput?) -> [UInt8]? {
+      let bytes = isStderr ? output?.stderr : output?.stdout
+      return bytes?.count == outline.size(isStderr) ? bytes : nil
+    }
+    if let bytes = fitting(outline.piece.output) ?? fitting(page[outline.piece.number]) { return bytes }
+    var (first, size) = (index, outline.bothSizes)
+    while ahead == nil, first > 0, size < OutputPage.bytes, index - first + 1 < OutputPage.maximumPieces {
+      first -= 1
+      size += outlines[first].bothSizes
+    }
+    page = [:]
+    let place = PiecePlace(attempt: attempt, number: outlines[first].piece.number)
+    for found in try await store.outputPage(of: id, from: place, bytes: ahead ?? size).pieces
+    where found.attempt == attempt {
+      page[found.piece.number] = found.piece.output
+    }
+    return fitting(page[outline.piece.number])
+  }
+}
+
+extension PieceOutline {
+  fileprivate func size(_ isStderr: Bool) -> Int { isStderr ? stderrBytes : stdoutBytes }
+  fileprivate var bothSizes: Int { stdoutBytes + stderrBytes }
+}
