@@ -100,7 +100,7 @@ struct EverydayCommandTests {
       hero job run -r r --file /dev/stdin <data
       while read -r line; do hero job run -r r "$line"; done <data
       """#)
-    #expect(output == "warning: standard input is not passed to the job; put the data in the payload or in --env\n")
+    #expect(output == "warning: standard input is not passed to the job; pass it with --stdin -\n")
   }
 
   @Test func `scripts saved on Windows run, and data stays exact`() async throws {

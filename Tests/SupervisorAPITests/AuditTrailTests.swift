@@ -54,6 +54,8 @@ struct AuditTrailTests {
       _ = try await node.call("job.start", ["secret": "second-user-key-41", "job_id": "j"])
       _ = try await node.call("job.result", ["j"])
       _ = try await node.run(job("e", "payload-77", executor: "echo"))
+      _ = try await node.call("files.commit", ["secret": .string(Key.user), "runner": "r", "files": []])
+      _ = try await node.error("files.get", ["job_id": "e", "chunks": ["a"]])
       _ = try await node.error("job.stop", node.secret(job: "j"))
       _ = try await node.error("job.start", node.secret(job: "nobody"))
       _ = try await node.call("job.delete", node.secret(job: "j"))
@@ -101,7 +103,8 @@ struct AuditTrailTests {
         ("webhook.list", []),
         ("rpc.discover", []), ("node.status", ["n1"]), ("token.list", ["secret": .string(Key.admin)]),
         ("secret.list", ["secret": .string(Key.admin)]), ("key.list", ["secret": .string(Key.admin)]),
-        ("key.current", []),
+        ("key.current", []), ("node.features", []), ("job.artifacts", ["e"]),
+        ("files.put", ["secret": .string(Key.user), "runner": "r", "chunks": ["YQ=="]]),
       ]
       for (method, params) in reading { _ = try await node.call(method, params) }
       let lines = record.take()
@@ -110,7 +113,8 @@ struct AuditTrailTests {
           "register key 1 register_runner runner=x queue=q2: ok", "no key stop_runner runner=x: ok",
           "no key start_runner runner=x: ok", "no key start_all: ok", "no key stop_all: ok", "no key start_all: ok",
           "user key 1 jobs.create runner=r job=j: ok", "user key 2 job.start job=j: ok",
-          "user key 1 job.run runner=r job=e: accepted", "user key 1 job.stop job=j: -32003",
+          "user key 1 job.run runner=r job=e: accepted", "user key 1 files.commit runner=r: ok",
+          "user key 1 job.stop job=j: -32003",
           "user key 1 job.start job=nobody: -32002", "user key 1 job.delete job=j: ok",
           "user key 1 job.retry job=j: -32002",
           "no key remove_runner runner=x: ok", "no key remove_runner runner=x: -32002",
@@ -131,7 +135,7 @@ struct AuditTrailTests {
           "user key 1 schedule.create schedule=s: ok",
         ] + ofSchedules.map { "user key 1 \($0) schedule=s: ok" })
       // All methods were called, so that a new one that changes something is not forgotten.
-      let called = Set(reading.map(\.0) + ["schedule.get"]).union(
+      let called = Set(reading.map(\.0) + ["schedule.get", "files.get"]).union(
         lines.compactMap { $0.firstMatch(of: #/ key(?: \d)? ([a-z_.]+)/#)?.1 }.map(String.init))
       let all = SupervisorAPI.openRPCDocument["methods"]?.arrayValue?.compactMap { $0["name"]?.stringValue } ?? []
       // Subscriptions need a WebSocket; workers have a test of their own.

@@ -3,6 +3,7 @@ import EventLoop
 import ExactText
 import Foundation
 import Gossip
+import JobFiles
 import Synchronization
 import Testing
 
@@ -134,6 +135,7 @@ import Testing
     try await peer.returning([status]) { try await node.statuses() }
     try await peer.returning([minute]) { try await node.history() }
     try await callClusterWork(node, peer)
+    try await callFiles(node, peer)
     try await peer.returning([webhook]) { try await node.webhooks() }
     try await peer.returning([ended]) { try await node.endedJobs(of: [runner]) }
     try await peer.returning([runner]) { try await node.configuredRunners() }
@@ -230,6 +232,23 @@ import Testing
       try await node.output(id, of: scope, range)
     }
   }
+}
+
+private func callFiles(_ node: NodeSupervisor, _ peer: PeerCallTests.Recorder) async throws {
+  let (runner, job) = (RunnerName(trusted: "r"), JobID(trusted: "j"))
+  let set = FileSet([FileEntry(path: "a/b", kind: .executable, size: 1, chunks: ["c"])], of: runner)
+  var attachments = JobAttachments()
+  (attachments.arguments, attachments.inputs, attachments.inputRunners) = (["", "a b"], set.id, [runner])
+  let state = JobFileState(
+    node: NodeName(trusted: "n"), runner: runner, status: .running, attempt: 2, lease: 3, attachments: attachments,
+    artifacts: "s")
+  try await node.putChunks([WireBytes([1])], for: runner)
+  try await peer.returning(["c"]) { try await node.commitFiles(set) }
+  try await node.attachFiles(set.id, to: job, attempt: 2)
+  try await peer.returning(Optional(set)) { try await node.fileSet(set.id) }
+  try await peer.returning(Optional(set)) { try await node.gatherFiles(set.id, of: runner) }
+  try await peer.returning([WireBytes([1])]) { try await node.chunks(["c"], ofSet: set.id) }
+  try await peer.returning(state) { try await node.fileState(job, of: .all) }
 }
 
 private func callClusterWork(_ node: NodeSupervisor, _ peer: PeerCallTests.Recorder) async throws {

@@ -1,5 +1,7 @@
 """Features of a job's identity, attempts and outcome."""
 
+import base64
+import hashlib
 import os
 
 from live_nodes import wait_for
@@ -160,3 +162,21 @@ class Webhooks(Feature):
     def check(self):
         self.scene.receiver.is_up = True
         wait_for("the delivery", lambda: (self.id("job"), 204) in self.scene.receiver.requests)
+
+
+class Files(Feature):
+    title = "Arguments, inputs and artifacts"
+
+    def arrange(self):
+        self.complete("first", payload="printf output; printf artifact >a", artifacts=["a"])
+        self.call("files.put", runner=self.runner, chunks=[base64.b64encode(b"input").decode()])
+        entry = {"path": "i", "size": 5, "chunks": [hashlib.sha256(b"input").hexdigest()]}
+        files = self.call("files.commit", runner=self.runner, files=[entry])["id"]
+        self.call("runner.pause", name=self.runner)
+        fields = {"inputs": files, "stdin": files, "input_from": {"f": self.id("first")}}
+        self.submit("second", payload='paste "$@"', args=["-", "i", "f/stdout", "f/artifacts/a"], **fields)
+
+    def check(self):
+        self.call("runner.resume", name=self.runner)
+        self.wait("second")
+        assert self.get("second")["result"] == {"success": "input\tinput\toutput\tartifact\n"}
