@@ -67,6 +67,19 @@ class Retries(Feature):
         assert self.call("job.logs", job_id=self.id("job"), attempt=1)["data"] == "tried\n"
 
 
+class LargeLogs(Feature):
+    title = "Large logs and resource usage"
+
+    def arrange(self):
+        self.complete("job", payload="seq -f %0999.0f 1100 >&2")
+        [self.attempt] = self.get("job")["attempts"]
+
+    def check(self):
+        end = self.call("job.logs", job_id=self.id("job"), stream="stderr", tail=1)
+        assert (int(end["data"]), end["offset"], end["dropped"]) == (1100, 1_100_000, 0)
+        assert self.get("job")["attempts"] == [self.attempt] and self.attempt["peak_memory_bytes"] > 0
+
+
 class Leases(Feature):
     title = "Worker leases"
     settings, is_busy = {"workers": "remote", "lease_seconds": 600}, True

@@ -34,7 +34,7 @@ class Scene:
             "runner": "webhooks",
             "allow_private": True,
         }
-        jobs = {"drain_seconds": 0, "max_running_per_caller": CALLER_LIMIT}
+        jobs = {"drain_seconds": 0, "max_output_bytes": 2 << 20, "max_running_per_caller": CALLER_LIMIT}
         config = {"webhooks": [webhook], "jobs": jobs, "secrets": {"keys": ["ab" * 32]}}
         self.cluster = Cluster(sandbox, self.new_store(), config=config)
         self.owner = self.cluster.nodes[0]
