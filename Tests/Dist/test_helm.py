@@ -58,7 +58,7 @@ def test_pods_drain_and_are_disposable(helm, engine, binary, tmp_path, scheme):
     run(binary, "cluster", "certs", "issue", "api", "--authority", ca, *(f"--ip={address}" for address in addresses))
     files = {
         "keys": {
-            "admin-key": key, "cluster-key": secrets.token_hex(32),
+            "admin-key": key, "cluster-key": secrets.token_hex(32), "secrets-key": secrets.token_hex(32),
             "postgres-url": f"postgresql://hero:{password}@db/hero",
         },
         "tls": {"tls.crt": (ca / "api.pem").read_text(), "tls.key": (ca / "api.key").read_text()},

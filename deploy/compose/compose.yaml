@@ -22,6 +22,7 @@ x-node: &node
     HERO_CONFIG: /etc/hero-supervisor/hero.json
     HERO_SECRET: ${ADMIN_KEY:?run ./make-secrets}
     CLUSTER_KEY: ${CLUSTER_KEY:?run ./make-secrets}
+    SECRETS_KEY: ${SECRETS_KEY:?run ./make-secrets}
     PGPASSWORD: ${POSTGRES_PASSWORD:?run ./make-secrets}
 
 services:

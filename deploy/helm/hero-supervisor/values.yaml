@@ -6,7 +6,7 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# Required: a Secret with the keys admin-key, cluster-key and postgres-url.
+# Required: a Secret with the keys admin-key, cluster-key, secrets-key and postgres-url.
 existingSecret: ""
 # A kubernetes.io/tls Secret. With it, the API accepts only HTTPS.
 tlsSecret: ""

@@ -24,6 +24,8 @@ cluster:
   listen: 0.0.0.0:7946
   seeds: ["{{ .Release.Name }}-seeds:7946"]
   keys: ["file:/etc/hero-supervisor/secrets/cluster-key"]
+secrets:
+  keys: ["file:/etc/hero-supervisor/secrets/secrets-key"]
 store:
   postgres:
     url: file:/etc/hero-supervisor/secrets/postgres-url

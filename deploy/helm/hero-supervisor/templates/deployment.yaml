@@ -1,5 +1,5 @@
 {{- $repository := required "set image.repository to the image that you built from deploy/Dockerfile" .Values.image.repository }}
-{{- $secret := required "set existingSecret to a Secret with admin-key, cluster-key and postgres-url" .Values.existingSecret }}
+{{- $secret := required "set existingSecret to a Secret with admin-key, cluster-key, secrets-key and postgres-url" .Values.existingSecret }}
 {{- $scheme := empty .Values.tlsSecret | ternary "HTTP" "HTTPS" -}}
 apiVersion: apps/v1
 kind: Deployment
