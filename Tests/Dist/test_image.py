@@ -32,7 +32,7 @@ def test_reaps_orphans(engine):
 def test_drains_and_a_new_container_has_the_result(engine):
     node = start(engine, "--env=HERO_JOBS_DRAIN_SECONDS=600", product_image())
     gate = "/var/lib/hero-supervisor/gate"
-    node.hero("job", "create", "--runner=default", "--id=a", f"until [ -e {gate} ]; do sleep 0.2; done; echo $HERO_NODE")
+    node.hero("job", "create", "--runner=default", "--id=a", f"until [ -e {gate} ]; do sleep 1; done; echo $HERO_NODE")
     node.hero("job", "start", "a")
     wait_for("the job to start", lambda: "running" in node.hero("job", "status", "a"))
     node.signal("TERM")

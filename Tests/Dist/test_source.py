@@ -41,7 +41,7 @@ def test_builds_and_serves_http(engine, sources):
         build_host(), "sleep", "infinity", network=f"ns:/proc/{os.getpid()}/ns/net",
     )
     for product in ("hero-launcher", "hero-supervisor"):
-        print(host.run("scripts/compile", "--product", product))
+        host.run("scripts/compile", "--product", product)
     program = ".build/debug/hero-supervisor"
     assert "libllhttp.so.9" in host.run("ldd", program)
     run("podman", "exec", "--detach", host.name, program, "node", "--api=127.0.0.1:18082")
