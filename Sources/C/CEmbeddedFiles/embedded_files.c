@@ -12,6 +12,12 @@ static const unsigned char actions_js[] = {
 static const unsigned char app_js[] = {
 #embed "../../Dashboard/Page/app.js"
 };
+static const unsigned char artifacts_js[] = {
+#embed "../../Dashboard/Page/artifacts.js"
+};
+static const unsigned char colours_js[] = {
+#embed "../../Dashboard/Page/colours.js"
+};
 static const unsigned char connection_js[] = {
 #embed "../../Dashboard/Page/connection.js"
 };
@@ -21,14 +27,26 @@ static const unsigned char dialog_js[] = {
 static const unsigned char dom_js[] = {
 #embed "../../Dashboard/Page/dom.js"
 };
+static const unsigned char download_js[] = {
+#embed "../../Dashboard/Page/download.js"
+};
 static const unsigned char events_js[] = {
 #embed "../../Dashboard/Page/events.js"
 };
 static const unsigned char feed_js[] = {
 #embed "../../Dashboard/Page/feed.js"
 };
+static const unsigned char finder_js[] = {
+#embed "../../Dashboard/Page/finder.js"
+};
 static const unsigned char format_js[] = {
 #embed "../../Dashboard/Page/format.js"
+};
+static const unsigned char graph_js[] = {
+#embed "../../Dashboard/Page/graph.js"
+};
+static const unsigned char group_js[] = {
+#embed "../../Dashboard/Page/group.js"
 };
 static const unsigned char icon_svg[] = {
 #embed "../../Dashboard/Page/icon.svg"
@@ -42,6 +60,9 @@ static const unsigned char job_js[] = {
 static const unsigned char jobfields_js[] = {
 #embed "../../Dashboard/Page/jobfields.js"
 };
+static const unsigned char jobfilters_js[] = {
+#embed "../../Dashboard/Page/jobfilters.js"
+};
 static const unsigned char jobform_js[] = {
 #embed "../../Dashboard/Page/jobform.js"
 };
@@ -51,14 +72,14 @@ static const unsigned char jobs_js[] = {
 static const unsigned char keys_js[] = {
 #embed "../../Dashboard/Page/keys.js"
 };
+static const unsigned char login_js[] = {
+#embed "../../Dashboard/Page/login.js"
+};
 static const unsigned char nodes_js[] = {
 #embed "../../Dashboard/Page/nodes.js"
 };
 static const unsigned char options_js[] = {
 #embed "../../Dashboard/Page/options.js"
-};
-static const unsigned char finder_js[] = {
-#embed "../../Dashboard/Page/finder.js"
 };
 static const unsigned char output_js[] = {
 #embed "../../Dashboard/Page/output.js"
@@ -99,8 +120,17 @@ static const unsigned char session_js[] = {
 static const unsigned char style_css[] = {
 #embed "../../Dashboard/Page/style.css"
 };
+static const unsigned char terminal_js[] = {
+#embed "../../Dashboard/Page/terminal.js"
+};
+static const unsigned char totals_js[] = {
+#embed "../../Dashboard/Page/totals.js"
+};
 static const unsigned char webhooks_js[] = {
 #embed "../../Dashboard/Page/webhooks.js"
+};
+static const unsigned char workers_js[] = {
+#embed "../../Dashboard/Page/workers.js"
 };
 
 #define FILE(name, bytes) {name, bytes, sizeof(bytes)}
@@ -114,22 +144,29 @@ const struct hero_embedded_file *hero_dashboard_files(void) {
   static const struct hero_embedded_file files[] = {
     FILE("actions.js", actions_js),
     FILE("app.js", app_js),
+    FILE("artifacts.js", artifacts_js),
+    FILE("colours.js", colours_js),
     FILE("connection.js", connection_js),
     FILE("dialog.js", dialog_js),
     FILE("dom.js", dom_js),
+    FILE("download.js", download_js),
     FILE("events.js", events_js),
     FILE("feed.js", feed_js),
+    FILE("finder.js", finder_js),
     FILE("format.js", format_js),
+    FILE("graph.js", graph_js),
+    FILE("group.js", group_js),
     FILE("icon.svg", icon_svg),
     FILE("index.html", index_html),
     FILE("job.js", job_js),
     FILE("jobfields.js", jobfields_js),
+    FILE("jobfilters.js", jobfilters_js),
     FILE("jobform.js", jobform_js),
     FILE("jobs.js", jobs_js),
     FILE("keys.js", keys_js),
+    FILE("login.js", login_js),
     FILE("nodes.js", nodes_js),
     FILE("options.js", options_js),
-    FILE("finder.js", finder_js),
     FILE("output.js", output_js),
     FILE("overview.js", overview_js),
     FILE("plots.js", plots_js),
@@ -143,7 +180,10 @@ const struct hero_embedded_file *hero_dashboard_files(void) {
     FILE("selection.js", selection_js),
     FILE("session.js", session_js),
     FILE("style.css", style_css),
+    FILE("terminal.js", terminal_js),
+    FILE("totals.js", totals_js),
     FILE("webhooks.js", webhooks_js),
+    FILE("workers.js", workers_js),
     {NULL, NULL, 0},
   };
   return files;

@@ -1,12 +1,10 @@
 // User actions. Each reports its outcome, and is hidden once the node has rejected it as unauthorized.
 
-import {connection} from "./connection.js";
+import {connection, UNAUTHORIZED} from "./connection.js";
 import {ask, notify} from "./dialog.js";
 import {h} from "./dom.js";
 import {count} from "./format.js";
 import {session} from "./session.js";
-
-const UNAUTHORIZED = -32001;
 
 /**
  * Calls a method and shows the outcome. Returns whether it succeeded.

@@ -13,23 +13,29 @@ import * as job from "./job.js";
 import * as jobform from "./jobform.js";
 import * as jobs from "./jobs.js";
 import * as keys from "./keys.js";
+import {watchLogin} from "./login.js";
 import * as overview from "./overview.js";
 import {currentRoute} from "./route.js";
 import * as runners from "./runners.js";
 import * as scheduleform from "./scheduleform.js";
 import * as schedules from "./schedules.js";
 import {session} from "./session.js";
+import * as workers from "./workers.js";
 
-const views = {overview, runners, jobs, job, new: jobform, schedules, newschedule: scheduleform, events, keys};
+const views = {
+  overview, runners, workers, jobs, job, new: jobform, schedules, newschedule: scheduleform, schedule: scheduleform, events, keys,
+};
 const titles = {
-  overview: "Overview", runners: "Runners", jobs: "Jobs", schedules: "Schedules", events: "Events", keys: "Access",
+  overview: "Overview", runners: "Runners", workers: "Workers", jobs: "Jobs", schedules: "Schedules", events: "Events",
+  keys: "Access",
 };
 /** What the key must allow for a view to be offered. */
 const needs = {
   runners: "get_all_runner_status", jobs: "jobs.query", schedules: "schedule.list", events: "jobs.query",
+  workers: "jobs.query",
 };
 /** The navigation entry of each view that has none of its own. */
-const parents = {job: "jobs", new: "jobs", newschedule: "schedules"};
+const parents = {job: "jobs", new: "jobs", newschedule: "schedules", schedule: "schedules"};
 
 const main = document.getElementById("main");
 const lost = document.getElementById("lost");
@@ -77,11 +83,35 @@ function showFrame({view, name}) {
   document.getElementById("account").replaceChildren(...(logInOrOut ? [logInOrOut] : []));
 }
 
-async function logOut() {
-  await session.logOut();
-  showView();
+/** Removes the user's data from the page, which must not wait for a node. */
+function clearView() {
+  ending.abort();
+  for (const dialog of document.querySelectorAll("dialog")) dialog.close();
+  main.replaceChildren();
 }
 
+/** Continues without a key. */
+function leave(warning) {
+  clearView();
+  session.disconnect();
+  isKnown = false;
+  showView();
+  if (warning) notify(warning, true);
+}
+
+async function logOut() {
+  clearView();
+  leave(await session.logOut());
+}
+
+connection.addEventListener("refused", async () => {
+  if (await session.hasEnded()) leave("Your login has ended, or its key is no longer valid. Log in again.");
+});
+watchLogin(async () => {
+  clearView();
+  await session.resume();
+  isKnown = false;
+});
 connection.addEventListener("lost", () => {
   if (!lost.hidden && !connection.substitute) return;
   const others = session.others.map(member => [" ", nodeLink(member.api, member.name)]);
@@ -100,9 +130,10 @@ connection.addEventListener("open", async () => {
   }
   if (isKnown) return;
   try {
-    await session.identifyWithoutKey();
+    await session.identifyIfAllowed();
     isKnown = true;
-    showView({keepsFocus: true});
+    // The user may already be typing into the login form.
+    if (session.holder || !main.querySelector("form.login")) showView({keepsFocus: true});
   } catch (error) {
     // A lost connection is tried again.
     if (!(error instanceof ConnectionLost)) notify(error.message, true);
@@ -112,4 +143,12 @@ addEventListener("online", () => { if (!connection.isOpen) connection.open(); })
 addEventListener("hashchange", () => showView());
 addEventListener("session", () => showView());
 
-connection.open("");
+// A submitted login identifies the user itself.
+main.addEventListener("submit", event => { isKnown ||= event.target.matches(".login"); });
+// Following this link would replace the route.
+document.querySelector(".skip").addEventListener("click", event => {
+  event.preventDefault();
+  main.focus();
+});
+
+session.resume();

@@ -13,12 +13,14 @@ export class CallError extends Error {
 /** The connection ended before the answer came. The call may have been carried out. */
 export class ConnectionLost extends Error {}
 
+export const UNAUTHORIZED = -32001;
+
 const LONGEST_PAUSE_MS = 8000;
 /** How often the node is tried before others. */
 const OWN_TRIES = 2;
 const HOME = `${location.protocol === "https:" ? "wss" : "ws"}://${location.host}`;
 
-/** Sends "open" and "lost" as events. */
+/** Sends "open", "lost" and, after an authorization error, "refused" as events. */
 class Connection extends EventTarget {
   /** The total bytes received, by which `keepFresh` throttles polling. */
   received = 0;
@@ -88,6 +90,7 @@ class Connection extends EventTarget {
   #receive(text) {
     this.received += text.length;
     const message = JSON.parse(text);
+    if ((message.error ?? message.params?.error)?.code === UNAUTHORIZED) this.dispatchEvent(new Event("refused"));
     if (message.method) {
       const {subscription, result, error} = message.params;
       const listener = this.#listeners.get(subscription);

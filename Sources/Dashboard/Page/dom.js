@@ -12,6 +12,15 @@ export function h(tag, attributes = {}, ...children) {
   return element;
 }
 
+/** An SVG element, with an optional tooltip. */
+export function shape(tag, attributes, title) {
+  const element = document.createElementNS("http://www.w3.org/2000/svg", tag);
+  for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, value);
+  if (title) element.append(shape("title", {}));
+  if (title) element.firstChild.textContent = title;
+  return element;
+}
+
 const shown = new WeakMap();
 
 // A press is no click if its element is replaced or moved before the release, so lists wait for that. Not for longer than
@@ -79,7 +88,22 @@ function remember(element, key, text) {
   return element;
 }
 
-const focusables = element => [...element.querySelectorAll("a, button, input, select, textarea")];
+const focusables = element => [element, ...element.querySelectorAll("a, button, input, select, textarea")];
+
+/** A list of class `name` that shows its first `limit` items, and the others on request. */
+export function shortList(name, limit, keyOf, render) {
+  const [first, rest, summary] = [h("ul", {class: name}), h("ul", {class: name}), h("summary")];
+  const more = h("details", {hidden: true}, summary, rest);
+  return {
+    element: h("div", {}, first, more),
+    show(items) {
+      showList(first, items.slice(0, limit), keyOf, render);
+      showList(rest, items.slice(limit), keyOf, render);
+      more.hidden = items.length <= limit;
+      summary.textContent = `${items.length - limit} more`;
+    },
+  };
+}
 
 /**
  * A table whose rows are given later, to `showList` with its `tBodies[0]`.

@@ -1,9 +1,8 @@
 // Events of jobs and changes of the cluster as they come.
 
-import {CallError, connection} from "./connection.js";
+import {CallError, connection, UNAUTHORIZED} from "./connection.js";
 
 const TOO_OLD = -32003;
-const UNAUTHORIZED = -32001;
 /** Events that arrive within this window are rendered as one batch. */
 const GATHERING_MS = 250;
 

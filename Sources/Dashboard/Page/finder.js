@@ -31,7 +31,7 @@ export class Finder {
     const range = places[this.#last]();
     // Highlight, because a selection would steal the focus. Browsers before 2025 may only scroll to the match.
     CSS.highlights?.set("found", new Highlight(range));
-    const place = range.getBoundingClientRect();
+    const place = [...range.getClientRects()].at(-1);
     const box = this.#text.getBoundingClientRect();
     this.#text.scrollTop += place.top - box.top - box.height / 2;
     this.#place.textContent = `${this.#last + 1} of ${places.length}`;
@@ -40,20 +40,24 @@ export class Finder {
 
 /** Returns, for each match in `element`, a function that creates its Range. */
 function placesIn(element, words) {
-  // A new line of output is a text node of its own; words may reach over several.
-  element.normalize();
-  const node = element.firstChild;
-  const data = node?.data ?? "";
+  const data = element.textContent;
   // Lowercasing lengthens a few letters, which would shift the offsets of later matches.
   const text = data.toLowerCase().length === data.length ? data.toLowerCase() : data;
   const places = [];
   for (let start = text.indexOf(words); start >= 0; start = text.indexOf(words, start + words.length)) {
     places.push(() => {
       const range = document.createRange();
-      range.setStart(node, start);
-      range.setEnd(node, start + words.length);
+      range.setStart(...pointAt(element, start));
+      range.setEnd(...pointAt(element, start + words.length));
       return range;
     });
   }
   return places;
+}
+
+/** The text node and the offset in it of a position in an element's text. A match can span several colours. */
+function pointAt(element, offset) {
+  const nodes = document.createTreeWalker(element, NodeFilter.SHOW_TEXT);
+  while (offset > nodes.nextNode().length) offset -= nodes.currentNode.length;
+  return [nodes.currentNode, offset];
 }

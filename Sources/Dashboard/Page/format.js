@@ -1,6 +1,7 @@
 // How times, states and reasons are written.
 
 import {h} from "./dom.js";
+import {plainText} from "./terminal.js";
 
 /** A relative time that `tick` updates, with the exact time as its tooltip. */
 export function ago(at) {
@@ -54,11 +55,31 @@ export const state = name => h("span", {class: `state ${name}`}, name);
 
 /** The first line of a reason, for lists. */
 export function firstLine(text = "") {
-  const lines = text.split("\n").filter(line => line.trim());
+  const lines = plainText(text).split("\n").filter(line => line.trim());
   return lines.length > 1 ? `${lines[0]} … ${lines.at(-1)}` : lines[0] ?? "";
 }
 
-export const jobLink = id => h("a", {href: `#/job/${encodeURIComponent(id)}`, class: "id"}, id);
+export const jobAddress = id => `#/job/${encodeURIComponent(id)}`;
+
+export const jobLink = id => h("a", {href: jobAddress(id), class: "id"}, id);
+
+/** The table cell of a command or task name. */
+export const command = text => h("td", {class: "command"}, h("code", {class: "line", title: text}, text));
+
+/** A number with thousands separators. */
+export const digits = number => number.toLocaleString("en");
+
+/** A number of bytes in a suitable unit. */
+export function size(bytes) {
+  const power = [4, 3, 2, 1].find(each => bytes >= 1024 ** each);
+  return power ? `${(bytes / 1024 ** power).toFixed(1)} ${" KMGT"[power]}iB` : count(bytes, "byte");
+}
+
+/** A time as the value of a `datetime-local` input; empty if it is missing or invalid. */
+export function localTime(at) {
+  const time = new Date(at);
+  return new Date(time - time.getTimezoneOffset() * 60000).toJSON()?.slice(0, 16) ?? "";
+}
 
 /** A member's own dashboard. What members say of themselves is checked before it becomes a link. */
 export function nodeLink(api, text = api) {

@@ -1,15 +1,18 @@
 // One job: what it is, how it ended or why it waits, its output, and what can be done with it.
 
 import {actionButton, deleteJob, perform, retryJob, stopJob} from "./actions.js";
+import {describeArtifacts} from "./artifacts.js";
 import {connection} from "./connection.js";
 import {cell, h, showList, table} from "./dom.js";
 import {follow} from "./feed.js";
-import {ago, state, took} from "./format.js";
+import {ago, firstLine, size, span, state, took} from "./format.js";
+import {isGrouped, showGroup} from "./group.js";
 import {Output} from "./output.js";
 import {describeOptions, isTimed, timedStart} from "./options.js";
 import {keepFresh} from "./refresh.js";
 import {address} from "./route.js";
 import {session} from "./session.js";
+import {plainText} from "./terminal.js";
 
 const ENDED = ["completed", "failed", "timeout"];
 
@@ -21,13 +24,15 @@ export function show(main, {name: id}, signal, report) {
   const buttons = h("p", {class: "actions"});
   const output = new Output(id, signal);
   const details = h("section", {"aria-label": "Details"});
-  const attempts = table("Attempts", ["Attempt", "Node", "Outcome", "Reason", "Started", "Duration"]);
+  const attempts = table("Attempts", ["Attempt", "Ran on", "Outcome", "Reason", "Started", "Duration", "CPU time", "Peak memory"]);
+  const [group, artifacts] = [h("div"), h("div")];
   const timeline = h("ol", {class: "events"});
   main.append(h("h1", {class: "id"}, id), h("p", {class: "summary"}, status, " ", summary), reason, buttons,
-    output.element, details, h("h2", {}, "Attempts"), attempts, h("h2", {}, "Timeline"), timeline);
+    group, output.element, artifacts, h("h2", {}, "Attempts"), attempts, details, h("h2", {}, "Timeline"), timeline);
 
   let shown = "";
   let runner;
+  let refreshGroup;
   const refresh = keepFresh(async () => {
     const [job, history] = await Promise.all([connection.call("job.get", [id]), connection.call("job.history", [id])]);
     // The runner may have been removed, or be unreachable.
@@ -39,11 +44,12 @@ export function show(main, {name: id}, signal, report) {
     const pace = ENDED.includes(job.status) ? "final" : "changing";
     const text = JSON.stringify([job, history]);
     if (text === shown) return pace;
-    shown = text;
+    refreshGroup?.();
+    if (isGrouped(job)) refreshGroup ??= showGroup(group, {context: job.context_id, current: id, changed: refresh}, signal, report);
     // The summary already shows the start time, in the user's local time.
     const isTold = isTimed(job) && job.waiting?.endsWith(job.not_before);
     const words = job.result?.error ?? (isTold ? "" : job.waiting ?? "");
-    reason.textContent = words;
+    reason.textContent = plainText(words);
     reason.hidden = !words;
     reason.className = ENDED.includes(job.status) ? "reason error" : "reason";
     showList(buttons, [{status: job.status, isTimed: isTimed(job)}], () => "actions", state =>
@@ -51,6 +57,8 @@ export function show(main, {name: id}, signal, report) {
     details.replaceChildren(...describe(job, runner));
     showList(attempts.tBodies[0], job.attempts, attempt => attempt.attempt, attemptRow);
     showList(timeline, history, step => JSON.stringify(step), stepItem);
+    artifacts.replaceChildren(...await describeArtifacts(job, ENDED.includes(job.status)));
+    shown = text;
     return pace;
   }, signal, error => {
     report(error);
@@ -59,16 +67,19 @@ export function show(main, {name: id}, signal, report) {
   follow({job: id}, 1, signal, news => { if (news.length) refresh(); });
 }
 
+const executedBy = ({node, worker}) => worker ? `worker ${worker}` : node;
+
 function summarize(job) {
+  const place = executedBy(job.attempts.at(-1) ?? job);
   const when = {
     created: ["Created ", ago(job.created_at), ", not started."],
     queued: isTimed(job)
       ? [job.attempt ? "Retrying: " : "Scheduled: ", ...timedStart(job), ` (${new Date(job.not_before).toLocaleString()}).`]
       : ["Last updated ", ago(job.updated_at), "."],
-    running: [`for ${took(job.started_at)} on ${job.node}.`],
+    running: [`for ${took(job.started_at)} on ${place}.`],
   }[job.status] ?? [
     "Ended ", ago(job.completed_at), job.started_at ? ` after ${took(job.started_at, job.completed_at)}` : "",
-    ` on ${job.node}.`,
+    ` on ${place}.`,
   ];
   return [...when, job.attempt > 1 ? ` Attempt ${job.attempt}.` : ""];
 }
@@ -123,9 +134,13 @@ function describe(job, runner) {
 const longText = (title, text) => [h("h3", {}, title), h("pre", {tabindex: "0", "aria-label": title}, text)];
 
 const attemptRow = attempt => h("tr", {},
-  h("th", {scope: "row"}, attempt.attempt), cell("on", attempt.node), cell("", state(attempt.outcome ?? "running")),
-  h("td", {class: "reason"}, attempt.reason ?? ""), cell("", ago(attempt.started_at)),
-  cell("took", took(attempt.started_at, attempt.ended_at)));
+  h("th", {scope: "row"}, attempt.attempt), cell("on", executedBy(attempt)), cell("", state(attempt.outcome ?? "running")),
+  h("td", {class: "reason", title: attempt.reason && plainText(attempt.reason)}, firstLine(attempt.reason ?? "")), cell("", ago(attempt.started_at)),
+  cell("took", took(attempt.started_at, attempt.ended_at)),
+  cell("CPU", attempt.cpu_seconds !== undefined && cpuTime(attempt.cpu_seconds)),
+  cell("memory", attempt.peak_memory_bytes !== undefined && size(attempt.peak_memory_bytes)));
+
+const cpuTime = seconds => seconds < 1 ? `${Math.round(seconds * 1000)} ms` : span(seconds);
 
 const stepItem = step => h("li", {class: step.event.replace(".", " ")},
-  ago(step.at), ` ${step.event.slice(4)} on ${step.node}`, step.by && ` by ${step.by}`, step.reason && h("span", {class: "reason"}, ` ${step.reason}`));
+  ago(step.at), ` ${step.event.slice(4)} on ${step.node}`, step.by && ` by ${step.by}`, step.reason && h("span", {class: "reason"}, ` ${plainText(step.reason)}`));

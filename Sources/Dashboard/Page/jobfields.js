@@ -26,7 +26,7 @@ export function jobFields(job, runners, timing = []) {
 
   return [
     field("Runner", h("select", {name: "runner", required: true},
-      runners.map(name => h("option", {selected: name === job.runner}, name)))),
+      [...new Set(runners.concat(job.runner ?? []))].map(name => h("option", {selected: name === job.runner}, name)))),
     field("Executor", h("input", {name: "executor", required: true, list: "executors", value: job.executor ?? "shell"})),
     h("datalist", {id: "executors"}, ["shell", "python", "echo"].map(value => h("option", {value}))),
     field("Payload", h("textarea", {name: "payload", rows: 8, spellcheck: "false"}, job.payload ?? "")),
@@ -43,6 +43,14 @@ export function jobFields(job, runners, timing = []) {
     field("Caller", h("input", {name: "caller_id", value: job.caller_id ?? "dashboard"})),
   ];
 }
+
+/** Tells which fields of the original job are kept although the form has no controls for them. */
+export const keptNote = kept => Object.keys(kept).length > 0 &&
+  h("p", {class: "none"}, `Kept unchanged: ${Object.keys(kept).join(", ")}.`);
+
+/** The fields of a job that `jobFields` has no controls for. */
+export const otherFields = job => Object.fromEntries(Object.entries(job).filter(([name]) =>
+  ![...TEXTS, "timeout", "env_vars", "priority", "max_attempts", "retry_on"].includes(name)));
 
 /** The job that a form with these fields describes, without its id. */
 export function readJob(data) {

@@ -3,8 +3,11 @@
 import {connection} from "./connection.js";
 import {field, notify} from "./dialog.js";
 import {h} from "./dom.js";
-import {jobFields, onSubmit, readJob} from "./jobfields.js";
+import {jobFields, keptNote, onSubmit, readJob} from "./jobfields.js";
 import {timeFields} from "./options.js";
+
+const INHERITED = ["backoff", "args", "stdin", "inputs", "artifacts", "input_from", "secret_env"];
+const inherited = job => Object.fromEntries(Object.entries(job).filter(([name]) => INHERITED.includes(name)));
 
 export async function show(main, {query}, signal, report) {
   const copied = query.get("copy");
@@ -23,13 +26,13 @@ export async function show(main, {query}, signal, report) {
 const jobForm = (job, runners) => onSubmit(h("form", {class: "job"},
   field("ID", h("input", {name: "id", required: true, maxlength: 256, value: newID(job.id), autocomplete: "off"}),
     "Must be unique. Submitting the same ID twice runs the job once."),
-  jobFields(job, runners, timeFields(job)),
-  h("p", {class: "buttons"}, h("button", {class: "primary"}, "Run"))), data => submit(data, job.backoff));
+  jobFields(job, runners, timeFields(job)), keptNote(inherited(job)),
+  h("p", {class: "buttons"}, h("button", {class: "primary"}, "Run"))), data => submit(data, inherited(job)));
 
-/** @param backoff the retry backoff inherited from the job being copied. */
-async function submit(data, backoff) {
+/** @param kept the fields inherited from the job being copied. */
+async function submit(data, kept) {
   const id = data.get("id");
-  const job = {...readJob(data), id, ...(backoff && {backoff}), created_at: "", updated_at: ""};
+  const job = {...readJob(data), id, ...kept, created_at: "", updated_at: ""};
   try {
     await connection.call("jobs.create", {job});
     await connection.call("job.start", {job_id: id});

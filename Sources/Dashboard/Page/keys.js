@@ -37,21 +37,22 @@ export function show(main, {query}, signal, report) {
   }, signal, report);
 }
 
-/** Asks for a key, which goes to the node and stays in this tab's memory. */
+/** Asks for a key, which the node exchanges for a login. */
 export function loginForm() {
   const key = h("input", {type: "password", name: "key", required: true, autocomplete: "off"});
   const form = h("form", {class: "login", onsubmit: async event => {
     event.preventDefault();
     try {
-      await session.logIn(key.value);
+      const warning = await session.logIn(key.value);
       dispatchEvent(new Event("session"));
+      if (warning) notify(warning, true);
     } catch (error) {
       notify(error.message, true);
       key.focus();
       key.select();
     }
   }},
-  field("API key", key, "Kept in memory only, until you close or reload this tab."),
+  field("API key", key, "This browser stays logged in for 7 days, or until you log out. It does not store the key."),
   h("button", {class: "primary"}, "Log in"));
   return form;
 }

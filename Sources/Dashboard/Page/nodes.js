@@ -1,4 +1,4 @@
-// The table of nodes, and what can be done with one.
+// The nodes with their slots, their table, and what can be done with one.
 
 import {actionButton, perform} from "./actions.js";
 import {ask} from "./dialog.js";
@@ -7,23 +7,38 @@ import {ago, nodeLink, state} from "./format.js";
 import {address, pageOf, showLinks} from "./route.js";
 
 const STATES = ["failed", "suspect", "left", "alive"];
+const MOST_LARGE_CARDS = 21;
 
 export class Nodes {
   #table = table("Nodes", ["Node", "State", "Since", "Runners", "Running", "Queued", "Zone", "Labels", "Version", "API", ""]);
   #pages = h("nav", {class: "pages", "aria-label": "Pages"});
+  /** Every node in brief, for the first screen. */
+  slots = h("ul", {class: "slots", "aria-label": "Used slots"});
   element = h("section", {"aria-label": "Nodes", hidden: true}, h("h2", {}, "Nodes"), this.#table, this.#pages);
 
   /** Shows the result of `cluster.members`, absent members first, with job counts. Calls `refresh` after a change. */
-  show(members, runners, query, refresh) {
+  show(members, slots, runners, query, refresh) {
     this.element.hidden = false;
     const sorted = members.toSorted((a, b) =>
       STATES.indexOf(a.state) - STATES.indexOf(b.state) || a.name.localeCompare(b.name));
+    const usage = new Map(slots.map(entry => [entry.node, entry]));
+    this.slots.classList.toggle("many", members.length > MOST_LARGE_CARDS);
+    showList(this.slots, sorted.map(member => ({...usage.get(member.name), node: member.name, condition: conditionOf(member)})),
+      entry => entry.node, card);
     const page = pageOf(sorted, "overview", query);
     const items = page.items.map(member => ({...member, ...load(runners.filter(runner => runner.node === member.name))}));
     showList(this.#table.tBodies[0], items, member => member.name, member => row(member, refresh));
     showLinks(this.#pages, page.links);
   }
 }
+
+const conditionOf = member => member.draining && member.state === "alive" ? "draining" : member.state;
+
+const card = ({node, condition, used, total}) => h("li", {class: condition},
+  h("a", {class: "line", href: address("runners", {node}), title: node}, node),
+  total !== undefined && h("small", {}, `${used}/${total}`, h("span", {}, " slots")),
+  condition !== "alive" ? state(condition) : total === undefined ? h("small", {}, "slots unknown")
+    : h("progress", {value: used, max: total || 1, "aria-label": `Used slots of ${node}`}));
 
 /** Sums job counts. Runners that share a queue each report its backlog, which must count only once. */
 const load = runners => ({
@@ -32,7 +47,7 @@ const load = runners => ({
 });
 
 const row = (member, refresh) => h("tr", {},
-  h("th", {scope: "row"}, member.name), cell("", state(member.draining ? "draining" : member.state)),
+  h("th", {scope: "row"}, member.name), cell("", state(conditionOf(member))),
   cell("since", ago(member.since)), number("runners", member.runners, address("runners", {node: member.name})),
   number("running", member.running), number("queued", member.queued),
   cell("zone", member.zone), cell("labels", labels(member)), cell("version", member.version), cell("API", nodeLink(member.api)),

@@ -2,7 +2,7 @@
 
 import {field} from "./dialog.js";
 import {h} from "./dom.js";
-import {jobLink, until} from "./format.js";
+import {jobLink, localTime, until} from "./format.js";
 
 const CONDITION = String.raw`(failed|timeout|signal|\d{1,3})`;
 /** The keyword for an empty `retry_on` list. An empty field leaves the option unset instead. */
@@ -35,9 +35,9 @@ export const priorityField = priority => field("Priority",
 
 /** The fields for a job's start window. Times in the past are not prefilled. */
 export const timeFields = ({run_at: from, start_before: end}) => [
-  field("Not before", h("input", {name: "run_at", type: "datetime-local", value: localTime(from)}),
+  field("Not before", h("input", {name: "run_at", type: "datetime-local", value: futureTime(from)}),
     "In your local time. Leave empty to start immediately."),
-  field("Start deadline", h("input", {name: "start_before", type: "datetime-local", value: localTime(end)})),
+  field("Start deadline", h("input", {name: "start_before", type: "datetime-local", value: futureTime(end)})),
 ];
 
 /** What the fields above say, for the API; what is empty is left out. */
@@ -51,17 +51,15 @@ export function readOptions(data) {
   return Object.fromEntries(Object.entries(options).filter(([, value]) => value));
 }
 
-/** A time as `datetime-local` has it. */
-function localTime(at) {
-  const time = new Date(at ?? 0);
-  if (time < Date.now()) return "";
-  return new Date(time - time.getTimezoneOffset() * 60000).toISOString().slice(0, 16);
-}
+const futureTime = at => new Date(at ?? 0) < Date.now() ? "" : localTime(at);
 
 /** A job's options as names and values for display. */
 export const describeOptions = job => [
   ["Depends on", job.after?.map(id => [jobLink(id), " "])],
   ["Dependents", job.dependents?.map(id => [jobLink(id), " "])],
+  ["Arguments", job.args?.map(text => [h("code", {}, JSON.stringify(text)), " "])],
+  ["Secrets", Object.entries(job.secret_env ?? {}).map(([variable, name]) => `${name} as ${variable}`).join(", ")],
+  ["Input from", job.input_from && Object.entries(job.input_from).map(([name, id]) => [`${name}: `, jobLink(id), " "])],
   ["Priority", job.priority],
   ["Not before", job.run_at && new Date(job.run_at).toLocaleString()],
   ["Start deadline", job.start_before && new Date(job.start_before).toLocaleString()],

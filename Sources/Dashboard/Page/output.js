@@ -1,20 +1,27 @@
 // The output of a job as it comes, from the standard output, the standard error, or both; and that of earlier attempts.
 
+import {styled} from "./colours.js";
 import {connection} from "./connection.js";
 import {h} from "./dom.js";
+import {fromBase64, save} from "./download.js";
 import {Finder} from "./finder.js";
+import {plainText, Terminal} from "./terminal.js";
 
 const STREAMS = ["stdout", "stderr"];
 /** After these a job writes nothing more. */
 const ENDS = ["job.completed", "job.failed", "job.timeout", "job.deleted"];
+/** How many characters the page holds. Browsers stall on much more. */
+const MOST_SHOWN = 4000000;
 
 export class Output {
   element;
   #text = h("pre", {tabindex: "0", "aria-label": "Output", class: "output wrap"});
   #state = h("span", {class: "none"});
+  #cut = h("p", {class: "warning", hidden: true}, "Only the end of this output is shown and searched. Download it to see the rest.");
+  #shown = 0;
   #jobID;
   #signal;
-  /** Per stream: the offset reached, its decoder, and all its bytes for the download. */
+  /** Per stream: the offset reached, its decoders, the element of its unfinished line, and all its bytes for the download. */
   #streams;
   #attempt;
   #isFollowing = false;
@@ -44,14 +51,17 @@ export class Output {
             type: "button", title: "Without colours and other control characters",
             onclick: () => this.#download(choice.value, plain),
           }, "Download as text"))),
-      this.#text);
+      this.#cut, this.#text);
     this.#begin();
   }
 
   #begin(attempt) {
     this.#attempt = attempt;
     this.#dropped = 0;
-    this.#streams = new Map(STREAMS.map(name => [name, {offset: 0, decoder: new TextDecoder(), rest: "", bytes: []}]));
+    this.#streams = new Map(STREAMS.map(name =>
+      [name, {offset: 0, decoder: new TextDecoder(), terminal: new Terminal(), line: null, bytes: []}]));
+    this.#shown = 0;
+    this.#cut.hidden = true;
     this.#text.replaceChildren();
   }
 
@@ -123,24 +133,42 @@ export class Output {
     if (offset < stream.offset) bytes = bytes.slice(stream.offset - offset);
     if (offset > stream.offset) {
       const marker = `\n[output truncated: ${offset - stream.offset} bytes dropped]\n`;
-      this.#append(name, marker);
+      // The reset ends a colour or a sequence whose end was dropped.
+      this.#append(name, `\x1b[m${marker}`);
       // A download must not look complete either.
       stream.bytes.push(marker);
     }
     stream.offset = end;
     stream.bytes.push(bytes);
-    const text = stream.rest + stream.decoder.decode(bytes, {stream: true});
-    // Carry an incomplete escape sequence over to the next chunk.
-    stream.rest = /\x1b(?:\[[0-?]{0,99})?$/.exec(text)?.[0] ?? "";
-    this.#append(name, withoutEscapes(text.slice(0, text.length - stream.rest.length)));
+    this.#append(name, stream.decoder.decode(bytes, {stream: true}));
   }
 
   #append(name, text) {
     const pre = this.#text;
     const isAtEnd = pre.scrollHeight - pre.scrollTop - pre.clientHeight < 40;
-    const last = pre.lastElementChild;
-    if (last?.className === name) last.append(text); else pre.append(h("span", {class: name}, text));
+    const stream = this.#streams.get(name);
+    const {finished, current} = stream.terminal.write(text);
+    if (stream.line?.parentNode) this.#remove(stream.line);
+    this.#draw(name, finished);
+    stream.line = this.#draw(name, current);
+    while (this.#shown > MOST_SHOWN && pre.childElementCount > 2) {
+      this.#remove(pre.firstChild);
+      this.#cut.hidden = false;
+    }
     if (isAtEnd) pre.scrollTop = pre.scrollHeight;
+  }
+
+  #draw(name, runs) {
+    if (!runs.length) return null;
+    const block = h("span", {class: name});
+    for (const run of runs) block.append(styled(...run));
+    this.#shown += block.textContent.length;
+    return this.#text.appendChild(block);
+  }
+
+  #remove(block) {
+    this.#shown -= block.textContent.length;
+    block.remove();
   }
 
   /** Asks how much the node did not keep. */
@@ -164,22 +192,11 @@ export class Output {
   async #download(choice, change = bytes => bytes) {
     const names = choice ? [choice] : STREAMS;
     const bytes = new Blob(names.flatMap(name => this.#streams.get(name).bytes));
-    const url = URL.createObjectURL(new Blob([await change(bytes)]));
-    h("a", {href: url, download: `${this.#jobID.replaceAll(/[^\w.-]/g, "_")}${choice && `.${choice}`}.log`}).click();
-    setTimeout(() => URL.revokeObjectURL(url), 10000);
+    save(`${this.#jobID.replaceAll(/[^\w.-]/g, "_")}${choice && `.${choice}`}.log`, [await change(bytes)]);
   }
 }
 
-/** Without the sequences that colour a terminal, move its cursor and name its window (ECMA-48). */
-const withoutEscapes = text =>
-  text.replaceAll(/\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(?:\x07|\x1b\\)|[ -/]*[0-~])/g, "");
-
-/** An output without control characters, but for tabs and ends of lines. */
-const plain = async bytes => withoutEscapes(await bytes.text())
-  .replaceAll(/\r\n/g, "\n").replaceAll(/[\x00-\x08\x0b-\x1f\x7f-\x9f]/g, "");
+const plain = async bytes => plainText(await bytes.text());
 
 /** Decodes an output chunk to bytes. */
-function bytesOf({data, encoding}) {
-  return encoding === "base64"
-    ? Uint8Array.from(atob(data), character => character.charCodeAt(0)) : new TextEncoder().encode(data);
-}
+const bytesOf = ({data, encoding}) => encoding === "base64" ? fromBase64(data) : new TextEncoder().encode(data);

@@ -1,7 +1,7 @@
 // The last hour of the cluster's jobs: how many ended and failed in each minute, and how long they waited and ran.
 
 import {connection} from "./connection.js";
-import {h} from "./dom.js";
+import {h, shape} from "./dom.js";
 import {count, span} from "./format.js";
 import {keepFresh} from "./refresh.js";
 
@@ -25,7 +25,7 @@ export function showPlots(signal, report) {
     element.hidden = ![...history.completed, ...history.failed, ...history.wait_seconds].some(Boolean);
     jobs.replaceChildren(...plotJobs(history));
     times.replaceChildren(...plotTimes(history));
-  }, signal, report, PAUSE_MS);
+  }, signal, report, {shortest: PAUSE_MS});
   return element;
 }
 
@@ -87,14 +87,6 @@ function plot(title, legend, shapes, lines, summary) {
     h("div", {class: "area"}, h("div", {class: "scale", "aria-hidden": "true"}, labels), picture),
     h("div", {class: "axis", "aria-hidden": "true"}, h("span", {}, "an hour ago"), h("span", {}, "now")),
   ];
-}
-
-function shape(tag, attributes, title) {
-  const element = document.createElementNS("http://www.w3.org/2000/svg", tag);
-  for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, value);
-  if (title) element.append(shape("title", {}));
-  if (title) element.firstChild.textContent = title;
-  return element;
 }
 
 /** A span of time in a few letters. */

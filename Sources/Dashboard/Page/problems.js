@@ -1,10 +1,12 @@
 // What an operator should know of the cluster, from what a node knows of it.
 
-import {count, someOf} from "./format.js";
+import {count, jobAddress, someOf} from "./format.js";
+
+const BAD_RUNS = {failed: "failed", timeout: "timed out", missed: "was missed", refused: "was refused"};
 
 /**
- * The worst first. Each has a `text`, a `detail`, perhaps the time `at` which it began, and `isSevere` when work is at a
- * standstill somewhere.
+ * The worst first. Each has a `text`, a `detail`, perhaps the time `at` which it began, an `href` to look at, and
+ * `isSevere` when work is at a standstill somewhere.
  * @param members as `cluster.members` answers them.
  * @param status as `cluster.status` does.
  * @param runners as `get_all_runner_status` does.
@@ -17,8 +19,7 @@ export function findProblems(members, status, runners, webhooks, schedules) {
     ...(status.links ?? []).map(({from, to, reason}) => ({text: `${from} cannot reach ${to}`, detail: reason})),
     ...webhooks.filter(hook => hook.problem).map(({name, node, waiting, problem}) =>
       ({text: `Webhook ${name} is failing on ${node}`, detail: `${problem} (${waiting} waiting)`})),
-    ...schedules.filter(schedule => schedule.state === "failing").map(({name, problem}) =>
-      ({text: `Schedule ${name} is failing`, detail: problem, isSevere: true})),
+    ...schedules.flatMap(problemsOfSchedule),
   ];
   if (!status.ready) found.push({text: `${status.node} is not ready`, detail: status.reason, isSevere: true});
   if (status.alone) found.push({text: `${status.node} has no peers`, detail: status.alone});
@@ -39,11 +40,18 @@ function problemsOf({name, state, since, draining, problems = []}, isStoreShared
   return found;
 }
 
+function problemsOfSchedule({name, state, problem, last_run: run}) {
+  if (state === "failing") return [{text: `Schedule ${name} is failing`, detail: problem, isSevere: true, href: "#/schedules"}];
+  if (state === "paused" || !BAD_RUNS[run?.outcome]) return [];
+  const href = run.job_id ? jobAddress(run.job_id) : "#/schedules";
+  return [{text: `The last run of ${name} ${BAD_RUNS[run.outcome]}`, at: run.at, href}];
+}
+
 function problemsOfRunners(runners, members) {
   const found = [];
   const lost = runners.filter(runner => runner.state === "unavailable").map(runner => runner.name);
   if (lost.length) {
-    found.push({text: `${count(lost.length, "runner")} unavailable`, detail: someOf(lost), isSevere: true});
+    found.push({text: `${count(lost.length, "runner")} unavailable`, detail: someOf(lost), href: "#/runners", isSevere: true});
   }
   const paused = runners.filter(runner => runner.paused && runner.queued).map(runner => runner.name);
   if (paused.length) {

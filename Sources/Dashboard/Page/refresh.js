@@ -5,14 +5,17 @@ import {connection, ConnectionLost} from "./connection.js";
 const SHORTEST_MS = 5000;
 /** The bandwidth budget for background polling. */
 const BYTES_PER_SECOND = 1000;
+/** The pace of small responses, which large ones that arrive at the same time must not slow down. */
+export const PROMPTLY = {longest: SHORTEST_MS};
 
 /**
  * Calls `load` now and every few seconds until `signal` aborts: less often for large responses, and never while the tab
  * is hidden. Returns a function that requests a refresh. Once `load` returns "final", only that function reloads.
  * @param report receives each error, and null after recovery.
  * @param shortest the minimum interval between calls, in milliseconds.
+ * @param longest the maximum interval.
  */
-export function keepFresh(load, signal, report, shortest = SHORTEST_MS) {
+export function keepFresh(load, signal, report, {shortest = SHORTEST_MS, longest = Infinity} = {}) {
   let timer;
   let isLoading = false;
   let isStale = false;
@@ -35,7 +38,7 @@ export function keepFresh(load, signal, report, shortest = SHORTEST_MS) {
     }
     isLoading = false;
     const size = connection.received - before;
-    const pause = isStale ? 1000 : Math.max(shortest, size / BYTES_PER_SECOND * 1000);
+    const pause = isStale ? 1000 : Math.max(shortest, Math.min(longest, size / BYTES_PER_SECOND * 1000));
     if (!signal.aborted && (isStale || !isFinal)) timer = setTimeout(run, pause);
   }
 

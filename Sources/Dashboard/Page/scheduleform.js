@@ -1,32 +1,37 @@
-// A new schedule.
+// Creates or edits a schedule.
 
 import {connection} from "./connection.js";
 import {field, notify} from "./dialog.js";
 import {h} from "./dom.js";
-import {jobFields, onSubmit, readJob} from "./jobfields.js";
+import {jobFields, keptNote, onSubmit, otherFields, readJob} from "./jobfields.js";
 
 /** What becomes of a firing while the job before has not ended. */
 const OVERLAPS = {
-  "": "Wait for it (default)", skip: "Skip this run", replace: "Stop and replace it", allow: "Run concurrently",
+  queue: "Wait for it (default)", skip: "Skip this run", replace: "Stop and replace it", allow: "Run concurrently",
 };
 
-export async function show(main, _, signal, report) {
-  main.append(h("h1", {}, "New schedule"));
+const BLANK = {overlap: "queue", job: {caller_id: ""}};
+
+export async function show(main, {name}, signal, report) {
+  main.append(h("h1", {}, name ? `Edit ${name}` : "New schedule"));
   try {
-    const runners = await connection.call("list_runners");
-    if (!signal.aborted) main.append(scheduleForm(runners));
+    const [runners, schedule] = await Promise.all([
+      connection.call("list_runners"), name ? connection.call("schedule.get", {name}) : BLANK,
+    ]);
+    if (!signal.aborted) main.append(scheduleForm(runners, schedule));
   } catch (error) {
     report(error);
   }
 }
 
-function scheduleForm(runners) {
-  const cron = h("input", {name: "cron", required: true, autocomplete: "off", value: "0 3 * * *"});
+function scheduleForm(runners, schedule) {
+  const cron = h("input", {name: "cron", required: true, autocomplete: "off", value: schedule.cron ?? "0 3 * * *"});
   const zone = h("input", {
-    name: "time_zone", required: true, list: "zones", value: Intl.DateTimeFormat().resolvedOptions().timeZone || "UTC",
+    name: "time_zone", required: true, list: "zones",
+    value: schedule.time_zone ?? (Intl.DateTimeFormat().resolvedOptions().timeZone || "UTC"),
   });
   const seconds = h("input", {
-    name: "every_seconds", type: "number", required: true, min: 1, max: 31536000, value: 3600,
+    name: "every_seconds", type: "number", required: true, min: 1, max: 31536000, value: schedule.every_seconds ?? 3600,
   });
   const byCron = [
     field("Cron expression", cron, "Minute, hour, day, month, day of week; or a shortcut such as @hourly or @daily."),
@@ -42,27 +47,30 @@ function scheduleForm(runners) {
     seconds.disabled = isCron;
   };
   const kind = h("select", {name: "kind", onchange: choose},
-    h("option", {value: "cron"}, "Cron"), h("option", {value: "every"}, "Fixed interval"));
+    h("option", {value: "cron"}, "Cron"), h("option", {value: "every", selected: "every_seconds" in schedule}, "Fixed interval"));
   choose();
   return onSubmit(h("form", {class: "job"},
-    field("Name", h("input", {name: "name", required: true, maxlength: 128, autocomplete: "off"}),
+    schedule.source === "config" &&
+      h("p", {class: "warning"}, "This schedule is defined in the configuration. The next node start reverts changes made here."),
+    !schedule.name && field("Name", h("input", {name: "name", required: true, maxlength: 128, autocomplete: "off"}),
       "Job IDs consist of this name and the scheduled time."),
     h("fieldset", {class: "pairs"}, h("legend", {}, "Timing"), field("Type", kind), byCron, byInterval,
       field("If the previous job has not finished", h("select", {name: "overlap"},
-        Object.entries(OVERLAPS).map(([value, text]) => h("option", {value}, text)))),
+        Object.entries(OVERLAPS).map(([value, text]) => h("option", {value, selected: value === schedule.overlap}, text)))),
       h("datalist", {id: "zones"}, Intl.supportedValuesOf("timeZone").map(value => h("option", {value})))),
-    jobFields({caller_id: ""}, runners),
-    h("p", {class: "buttons"}, h("button", {class: "primary"}, "Create"))), create);
+    jobFields(schedule.job, runners), keptNote(otherFields(schedule.job)),
+    h("p", {class: "buttons"}, h("button", {class: "primary"}, schedule.name ? "Save" : "Create"))), data => save(data, schedule));
 }
 
-async function create(data) {
+async function save(data, schedule) {
   const {caller_id: caller, ...job} = readJob(data);
   const times = data.get("kind") === "cron"
     ? {cron: data.get("cron"), time_zone: data.get("time_zone")} : {every_seconds: Number(data.get("every_seconds"))};
   try {
-    const {name, next} = await connection.call("schedule.create", {
-      name: data.get("name"), ...times, ...(data.get("overlap") && {overlap: data.get("overlap")}),
-      job: {...job, ...(caller && {caller_id: caller})},
+    const {name, next} = await connection.call(schedule.name ? "schedule.update" : "schedule.create", {
+      name: schedule.name ?? data.get("name"), ...times,
+      ...(data.get("overlap") !== schedule.overlap && {overlap: data.get("overlap")}),
+      job: {...otherFields(schedule.job), ...job, ...(caller && {caller_id: caller})},
     });
     location.hash = "#/schedules";
     notify(next.length ? `${name} runs next at ${new Date(next[0]).toLocaleString()}.` : `${name} has no upcoming runs.`);

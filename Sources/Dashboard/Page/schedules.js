@@ -1,42 +1,65 @@
-// Schedules: when each fires, what became of its last job, and what can be done with it.
+// Schedules: when each fires, what became of its last runs, and what can be done with it.
 
 import {actionButton, perform} from "./actions.js";
 import {connection} from "./connection.js";
 import {ask} from "./dialog.js";
 import {cell, h, showList, table} from "./dom.js";
-import {ago, jobLink, state, until} from "./format.js";
+import {ago, command, jobAddress, jobLink, span, state, until} from "./format.js";
 import {keepFresh} from "./refresh.js";
 import {address, pageOf, showLinks} from "./route.js";
 import {session} from "./session.js";
 
+const RUNS = 20;
+/** So that outcomes differ by more than their colour. */
+const SIGNS = {completed: "✓", failed: "✕", timeout: "✕", refused: "!", missed: "!", skipped: "–", running: "▸"};
+
 export function show(main, {query}, signal, report) {
   const none = h("p", {class: "none", hidden: true}, "No schedules yet. Create one to run a recurring job.");
-  const schedules = table("Schedules", ["Schedule", "State", "Timing", "Overlap", "Next run", "Last run", "Runner", ""]);
+  const schedules = table("Schedules", ["Schedule", "Command", "State", "Timing", "Next run", `Last ${RUNS} runs`, ""]);
+  schedules.className = "schedules";
   const pages = h("nav", {class: "pages", "aria-label": "Pages"});
   main.append(
-    h("div", {class: "bar"}, h("h1", {}, "Schedules"),
+    h("div", {class: "bar title"}, h("h1", {}, "Schedules"),
       session.may("schedule.create") && h("a", {class: "button", href: "#/newschedule"}, "New schedule")),
     none, schedules, pages);
   const refresh = keepFresh(async () => {
-    const all = await connection.call("schedule.list");
+    const all = await connection.call("schedule.list", {runs: RUNS});
     const page = pageOf(all, "schedules", query);
     none.hidden = all.length > 0;
     schedules.hidden = !all.length;
     showList(schedules.tBodies[0], page.items, schedule => schedule.name, schedule => row(schedule, refresh));
     showLinks(pages, page.links);
-  }, signal, report);
+  }, signal, report, {longest: 60000});
 }
 
 const row = (schedule, refresh) => {
-  const {name, cron, overlap, next, last, job} = schedule;
+  const {name, cron, overlap, next, job} = schedule;
   return h("tr", {},
-    h("th", {scope: "row"}, name), cell("", health(schedule)), cell("timing", timing(schedule)),
-    cell("overlap", overlap),
-    cell("next", next.length > 0 && [until(next[0]), cron && h("small", {}, " ", shortTime(next[0]))]),
-    cell("last", last && [jobLink(last.job_id), " ", ago(last.at)]),
-    cell("on", h("a", {href: address("jobs", {runner: job.runner})}, job.runner)),
+    h("th", {scope: "row"}, name, h("small", {}, "on ", h("a", {href: address("jobs", {runner: job.runner})}, job.runner))),
+    command(schedule.command), cell("", health(schedule)), cell("", timing(schedule), h("small", {}, `overlap: ${overlap}`)),
+    cell("next", next.length > 0 && [until(next[0]), cron && h("small", {}, shortTime(next[0]))]),
+    cell("", outcomes(schedule)),
     h("td", {class: "actions"}, buttons(schedule, refresh)));
 };
+
+/** A mark for each run, the newest on the right, and the last run in words. */
+function outcomes({runs, unreachable}) {
+  const [last] = runs;
+  return [
+    last ? [
+      h("div", {class: "runs"}, runs.toReversed().map(mark)),
+      last.job_id ? h("a", {href: jobAddress(last.job_id)}, state(last.outcome)) : state(last.outcome), " ", ago(last.at),
+    ] : h("span", {class: "none"}, "No runs yet"),
+    unreachable && h("small", {class: "warning"}, `May omit runs on ${unreachable.join(", ")}`),
+  ];
+}
+
+function mark({at, outcome, job_id: id, seconds}) {
+  const title = `${new Date(at).toLocaleString()}: ${outcome}${seconds === null ? "" : `, ${span(seconds)}`}`;
+  // The Tab key stops only at runs that need attention.
+  const role = id ? {href: jobAddress(id), tabindex: outcome === "completed" && "-1"} : {role: "img"};
+  return h(id ? "a" : "span", {class: outcome, title, "aria-label": title, ...role}, SIGNS[outcome] ?? "·");
+}
 
 /** The state, with the reason for a failure and any warnings. Nodes of version 0.1.0 report only `paused`. */
 const health = ({paused, state: name = paused ? "paused" : "active", problem, warnings = []}) => [
@@ -46,13 +69,15 @@ const health = ({paused, state: name = paused ? "paused" : "active", problem, wa
 const shortTime = at => new Date(at).toLocaleString([], {dateStyle: "short", timeStyle: "short"});
 
 const timing = ({cron, time_zone: zone, every_seconds: seconds}) =>
-  cron ? [h("code", {}, cron), " ", h("small", {}, zone)] : `every ${seconds} s`;
+  cron ? [h("code", {}, cron), " ", h("span", {class: "zone"}, zone)] : `every ${seconds} s`;
 
 function buttons({name, paused}, refresh) {
   const run = async (method, done) => { if (await perform(method, {name}, done)) refresh(); };
   return [
     actionButton("schedule.trigger", "Run now", () => run("schedule.trigger", id => [jobLink(id), " queued."]),
       {label: `Run ${name} now`}),
+    session.may("schedule.update") &&
+      h("a", {class: "button", href: `#/schedule/${encodeURIComponent(name)}`, "aria-label": `Edit ${name}`}, "Edit"),
     paused
       ? actionButton("schedule.resume", "Resume", () => run("schedule.resume", `${name} resumed.`),
         {label: `Resume ${name}`})

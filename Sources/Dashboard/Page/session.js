@@ -1,6 +1,7 @@
-// Who uses the page, and what the node lets them do. The key is in the memory of this tab only.
+// Who uses the page, and what the node lets them do.
 
-import {connection} from "./connection.js";
+import {connection, UNAUTHORIZED} from "./connection.js";
+import {endLogin, resumeLogin, startLogin} from "./login.js";
 
 /**
  * The scopes besides admin that may call each method (docs/reference/api.md). `open` methods are offered without
@@ -17,8 +18,10 @@ const actions = {
   "job.start": {scopes: ["user"]},
   "job.stop": {scopes: ["user"]},
   "job.retry": {scopes: ["user"]},
+  "jobs.retry": {scopes: ["user"]},
   "job.delete": {scopes: ["user"]},
   "schedule.create": {scopes: ["user"]},
+  "schedule.update": {scopes: ["user"]},
   "schedule.pause": {scopes: ["user"]},
   "schedule.resume": {scopes: ["user"]},
   "schedule.trigger": {scopes: ["user"]},
@@ -33,8 +36,6 @@ const actions = {
   "cluster.members": {scopes: ["user", "read", "register"], open: true, wholeCluster: true},
 };
 
-const UNAUTHORIZED = -32001;
-
 class Session {
   /** The result of `key.current`: the key's name, scopes and runners. Null if the user must log in first. */
   holder = null;
@@ -43,25 +44,61 @@ class Session {
   /** Some other members, for when this node is lost. */
   others = [];
   #refused = new Set();
+  #token = null;
+  #isChecking = false;
 
-  /** Connects anew with this key; throws when it is not valid, and goes on without one. */
+  /** Connects with this browser's login, or else without a key. */
+  async resume() {
+    this.holder = null;
+    this.#token = await resumeLogin().catch(() => null);
+    connection.open(this.#token ?? "");
+  }
+
+  /** Logs in, or throws if the key is invalid. Returns a warning if the login will not survive a reload. */
   async logIn(key) {
     connection.open(key);
     try {
       await this.#identify();
     } catch (error) {
-      await this.logOut();
+      this.disconnect();
+      await this.identifyIfAllowed();
       throw error;
+    }
+    try {
+      this.#token = await startLogin(key);
+      connection.open(this.#token);
+    } catch (error) {
+      return `You are logged in only until you reload this tab. ${error.message}`;
     }
   }
 
-  /** Connects anew without a key. */
+  /** Ends the login. Returns a warning if the node did not confirm that. */
   async logOut() {
-    connection.open("");
-    await this.identifyWithoutKey();
+    this.holder = null;
+    try {
+      await endLogin(this.#token);
+    } catch (error) {
+      return `This browser is logged out, but the node did not confirm it. ${error.message}`;
+    }
   }
 
-  async identifyWithoutKey() {
+  /** Forgets the key or token, and connects without one. */
+  disconnect() {
+    this.holder = this.#token = null;
+    connection.open("");
+  }
+
+  /** After a refused call: whether the key or login itself is no longer valid. */
+  async hasEnded() {
+    const {holder} = this;
+    if (!holder || this.#isChecking) return false;
+    this.#isChecking = true;
+    const isRefused = await connection.call("key.current").then(() => false, error => error.code === UNAUTHORIZED);
+    this.#isChecking = false;
+    return isRefused && holder === this.holder;
+  }
+
+  async identifyIfAllowed() {
     try {
       await this.#identify();
     } catch (error) {

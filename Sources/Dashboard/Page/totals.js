@@ -1,0 +1,40 @@
+// The overview's job totals, and its failures by reason.
+
+import {h, shortList, showList} from "./dom.js";
+import {ago, count, digits, firstLine, jobAddress, someOf, span} from "./format.js";
+import {address} from "./route.js";
+
+const SHOWN = 10;
+
+export class Totals {
+  #groups = shortList("failures", SHOWN, group => `${group.status} ${group.reason}`, failureLine);
+  #sample = h("small");
+  #tiles = h("div", {class: "tiles"});
+  #gaps = h("small", {class: "warning"});
+  element = h("section", {"aria-label": "Totals"}, this.#tiles, this.#gaps);
+  failures = h("section", {"aria-label": "Latest failures"}, h("h2", {}, "Latest failures ", this.#sample), this.#groups.element);
+
+  /** Shows the result of `jobs.overview`. */
+  show({counts, capped, oldest_wait: wait, sampled, failures, unreachable}) {
+    const total = (title, status) =>
+      ({title, value: digits(counts[status]) + (capped.includes(status) ? "+" : ""), filter: {status}});
+    showList(this.#tiles, [
+      total("Running", "running"), total("Queued", "queued"),
+      {...total("Failed", "failed"), isBad: counts.failed > 0}, {...total("Timed out", "timeout"), isBad: counts.timeout > 0},
+      {title: "Oldest wait", value: wait ? span(wait.seconds) : "none", filter: {status: "queued", runner: wait?.runner}},
+    ], item => item.title, tile);
+    this.#gaps.textContent = unreachable ? `The totals omit jobs on unreachable nodes: ${someOf(unreachable)}.` : "";
+    this.#sample.textContent = sampled ? `${count(sampled, "job")}, by reason` : "none";
+    this.#groups.show(failures);
+  }
+}
+
+const tile = ({title, value, filter, isBad}) => h("a", {href: address("jobs", filter), class: isBad && "bad"},
+  h("span", {class: "line"}, title, filter.runner && ` · ${filter.runner}`), h("strong", {}, value));
+
+function failureLine({reason, count: jobs, status, runners, last_at: at, job_id: id, search}) {
+  const text = firstLine(reason) || status;
+  return h("li", {}, h("strong", {}, `${jobs}×`),
+    h("a", {class: "line reason", title: text, href: jobs > 1 ? address("jobs", {status, search}) : jobAddress(id)}, text),
+    h("small", {class: "line", title: someOf(runners)}, runners.length > 1 ? count(runners.length, "runner") : runners[0]), ago(at));
+}
