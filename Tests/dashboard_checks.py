@@ -194,8 +194,13 @@ def logs_in(page):
     # By the keyboard only: the field has the focus.
     page.focus.send_keys(key + Keys.ENTER)
     page.sees("Log out", "2 of 2 nodes are alive")
-    storage = page.browser.execute_script("return localStorage.length + sessionStorage.length + document.cookie.length")
-    assert storage == 0
+    assert page.browser.execute_script("return sessionStorage.length + document.cookie.length") == 0
+    # test_logins.py checks that the proof grants nothing.
+    storage = page.browser.execute_script("return {...localStorage}")
+    assert list(storage) == ["hero.proof"]
+    assert key not in str([storage, page.browser.execute_cdp_cmd("Network.getAllCookies", {})])
+    page.load()
+    page.sees("Log out", "2 of 2 nodes are alive")
     assert key not in page.browser.execute_script("return document.documentElement.outerHTML + location.href")
 
 
@@ -215,7 +220,7 @@ def shows_failures(page):
     page.picture("failure")
     page.go("#/")
     page.sees("Latest failures", "exit status 3: no such table: <b>users</b>")
-    page.click("broken")
+    page.click("exit status 3: no such table: <b>users</b>")
     page.sees("Attempts", "Timeline", "5 min (runner default)")
 
 
@@ -283,7 +288,8 @@ def is_accessible(page):
 
     for dark in False, True:
         page.resize(1280, 900, dark)
-        for route in "#/", "#/runners", "#/jobs", "#/job/colours", "#/events", "#/keys", "#/new", "#/schedules", "#/newschedule":
+        for route in "#/", "#/runners", "#/jobs", "#/job/colours", "#/events", "#/keys", "#/new", "#/schedules", \
+                "#/newschedule", "#/workers", "#/job/etl.load":
             page.go(route)
             page.find("//h1")
             time.sleep(0.5)
@@ -450,9 +456,9 @@ def keeps_schedules(page):
     # The list is fresh whenever it is opened.
     page.go("#/")
     page.go("#/schedules")
-    page.sees("pulse@")
+    page.sees("echo beat")
     page.picture("schedules")
-    page.find("//a[starts-with(text(), 'pulse@')]").click()
+    page.find("//a[starts-with(@href, '#/job/pulse%40')]").click()
     page.sees("completed", "beat", "schedule:pulse")
     page.go("#/schedules")
     page.find("//button[@aria-label='Delete pulse']").click()
@@ -529,6 +535,130 @@ def filters_jobs(page):
     page.sees("No matching jobs.")
 
 
+def searches_jobs(page):
+    listed = lambda: [link.text for link in page.browser.find_elements(By.CSS_SELECTOR, "tbody a.id")]
+    page.go("#/jobs")
+    page.sees(f"failed {call('jobs.count')['counts']['failed']}", "echo $GREETING")
+    page.fill(search="status 3: no such" + Keys.ENTER)
+    page.until("the match", lambda: listed() == ["broken"])
+    page.find("//option[@value='24h']").choose()
+    page.until("the filters", lambda: page.browser.current_url.endswith("?search=status+3%3A+no+such&last=24h"))
+    page.go("#/jobs?created_before=2001-01-01T12:00:00Z")
+    page.sees("No matching jobs.", "all 0")
+    page.browser.back()
+    page.until("the match", lambda: listed() == ["broken"])
+
+
+def renders_terminal_output(page):
+    cases = {
+        "10%\r50%\r100%\ndone": "100%\ndone", "longer\rab": "abnger", "longer\r\033[Kab": "ab", "a\r\nb\r": "a\nb",
+        "abc\033[2K\033[1Gd": "d", "a|\b/\b-": "a-", "🙂🙂\rx": "x🙂", "\033[?25l\033[38;2;1;2;3ma\033(B\033[m": "a",
+        "\033]8;;http://a.example\033\\link\033]8;;\a": "link", "a\n\033[1Ab": "a\nb",
+    }
+    # Whole, and in chunks of one character.
+    shown = page.browser.execute_script("""
+        return import("/dashboard/terminal.js").then(({Terminal, plainText}) => arguments[0].map(text => {
+          const terminal = new Terminal();
+          const writes = [...text].map(character => terminal.write(character));
+          const runs = [...writes.flatMap(write => write.finished), ...writes.at(-1).current];
+          return [plainText(text), runs.map(run => run[1]).join("")];
+        }));""", list(cases))
+    assert shown == [[text, text] for text in cases.values()], shown
+    call("job.run", job=echo("bar") | {"payload": "1 %\r99 %\r100 % \033[38;5;46mgreen\033[0m\n", "caller_id": ""})
+    page.go("#/job/bar")
+    assert page.find("//pre//span[text()='green']").value_of_css_property("color") == "rgba(0, 255, 0, 1)"
+    assert page.find("//pre[@aria-label='Output']").text.strip() == "100 % green"
+
+
+def retries_groups(page):
+    def member(name, payload="true", **fields):
+        return {"id": name, "context_id": name.split(".")[0], "runner": "r", "payload": payload, **fields}
+
+    def ended(*names):
+        page.until("their end", lambda: all(call("job.get", job_id=name).get("completed_at") for name in names))
+
+    with tempfile.TemporaryDirectory() as folder:
+        markup = "<script>document.title = 1</script>"
+        call("jobs.submit", jobs=[
+            member("etl.fetch"), member("etl.clean", f"! mkdir {folder}/a", after=["etl.fetch"]),
+            member("etl.load", f"(echo '{markup}'; seq 100000) >a.html", after=["etl.clean"], artifacts=["a.html"]),
+            member("fan.1"), member("fan.2", f"! mkdir {folder}/b")])
+        ended("etl.load", "fan.1", "fan.2")
+        page.go("#/jobs?context_id=fan")
+        page.sees("Array fan")
+        page.find("//*[@role='progressbar'][@aria-valuenow='2']/*[@class='failed']")
+        page.click("Retry failed …")
+        page.confirm("Retry")
+        page.sees("1 job queued for retry.")
+        page.go("#/job/etl.load")
+        page.sees("Pipeline etl", "failed 2")
+        assert page.find("//*[@class='graph']").text.split() == "fetch completed clean failed load failed".split()
+        assert len(page.browser.find_elements(By.CSS_SELECTOR, ".graph path")) == 2
+        page.click("Retry failed …")
+        page.confirm("Retry")
+        page.sees("completed 3")
+        assert call("job.get", job_id="etl.fetch")["attempt"] == 1
+        assert page.find("//td[@data-label='CPU']").text.endswith("s")
+        assert page.find("//td[@data-label='memory']").text.endswith("iB")
+        page.browser.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": folder})
+        page.find("//button[@aria-label='Download a.html']").click()
+        file, lines = pathlib.Path(folder, "a.html"), [markup, *map(str, range(1, 100001))]
+        page.until("the file", lambda: file.exists() and file.read_text().splitlines() == lines)
+        assert page.browser.title.startswith("etl.load") and len(page.browser.window_handles) == 1
+
+
+def edits_schedules(page):
+    """Fields that the form does not offer are kept."""
+    job = {"runner": "r", "payload": "echo old", "args": ["a b"], "limit": {"key": "k", "concurrency": 2}, "max_attempts": 2}
+    before = call("schedule.create", name="yearly", cron="0 0 1 7 *", time_zone="Asia/Tokyo", overlap="skip",
+                  jitter_seconds=9, job=job)
+    page.go("#/schedules")
+    page.find("//a[@aria-label='Edit yearly']").click()
+    page.fill(payload="exit 9")
+    page.click("Save")
+    page.sees("yearly runs next at")
+    after = call("schedule.get", name="yearly")
+    assert after == before | {"command": "exit 9", "job": before["job"] | {"payload": "exit 9"}}, (before, after)
+    call("job.result", job_id=call("schedule.trigger", name="yearly"))
+    page.go("#/")
+    page.sees("The last run of yearly failed")
+    page.go("#/schedules")
+    page.find("//*[@class='runs']/a[@class='failed']").click()
+    page.sees("exit status 9")
+    call("schedule.delete", name="yearly")
+
+
+def shows_workers_and_totals(page):
+    call("register_runner", name="far", queue="far")
+    call("runner.update", name="far", workers="remote")
+    call("jobs.submit", jobs=[{"id": name, "runner": "far", "payload": "true"} for name in ("leased", "behind")])
+    call("work.fetch", runner="far", worker="laptop", executors=["shell"])
+    page.go("#/workers")
+    page.sees("laptop", "busy", "shell")
+    page.click("leased")
+    page.sees("on worker laptop")
+    page.go("#/")
+    page.sees("Running\n1", "Queued\n1", "Oldest wait · far", "Failed\n", " slots", "exit status 3", "Webhook crm")
+    assert page.browser.execute_script("return document.querySelector('.trouble').getBoundingClientRect().bottom + scrollY") < 800
+    for name in "behind", "leased":
+        call("job.stop", job_id=name)
+
+
+def ends_logins(page):
+    page.click("Log out")
+    page.find("//input[@name='key']")
+    assert page.browser.execute_cdp_cmd("Network.getAllCookies", {})["cookies"] == []
+    page.load()
+    page.find("//input[@name='key']").send_keys(call("key.create", name="brief", scopes=["read"])["key"] + Keys.ENTER)
+    page.sees("Log out")
+    call("key.revoke", name="brief")
+    page.go("#/jobs")
+    page.sees("Your login has ended")
+    page.load()
+    page.find("//input[@name='key']").send_keys(key + Keys.ENTER)
+    page.sees("Log out")
+
+
 def moves_runners(page):
     page.go("#/runners")
     page.click("Move …")
@@ -587,7 +717,7 @@ def shows_what_the_key_allows(page):
 def fits_a_phone(page):
     page.resize(360, 740)
     for route in "#/", "#/runners", "#/jobs", "#/job/broken", "#/job/soon", "#/events", "#/keys", "#/new", \
-            "#/schedules", "#/newschedule":
+            "#/schedules", "#/newschedule", "#/workers", "#/job/etl.load":
         page.go(route)
         page.find("//h1")
         time.sleep(0.3)
@@ -622,7 +752,9 @@ try:
     for check in (logs_in, shows_failures, follows_and_stops, retries, shows_each_attempt, finds_and_saves_output,
                   shows_truncation, filters_jobs, acts_on_several, works_by_keyboard, keeps_a_press,
                   waits_and_tries_again, sets_runners, keeps_schedules, moves_runners, draws_the_last_hour, drains,
-                  shows_failing_schedules, fits_a_phone, is_accessible, shows_what_the_key_allows, outlives_its_node):
+                  shows_failing_schedules, searches_jobs, renders_terminal_output, retries_groups, edits_schedules,
+                  shows_workers_and_totals, fits_a_phone, is_accessible, shows_what_the_key_allows, ends_logins,
+                  outlives_its_node):
         check(page)
         print(check.__name__, flush=True)
         page.has_no_errors()

@@ -1,5 +1,6 @@
 // Interprets output as a terminal does within one line: colours, carriage returns, backspaces and erasures.
 // Other control sequences (ECMA-48) are dropped, so a job can neither create links nor alter finished lines.
+// deno-lint-ignore-file no-control-regex
 
 import {PLAIN, restyle} from "./colours.js";
 
