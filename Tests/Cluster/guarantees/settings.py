@@ -4,6 +4,7 @@ import itertools
 from datetime import datetime
 
 from live_nodes import wait_for
+from logins import Login
 
 from .scene import Feature
 
@@ -34,6 +35,21 @@ class Secrets(Feature):
         assert [secret["name"] for secret in self.call("secret.list", runner=self.runner)] == ["kept"]
         self.submit("use", payload="echo $S ${#S}", secret_env={"S": "kept"})
         assert self.call("job.result", job_id=self.id("use")) == {"success": "*** 5000\n"}
+
+
+class Logins(Feature):
+    title = "Dashboard logins and logouts"
+
+    def arrange(self):
+        self.valid, self.ended = Login(self.scene.owner), Login(self.scene.owner)
+        self.ended.end(self.scene.owner)
+
+    def check(self):
+        assert self.valid.resume(self.scene.node) == self.valid.token
+        assert not self.ended.holder(self.scene.node)
+
+    def check_reset(self):
+        assert not self.valid.holder(self.scene.node) and not self.ended.holder(self.scene.node)
 
 
 class Settings(Feature):
