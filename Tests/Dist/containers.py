@@ -147,7 +147,7 @@ def build_dockerfile(name, *options):
 
 @functools.cache
 def product_image():
-    return build_dockerfile("localhost/hero-supervisor:test", "--build-arg=PACKAGE=prebuilt")
+    return build_dockerfile("localhost/hero-supervisor:test", "--target=prebuilt")
 
 
 def postgres_image():
