@@ -17,7 +17,7 @@ from hero_supervisor import Client, TaskResult
 from .. import processes
 from ..figures import row
 from ..node import Node
-from . import nodes, queues, servers
+from . import nodes, queues
 from .task_app import app, empty
 
 

@@ -27,6 +27,8 @@ def result(text): out(text.encode())
 def die(number): os.kill(os.getpid(), number)
 def pause(): time.sleep(0.02)
 variables, trace = os.environ, os.environ.get("TRACEPARENT")
+arguments, workspace = sys.argv[1:], pathlib.Path()
+def stdin(): return sys.stdin.buffer.read()
 """
 AS_FUNCTION = """
 from hero_supervisor import JobFailed
@@ -37,6 +39,8 @@ def die(number): raise JobFailed("killed", -number)
 def pause():
     if job.cancelled.wait(0.02): sys.exit()
 variables, trace = job.env_vars, job.traceparent
+arguments, workspace = job.args, job.workspace
+def stdin(): return job.stdin.read_bytes()
 """
 COMMON = """
 import fcntl, os, pathlib, sys, time
@@ -55,7 +59,7 @@ def numbers(count):
 
 
 class Cases:
-    settings = {"jobs": {"max_output_bytes": CAP, "drain_seconds": 0}}
+    settings = {"jobs": {"max_output_bytes": CAP, "drain_seconds": 0}, "secrets": {"keys": ["ab" * 32]}}
     verbs = AS_PROCESS
     exit_error = "exit status 3: reason"
     exception_error = r"(?s)^exit status 1: Traceback.*KeyError: 'x'$"
@@ -154,6 +158,50 @@ class Cases:
     def test_traceparent(self):
         self.assert_outcome(self.submit("result(str(trace))", traceparent=TRACE), "completed", success=TRACE)
         self.assert_outcome(self.submit("result(str(trace))"), "completed", success="None")
+
+    def test_arguments_and_stdin(self):
+        args = ["a b", "$HOME", "", "--x"]
+        job = self.submit("result(repr([arguments, stdin()]))", args=args, stdin=b"\xff\0")
+        self.assert_outcome(job, "completed", success=repr([args, b"\xff\0"]))
+
+    def test_files_flow_from_inputs_to_artifacts_and_the_next_job(self):
+        data = os.urandom(600_000)
+        (self.directory / "in/empty").mkdir(parents=True)
+        (self.directory / "in/tool").touch(0o755)
+        (self.directory / "in/data").write_bytes(data)
+        code = "(workspace / 'in').rename(workspace / 'out'); out(b'first')"
+        first = self.submit(code, inputs=[self.directory / "in"], artifacts=["out"])
+        second = self.submit("pass", input_from={"a": first}, artifacts=["a"])
+        self.assert_outcome(second, "completed")
+        self.client.download_artifacts(second, self.directory)
+        self.assertEqual((self.directory / "a/stdout").read_text(), "first")
+        out = self.directory / "a/artifacts/out"
+        self.assertEqual((out / "data").read_bytes(), data)
+        self.assertTrue((out / "empty").is_dir() and os.access(out / "tool", os.X_OK))
+
+    def test_a_missing_or_escaping_artifact_fails_the_job(self):
+        job = self.submit("(workspace / 'a').touch()", artifacts=["a", "b"])
+        self.assert_outcome(job, "failed", error='artifact "b" does not exist')
+        self.assertEqual([file["path"] for file in self.client.artifacts(job)], ["a"])
+        job = self.submit("(workspace / 'a').symlink_to(directory)", artifacts=["a"])
+        self.assertIn("link", self.assert_outcome(job, "failed").result["error"])
+
+    def test_secrets_are_delivered_and_masked(self):
+        self.client.set_secret(self.runner, "db", "hunter22")
+        options = {"secret_env": {"P": "db"}}
+        code = "p = variables['P']; err(p[:3].encode()); pause(); err(p[3:].encode() + b' hun'); result(p + p.upper())"
+        job = self.submit(code, **options)
+        self.assert_outcome(job, "completed", success="***HUNTER22")
+        self.assertEqual(self.output(job, "stderr"), b"*** hun")
+        job = self.submit("raise KeyError(variables['P'])", **options)
+        self.assertIn("KeyError: '***'", self.assert_outcome(job, "failed").result["error"])
+        self.assert_outcome(self.submit("result(str(variables.get('P')))"), "completed", success="None")
+
+    def test_cpu_time_and_peak_memory(self):
+        code = "data = b'x' * (64 << 20); end = time.process_time() + 0.05\nwhile time.process_time() < end: pass"
+        (attempt,) = self.assert_outcome(self.submit(code), "completed").attempts
+        self.assertGreater(attempt.cpu_seconds, 0.04)
+        self.assertGreater(attempt.peak_memory_bytes, 64 << 20)
 
 
 class NodeTests(Cases, WorkerCase):
@@ -277,3 +325,7 @@ class PythonWorkerTests(RemoteCases, WorkerCase):
         self.assertIs(self.client.get(job).truncated, False)
         job = self.submit("result('x' * 11_000_000)")
         self.assertIn("its result was refused", self.assert_outcome(job, "failed").result["error"])
+
+    def test_cpu_time_and_peak_memory(self):
+        (attempt,) = self.assert_outcome(self.submit("pass"), "completed").attempts
+        self.assertEqual((attempt.cpu_seconds, attempt.peak_memory_bytes), (None, None))
