@@ -32,22 +32,24 @@ LOG_FORMAT = "%(asctime)s %(levelname)s %(name)s: %(message)s"
 class _Meter:
     """Measures the CPU time and peak memory of one task in a reused process."""
 
+    def __init__(self) -> None:
+        self._reset = self._status = -1
+        with contextlib.suppress(OSError):
+            self._reset = os.open("/proc/self/clear_refs", os.O_WRONLY)
+            self._status = os.open("/proc/self/status", os.O_RDONLY)
+
     def start(self) -> None:
         self._before = self._usage()
-        try:
-            with open("/proc/self/clear_refs", "wb", buffering=0) as file:
-                self._has_peak = bool(file.write(b"5"))  # Resets VmHWM; see proc(5).
-        except OSError:
-            self._has_peak = False
+        if self._status >= 0:
+            os.write(self._reset, b"5")  # Resets VmHWM; see proc(5).
 
     def stop(self) -> dict[str, float]:
         seconds, children_kib = self._usage()
         usage = {"cpu_seconds": max(round(seconds - self._before[0], 6), 0), "total_cpu_seconds": seconds}
-        if self._has_peak:
-            with contextlib.suppress(OSError), open("/proc/self/status", "rb", buffering=0) as file:
-                own_kib = int(file.read(65536).partition(b"VmHWM:")[2].split(None, 1)[0])
-                # The subprocesses' peak cannot be reset, so it belongs to this task only if it rose.
-                usage["peak_memory_bytes"] = 1024 * max(own_kib, children_kib if children_kib > self._before[1] else 0)
+        if self._status >= 0:
+            own_kib = int(os.pread(self._status, 65536, 0).partition(b"VmHWM:")[2].split(None, 1)[0])
+            # The subprocesses' peak cannot be reset, so it belongs to this task only if it rose.
+            usage["peak_memory_bytes"] = 1024 * max(own_kib, children_kib if children_kib > self._before[1] else 0)
         return usage
 
     @staticmethod
@@ -77,7 +79,9 @@ def _surroundings(request: Mapping[str, Any]) -> Iterator[None]:
     """Applies a job's variables, arguments, directory and stdin for the duration of its task."""
     previous, directory = {name: os.environ.get(name) for name in request["env"]}, os.getcwd()
     try:
-        os.environ.update(request["env"])
+        # Every task has the same `identity` variables, so they need not be restored.
+        for name, text in {**request["env"], **request["identity"]}.items():
+            os.environ[name] = text
         sys.argv[1:] = request["args"]
         if request["workspace"]:
             os.chdir(request["workspace"])

@@ -24,7 +24,7 @@ _READ_BYTES = 64 << 10
 _PIPE_BYTES = 1 << 20
 
 
-class TaskProcess(asyncio.Protocol):
+class TaskProcess(asyncio.BufferedProtocol):
     """A child in a session of its own. Its process group ends with it."""
 
     def __init__(self, settings: Mapping[str, Any]) -> None:
@@ -46,7 +46,7 @@ class TaskProcess(asyncio.Protocol):
         assert self._process.stdout and self._process.stderr
         self._pipes = {"stdout": self._process.stdout, "stderr": self._process.stderr}
         self._output: Optional[Output] = None
-        self._received = bytearray()
+        self._buffer, self._received = bytearray(_READ_BYTES), bytearray()
         self._response: asyncio.Future[Outcome] = self._loop.create_future()
         self._ended = asyncio.Event()
         #: The CPU time that was used before the current task.
@@ -81,9 +81,12 @@ class TaskProcess(asyncio.Protocol):
             self._retire()
         await self._ended.wait()
 
-    def data_received(self, data: bytes) -> None:
-        self._received += data
-        if data.endswith(b"\n") and self.is_usable:
+    def get_buffer(self, sizehint: int) -> bytearray:
+        return self._buffer
+
+    def buffer_updated(self, nbytes: int) -> None:
+        self._received += self._buffer[:nbytes]
+        if self._received.endswith(b"\n") and self.is_usable:
             outcome = json.loads(self._received)
             self._received.clear()
             self._cpu_seconds = outcome.pop("total_cpu_seconds")

@@ -154,7 +154,8 @@ def _request(job: LeasedJob) -> dict[str, Any]:
     own = {"HERO_JOB_ID": job.id, "HERO_RUNNER": job.runner, "HERO_ATTEMPT": str(job.attempt)}
     return {
         "payload": job.payload,
-        "env": {**job.env_vars, **own, "HERO_CALLER_ID": job.caller_id, "HERO_CONTEXT_ID": job.context_id},
+        "env": job.env_vars,
+        "identity": {**own, "HERO_CALLER_ID": job.caller_id, "HERO_CONTEXT_ID": job.context_id},
         "args": job.args or [],
         "workspace": job.workspace and str(job.workspace),
         "stdin": job.stdin and str(job.stdin),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import os
 import threading
 import uuid
@@ -40,12 +41,15 @@ class Record:
 
     @classmethod
     def read(cls: type[Self], data: Mapping[str, Any]) -> Self:
-        known = {}
-        for column in fields(cls):  # type: ignore[arg-type]  # All records are dataclasses.
-            if column.name in data:
-                value = data[column.name]
-                known[column.name] = column.metadata["read"](value) if "read" in column.metadata else value
-        return cls(**known)
+        readers = _readers(cls)
+        known = {name: value for name, value in data.items() if name in readers}
+        return cls(**{name: read(value) if (read := readers[name]) else value for name, value in known.items()})
+
+
+@functools.cache
+def _readers(record: Any) -> dict[str, Any]:
+    """Maps each field of a record type to the function that converts its JSON, if it has one."""
+    return {column.name: column.metadata.get("read") for column in fields(record)}
 
 
 class FileSet(str):
