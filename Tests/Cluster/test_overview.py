@@ -134,6 +134,9 @@ def test_schedule_outcomes(cluster):
     ]
     assert n2.cli("schedule", "list").stdout.split()[-1] == "failed"
     assert error_code(n2, "schedule.list", runs=21) == -32602
+    wait_for("the outcome's record", lambda: b"failed" in (n2.data / "records").read_bytes())
+    n2.call("job.delete", job_id=last)
+    assert n2.call("schedule.get", name="s")["last_run"] == runs[0] | {"job_id": None}
 
 
 def test_a_missing_node_is_named(cluster):

@@ -30,8 +30,8 @@ def calls(since: str) -> dict[str, tuple[str, dict[str, Any]]]:
 def fill(store: Any, size: int) -> None:
     """Adds one run of the schedule `nightly` for every 50 jobs, and makes an array of the oldest jobs."""
     table, mark = ("jobs", "?") if isinstance(store, filling.SQLite) else ("hero_jobs", "%s")
-    copied = "executor, caller_id, context_id, payload, timeout, status, attempt, created_at, updated_at, completed_at, result"
-    copied += "" if table == "jobs" else ", step"
+    copied = "executor, caller_id, context_id, payload, timeout, status, attempt, created_at, updated_at, "
+    copied += "completed_at, result" + ("" if table == "jobs" else ", step")
     first = datetime.datetime(2020, 1, 1)
     rows = [
         (f"nightly@{(first + datetime.timedelta(hours=n)).isoformat()}Z", f"f-{50 * n + 1}") for n in range(size // 50)
