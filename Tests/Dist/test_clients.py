@@ -49,6 +49,6 @@ def test_swift(url, node, tmp_path):
     # SwiftPM has had stricter rules for the build flags of a dependency by version.
     for requirement in ('from: "1.0.0"', 'branch: "main"'):
         (package / "Package.swift").write_text(MANIFEST % (url, requirement))
-        run(*ONLINE, "swift", "build", "--debug-info-format", "none", cwd=package)
+        run(*ONLINE, "swift", "build", "-debug-info-format", "none", cwd=package)
         assert run(package / ".build/debug/consumer", env={"HERO_SECRET": KEY}) == "hello"
         node.cli("job", "delete", "swift-1")
