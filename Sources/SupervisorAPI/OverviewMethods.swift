@@ -40,7 +40,7 @@ extension SupervisorAPI {
     // Concurrently, so that the timeouts for an unresponsive node do not add up.
     async let counting = Result.of { () async throws(SupervisorError) in try await registry.count(query) }
     async let waiting = registry.oldestWait(of: query.selectedRunners)
-    let failures = try await mapErrors { () async throws(SupervisorError) in try await registry.failures(query) }
+    let failures = try await mapErrors { () async throws(SupervisorError) in try await registry.failedJobs(query) }
     let counted = try await counting.mapError { JSONRPCError($0) }.get()
     let oldest = await waiting
     var object = counted.jobs.members

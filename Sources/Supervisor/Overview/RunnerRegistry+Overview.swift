@@ -30,8 +30,9 @@ extension RunnerRegistry {
   }
 
   /// Returns the newest matching jobs that failed or timed out, with their errors.
-  package func failures(_ query: JobQuery) async throws(SupervisorError) -> (jobs: [JobRecord], unreachable: [NodeName])
-  {
+  package func failedJobs(_ query: JobQuery) async throws(SupervisorError) -> (
+    jobs: [JobRecord], unreachable: [NodeName]
+  ) {
     var query = query
     (query.status, query.parts) = (.failed, .result)
     let failed = try await self.query(query)
