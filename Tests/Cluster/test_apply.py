@@ -1,0 +1,143 @@
+"""`apply` and `schedule import-crontab`."""
+
+import json
+
+import pytest
+from harness import Cluster, error_code
+from live_nodes import STORES, Sandbox, wait_for
+
+
+def schedule(name, runner):
+    return {"name": name, "cron": "@yearly", "job": {"runner": runner, "payload": "true"}}
+
+
+@pytest.fixture(scope="module", params=STORES)
+def node(request, new_store):
+    """A node whose peer has a runner and a schedule in its configuration."""
+    with Sandbox() as sandbox:
+        cluster = Cluster(sandbox, new_store(request.param), size=0, config={"secrets": {"keys": ["5a" * 32]}})
+        config = {"runners": [{"name": "fixed"}], "schedules": [schedule("fixed", "fixed")]}
+        cluster.start(cluster.add(config=config), node := cluster.add())
+        wait_for("the schedule", lambda: [entry["source"] for entry in node.call("schedule.list")] == ["config"])
+        yield node
+
+
+def apply(node, text, *flags, check=True):
+    (node.sandbox.path / "hero.yaml").write_text(text if isinstance(text, str) else json.dumps(text))
+    return node.cli("apply", "-f", "hero.yaml", *flags, check=check)
+
+
+def refusal(node, text, *flags):
+    done = apply(node, text, *flags, check=False)
+    assert done.returncode in (2, 4), done
+    return done.stderr
+
+
+SHOP = """
+name: shop
+x-common: &common {concurrency: 2, max_attempts: 5}
+runners:
+  - {<<: *common, name: no, concurrency: 4, default_timeout_seconds: 1h, retry_on: [failed, 3], rate: {starts: 9}}
+schedules:
+  - name: 010
+    every_seconds: 7d
+    job:
+      runner: no
+      payload: echo $1 $AT ${#TOKEN} | tee out
+      args: [1.10]
+      artifacts: [out]
+      secret_env: {TOKEN: token}
+      env_vars:
+        AT: 12:30
+"""
+
+
+def test_create_update_and_prune(node):
+    assert "would apply 2 changes" in apply(node, SHOP, "--dry-run").stdout
+    assert "no" not in node.call("list_runners")
+    apply(node, SHOP)
+    node.call("secret.set", runner="no", name="token", value="swordfish")
+    assert node.call("job.result", job_id=node.call("schedule.trigger", name="010")) == {"success": "1.10 12:30 9\n"}
+    node.call("runner.pause", name="no")
+    assert apply(node, SHOP).stdout == "no changes\n"
+    node.call("runner.update", name="no", lease_seconds=9)
+    assert apply(node, SHOP).stdout == "update runner no\n  - lease_seconds: 9\napplied 1 change\n"
+    assert node.call("runner.get", name="no").items() >= {"concurrency": 4, "max_attempts": 5, "paused": True}.items()
+
+    assert 'under the name "shop"' in refusal(node, SHOP.replace("shop", "other"))
+    assert apply(node, "name: other", "--prune").stdout == "no changes\n"
+    assert apply(node, "name: shop").stderr.count("no longer in the file") == 2
+    node.call("schedule.create", **schedule("manual", "no"))
+    assert '"manual" uses it' in refusal(node, "name: shop", "--prune")
+    node.call("schedule.delete", name="manual")
+    node.call("jobs.submit", jobs=[{"id": "waiting", "runner": "no", "payload": "true"}])
+    assert "unfinished jobs" in refusal(node, "name: shop", "--prune")
+    node.call("job.stop", job_id="waiting")
+    assert "applied 2 changes" in apply(node, "name: shop", "--prune").stdout
+    assert "no" not in node.call("list_runners") and node.call("secret.list") == []
+    assert error_code(node, "schedule.get", name="010") == -32002
+
+    node.call("register_runner", name="no", queue="no")
+    assert apply(node, "name: shop", "--prune").stdout == "no changes\n"
+    assert "adopt runner no" in apply(node, SHOP).stdout
+
+
+def test_an_invalid_file_changes_nothing(node):
+    start = "name: bad\nrunners:\n  - name: first\n"
+    bomb = "x-0: &a0 x\n" + "".join(f"x-{n + 1}: &a{n + 1} [{f'*a{n},' * 9}]\n" for n in range(12))
+    for rest, message in [
+        ("  - name: fixed", "node's configuration"),
+        (f"schedules: [{schedule('fixed', 'first')}]", "node's configuration"),
+        (f"schedules: [{schedule('s', 'nobody')}]", "nobody"),
+        ("  - {name: b, concurrency: 0}", "hero.yaml: runners[1].concurrency"),
+        ("  - name: first", "runners[1].name"),
+        ("  - name: ! b", "line 4: unsupported tag"),
+        ("name: again", "line 4: duplicate key"),
+        ("prune: true", "unknown key"),
+        ("---\nname: b", "one YAML document"),
+        ("x-a: " + "[" * 99 + "]" * 99, "levels deep"),
+        (bomb, "expands to more than"),
+    ]:
+        assert message in refusal(node, start + rest)
+    assert "first" not in node.call("list_runners")
+
+
+def test_scopes(node):
+    file = {"name": "team", "runners": [{"name": "team"}], "schedules": [schedule("team", "team")]}
+    both = ["user", "register"]
+    limits = [{"scopes": ["user"]}, {"scopes": ["register"]}, {"scopes": both, "runners": ["another"]}]
+    keys = [node.call("key.create", name=f"k{n}", **limit)["key"] for n, limit in enumerate(limits)]
+    assert [node.respond("config.apply", file, key)["error"]["code"] for key in keys] == [-32001] * 3
+    allowed = node.call("key.create", name="team", scopes=both, runners=["team"])["key"]
+    assert len(node.respond("config.apply", file, allowed)["result"]["changes"]) == 2
+    prune = {"name": "team", "prune": True}
+    assert [node.respond("config.apply", prune, key)["error"]["code"] for key in keys] == [-32001] * 3
+
+
+def test_a_crontab_keeps_its_meaning(node):
+    (node.sandbox.path / "table").write_text(r"""# comment
+HOME=/usr
+WORDS = ' $HOME no '
+0 0 1 1 * root echo "$PWD[$WORDS]" 5\%
+CRON_TZ=Asia/Tokyo
+SHELL=/bin/bash
+@yearly root cat; echo ${BASH##*/}%it's%9\%
+0 0 */2 * fri root true
+0 0 * * * nobody true
+@reboot root true
+MAILTO=ops
+""")
+    command = ["schedule", "import-crontab", "table", "--user", "root", "--time-zone", "Europe/Berlin"]
+    assert "--system" in node.cli(*command, check=False).stderr
+    done = node.cli(*command, "--system", check=False)
+    assert done.returncode == 1
+    assert [line.split(": ")[1] for line in done.stderr.splitlines()[:-1]] == [f"line {n}" for n in range(8, 12)]
+    assert "applied 3 changes" in apply(node, done.stdout).stdout
+    assert node.call("runner.get", name="crontab")["default_timeout_seconds"] == 0
+    for name, zone, output in [
+        ("crontab-echo", "Europe/Berlin", "/usr[ $HOME no ] 5%\n"),
+        ("crontab-cat", "Asia/Tokyo", "it's\n9%\nbash\n"),
+    ]:
+        stored = node.call("schedule.get", name=name)
+        assert (stored["time_zone"], stored["overlap"], stored["catch_up"]) == (zone, "allow", "none")
+        assert node.call("job.result", job_id=node.call("schedule.trigger", name=name)) == {"success": output}

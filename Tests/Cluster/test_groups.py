@@ -1,0 +1,117 @@
+"""Arrays and pipelines, through a node that does not own the runner."""
+
+import json
+import signal
+
+import pytest
+from harness import Cluster
+from live_nodes import KEY, PATIENCE, STORES, Sandbox, wait_for
+
+
+@pytest.fixture(scope="module", params=STORES)
+def node(request, new_store):
+    with Sandbox() as sandbox:
+        cluster = Cluster(sandbox, new_store(request.param), size=2, config={"secrets": {"keys": ["5a" * 32]}})
+        cluster.runner("r", cluster.nodes[0], concurrency=4)
+        yield cluster.nodes[1]
+
+
+def run(node, *arguments, check=True):
+    return node.cli("job", "run", "-r", "r", *arguments, check=check)
+
+
+def test_outputs_are_in_order_and_only_failed_members_are_retried(node):
+    fixed = node.sandbox.path / "fixed"
+    script = f"echo $HERO_INDEX; echo note $HERO_ITEM >&2; [ $HERO_INDEX != 7 ] || [ -e {fixed} ]"
+    done = run(node, "--array", "1-30,40-60:10", script, check=False)
+    assert (done.returncode, done.stdout.split()) == (1, [str(n) for n in [*range(1, 31), 40, 50, 60]])
+    assert "1 of 33 jobs failed" in done.stderr and done.stderr.count("note ") == 33
+    context = done.stderr.split()[1]
+    assert node.cli("job", "wait", context, check=False).returncode == 1
+    fixed.touch()
+    assert node.cli("job", "retry", context).stdout == f"queued {context}.7\n"
+    assert node.cli("job", "wait", context).stdout.count("completed") == 33
+
+
+def test_lines_stay_text_and_each_member_has_a_directory(node):
+    path = node.sandbox.path
+    (path / "items").write_bytes("\ufeff $(id) é\r\n\r\n# 010".encode())
+    script = 'printf %s "$HERO_ITEM"; cmp items - && echo "$1$HERO_INDEX" >out'
+    files = ["--input", "items", "--stdin", "items", "--artifact", "out", "--arg", "n"]
+    lines = run(node, "--each-line", "items", "--json", *files, script).stdout.splitlines()
+    assert [json.loads(line)["success"] for line in lines] == [" $(id) é", "# 010"]
+    assert [(path / index / "out").read_text() for index in "13"] == ["n1\n", "n3\n"]
+
+
+def test_stopping(node):
+    array = ["-r", "r", "--array", "1-3", "--after", "absent", "true"]
+    for _ in range(2):
+        assert node.cli("job", "submit", "--id", "a", *array).stdout == "a.1\na.2\na.3\n"
+    assert node.cli("job", "stop", "a").stdout.count("stopped") == 3
+    node.cli("job", "submit", "--context-id", "shared", *array)
+    assert node.cli("job", "stop", "shared", check=False).returncode == 4
+
+    command = [node.binary, "job", "run", "--id", "b", "--stop-on-interrupt", *array]
+    client = node.sandbox.spawn("client", command, HERO_ENDPOINTS=node.address, HERO_SECRET=KEY)
+    wait_for("the jobs", lambda: node.call("jobs.query", context_id="b")["jobs"])
+    client.terminate()
+    assert client.wait(PATIENCE) == 128 + signal.SIGTERM
+    assert [job["status"] for job in node.call("jobs.query", context_id="b")["jobs"]] == ["failed"] * 3
+
+
+def test_a_pipeline_passes_files_results_and_secrets(node):
+    folder = node.sandbox.path / "project"
+    folder.mkdir()
+    (folder / "data").write_text("data\n")
+    (folder / "first.sh").write_text('cat data - >out; echo "$@" $timeout $FLAG ${#TOKEN}')
+    (folder / "steps.yaml").write_text("""
+steps:
+  last: {after: timeout, payload: echo $HERO_STEP}
+  timeout: {input_from: {in: first}, payload: cat in/stdout in/artifacts/out, timeout: 5m}
+  first:
+    file: first.sh
+    inputs: [data]
+    stdin: data
+    args: [no, 010, null]
+    env_vars:
+      timeout: 12:30
+    secret_env: {TOKEN: token}
+    artifacts: [out]
+""")
+    node.call("secret.set", runner="r", name="token", value="swordfish")
+    output = run(node, "--pipeline", "project/steps.yaml", "--env", "FLAG=f").stdout
+    assert output == "no 010 null 12:30 f 9\n" * 2 + "data\ndata\nlast\n"
+    assert (node.sandbox.path / "first/out").read_text() == "data\ndata\n"
+
+
+def test_invalid_input_submits_nothing(node):
+    for step, message in [
+        ("b: {payload: x, after: [b]}", "cycle blocks b"),
+        ("b: {payload: x, after: [nothing]}", 'unknown step "nothing"'),
+        ("b: {paylod: x}", 'did you mean "payload"'),
+        ("../b: {payload: x}", "a name has"),
+        ("b: {payload: x, priority: 500}", "bad.yaml: steps.b.priority"),
+        ("b: {payload: x, runner: nobody}", "nobody"),
+    ]:
+        (node.sandbox.path / "bad.yaml").write_text(f"steps:\n  a: {{payload: x}}\n  {step}\n")
+        done = run(node, "--id", "bad", "--pipeline", "bad.yaml", check=False)
+        assert done.returncode and message in done.stderr
+    for ranges in ["5-1", "1-3,2", "1-9:0", "1-100001", "1:5"]:
+        assert run(node, "--id", "bad", "--array", ranges, "x", check=False).returncode == 2
+    assert node.call("jobs.query", context_id="bad")["jobs"] == []
+
+
+def test_submit_needs_three_fields(node):
+    jobs = [{"id": "short", "runner": "r", "payload": "echo hi", "priority": 3}, {"id": "none", "runner": "r"}]
+    assert ["error" in outcome for outcome in node.call("jobs.submit", jobs=jobs)] == [False, True]
+    assert node.call("job.result", job_id="short") == {"success": "hi\n"}
+    assert node.call("job.get", job_id="short")["priority"] == 3
+
+
+def test_unchecked_ids_are_reported(sandbox, new_store):
+    cluster = Cluster(sandbox, new_store("sqlite"), size=2)
+    owner, other = cluster.nodes
+    cluster.runner("r", owner)
+    cluster.kill(other)
+    for arguments in [[], ["--detach"], ["--array", "1-2"]]:
+        assert run(owner, *arguments, "true").stderr.count("n2 cannot be reached; job ids") == 1
