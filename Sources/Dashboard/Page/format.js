@@ -53,9 +53,12 @@ export const someOf = names =>
 /** A state, in its colour and with its sign. */
 export const state = name => h("span", {class: `state ${name}`}, name);
 
+/** A reason without colours. Events store control characters as spaces; a reset gives such sequences away. */
+export const plainReason = text => plainText(/ \[(0|39)m/.test(text) ? text.replaceAll(/ \[\d[\d;]*m/g, "") : text);
+
 /** The first line of a reason, for lists. */
 export function firstLine(text = "") {
-  const lines = plainText(text).split("\n").filter(line => line.trim());
+  const lines = plainReason(text).split("\n").filter(line => line.trim());
   return lines.length > 1 ? `${lines[0]} … ${lines.at(-1)}` : lines[0] ?? "";
 }
 

@@ -5,7 +5,7 @@ import {describeArtifacts} from "./artifacts.js";
 import {connection} from "./connection.js";
 import {cell, h, showList, table} from "./dom.js";
 import {follow} from "./feed.js";
-import {ago, firstLine, size, span, state, took} from "./format.js";
+import {ago, firstLine, plainReason, size, span, state, took} from "./format.js";
 import {isGrouped, showGroup} from "./group.js";
 import {Output} from "./output.js";
 import {describeOptions, isTimed, timedStart} from "./options.js";
@@ -135,7 +135,7 @@ const longText = (title, text) => [h("h3", {}, title), h("pre", {tabindex: "0", 
 
 const attemptRow = attempt => h("tr", {},
   h("th", {scope: "row"}, attempt.attempt), cell("on", executedBy(attempt)), cell("", state(attempt.outcome ?? "running")),
-  h("td", {class: "reason", title: attempt.reason && plainText(attempt.reason)}, firstLine(attempt.reason ?? "")), cell("", ago(attempt.started_at)),
+  h("td", {class: "reason", title: attempt.reason && plainReason(attempt.reason)}, firstLine(attempt.reason ?? "")), cell("", ago(attempt.started_at)),
   cell("took", took(attempt.started_at, attempt.ended_at)),
   cell("CPU", attempt.cpu_seconds !== undefined && cpuTime(attempt.cpu_seconds)),
   cell("memory", attempt.peak_memory_bytes !== undefined && size(attempt.peak_memory_bytes)));
@@ -143,4 +143,4 @@ const attemptRow = attempt => h("tr", {},
 const cpuTime = seconds => seconds < 1 ? `${Math.round(seconds * 1000)} ms` : span(seconds);
 
 const stepItem = step => h("li", {class: step.event.replace(".", " ")},
-  ago(step.at), ` ${step.event.slice(4)} on ${step.node}`, step.by && ` by ${step.by}`, step.reason && h("span", {class: "reason"}, ` ${plainText(step.reason)}`));
+  ago(step.at), ` ${step.event.slice(4)} on ${step.node}`, step.by && ` by ${step.by}`, step.reason && h("span", {class: "reason"}, ` ${plainReason(step.reason)}`));
