@@ -127,6 +127,7 @@ SHELL=/bin/bash
 @reboot root true
 MAILTO=ops
 """)
+    assert node.cli("schedule", "import-crontab", "-", check=False).returncode == 2
     command = ["schedule", "import-crontab", "table", "--user", "root", "--time-zone", "Europe/Berlin"]
     assert "--system" in node.cli(*command, check=False).stderr
     done = node.cli(*command, "--system", check=False)

@@ -32,6 +32,8 @@ struct ScheduleImportCrontab: ParsableCommand {
   func run() throws {
     let input = try InputText(file)
     let lines = input.lines.filter { !trimmed($0.text).hasPrefix("#") }
+    // After a failed `crontab -l`, `apply --prune` would delete every schedule.
+    if input.lines.isEmpty { throw CommandFailure.usage("\(input.name) is empty") }
     let user = user ?? JobFields.userName()
     let home = getpwnam(user)?.pointee.pw_dir.map { String(cString: $0) }
     var conversion = CrontabConversion(
