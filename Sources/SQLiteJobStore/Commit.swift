@@ -224,6 +224,7 @@ struct Commit: Sendable {
   private func write(_ change: JobChange, to database: Database, _ statements: FrequentStatements) throws -> Bool {
     let id: [BoundValue] = [.text(change.id.rawValue)]
     if change.exists && (change.record == nil || change.replaces) {
+      try PieceRows.delete(ofJobWhere: "id = ?", id, in: database)
       try database.run("DELETE FROM jobs WHERE id = ?", id)
     }
     let lines = change.events.text()

@@ -105,10 +105,13 @@ final class RetentionSweeper {
   /// Deletes jobs that are still finished, and returns these.
   private static func delete(_ expired: [FinishedJob], from database: Database) throws -> [FinishedJob] {
     // A job may have been deleted and recreated since it was selected.
-    let delete = try database.statement("DELETE FROM jobs WHERE seq = ? AND id = ? AND status >= 3 AND ended = ?")
+    let condition = "seq = ? AND id = ? AND status >= 3 AND ended = ?"
+    let delete = try database.statement("DELETE FROM jobs WHERE \(condition)")
     return try database.transaction {
       try expired.filter { job in
-        try delete.run([.integer(job.seq), .text(job.id.rawValue), .integer(job.ended)])
+        let values: [BoundValue] = [.integer(job.seq), .text(job.id.rawValue), .integer(job.ended)]
+        try PieceRows.delete(ofJobWhere: condition, values, in: database)
+        try delete.run(values)
         return database.changedRows > 0
       }
     }

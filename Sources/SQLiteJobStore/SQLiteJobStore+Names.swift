@@ -57,6 +57,7 @@ extension SQLiteJobStore: JobNameStore {
         before.attempt == record.attempt, before.status != .running
       else { throw JobStoreError.contended }
       guard let renamed else {
+        try PieceRows.delete(ofJobWhere: "id = ?", [.text(id.rawValue)], in: database)
         try database.run("DELETE FROM jobs WHERE id = ?", [.text(id.rawValue)])
         // Not `deleted`, because for clients the job still exists.
         let reason = "merged with an identical job on another node"

@@ -51,6 +51,15 @@ struct PieceRows {
   }
   init(staged id: TransferID) { (source, owner) = ("incoming_pieces WHERE transfer = ?", .text(id.rawValue)) }
 
+  /// Deletes the pieces of the job that meets a condition, ahead of the job. Each takes a statement, because with
+  /// `secure_delete`, a cascade keeps every page that it erases in the statement's journal, which is in memory.
+  static func delete(ofJobWhere condition: String, _ values: [BoundValue], in database: Database) throws {
+    let sql = "SELECT rowid FROM pieces WHERE job = (SELECT seq FROM jobs WHERE \(condition))"
+    for row in try database.fetch(sql, values, { $0.int(0)! }) {
+      try database.run("DELETE FROM pieces WHERE rowid = ?", [.integer(row)])
+    }
+  }
+
   /// Returns the last attempt that a placeholder stands for; 0 without one.
   func incompleteAttempts(in database: Database) throws -> Int {
     Int(try database.int("SELECT number FROM \(source) AND attempt = 0", [owner]) ?? 0)
