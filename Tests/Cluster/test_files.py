@@ -3,7 +3,6 @@
 import base64
 import contextlib
 import hashlib
-import json
 import os
 import sqlite3
 import urllib.request
@@ -68,9 +67,9 @@ def test_files_reach_a_job_and_return(node, runner):
 
     # The output of the second job is binary, and has two chunks.
     script = f"cat a/stdout a/artifacts/{out}/data"
-    node.cli("job", "submit", "-r", runner, "--id", f"{runner}-2", "--input-from", f"a={runner}", script)
-    done = node.cli("job", "run", "-r", runner, "--input-from", f"b={runner}-2", "ls b/artifacts && sha256sum b/stdout")
-    assert done.stdout.split()[0] == hashlib.sha256(b"[-v][$(id) *][]" + data).hexdigest()
+    node.call("jobs.submit", jobs=[job(f"{runner}-2", runner, script, input_from={"a": runner})])
+    last = job(f"{runner}-3", runner, "ls b/artifacts && sha256sum b/stdout", input_from={"b": f"{runner}-2"})
+    assert node.call("job.run", job=last)["success"].split()[0] == hashlib.sha256(b"[-v][$(id) *][]" + data).hexdigest()
 
     url = f"http://{node.address}/artifacts?job={runner}&path={out}%2Fdata"
     with urllib.request.urlopen(urllib.request.Request(url, headers={"Authorization": f"Bearer {KEY}"})) as response:
@@ -169,7 +168,7 @@ def test_a_worker_gets_only_the_jobs_that_it_supports(cluster, node):
 def test_a_schedule_passes_arguments_and_artifacts_on(node):
     template = {"runner": "local", "payload": 'echo "$1" >f', "args": ["a b"], "artifacts": ["f"]}
     node.call("schedule.create", name="yearly", cron="@yearly", job=template)
-    job_id = json.loads(node.cli("schedule", "trigger", "yearly", "--json").stdout)
+    job_id = node.call("schedule.trigger", name="yearly")
     node.call("job.result", job_id=job_id)
     assert node.call("job.artifacts", job_id=job_id)["files"] == [entry("f", b"a b\n")]
 
