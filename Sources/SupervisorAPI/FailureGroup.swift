@@ -49,7 +49,10 @@ private struct Reason {
     let lines = Array(bytes.dropFirst(ending.count).suffix(4096)).split { $0 == 0x0A || $0 == 0x0D }
     // Indented lines are usually the frames of a stack trace.
     let last = lines.last { Self.withoutColours($0).first ?? 0 > 0x20 } ?? lines.last ?? []
-    message = Array(Self.withoutColours(last, marker: 0).prefix(400))
+    // A shell begins its own errors with the path of the payload file, which differs for each job.
+    let path = last.prefix { $0 != UInt8(ascii: ":") }
+    let cause = path.suffix(8).elementsEqual(".payload".utf8) ? last.dropFirst(path.count + 2) : last
+    message = Array(Self.withoutColours(cause, marker: 0).prefix(400))
   }
 
   var text: String { ShortCommand.line((ending + message.filter { $0 != 0 })[...], maximumBytes: 200) }

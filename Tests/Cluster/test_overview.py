@@ -9,7 +9,7 @@ from live_nodes import STORES, Sandbox, job, wait_for
 ZERO = dict.fromkeys(["created", "queued", "running", "completed", "failed", "timeout"], 0)
 ERRORS = {
     "db1": "exit status 1: starting\nconnection to 10.0.0.1:5432 refused\n",
-    "db2": "exit status 1: other text\nconnection to 10.0.0.22:5433 refused",
+    "db2": "exit status 1: other text\n/work/abc.payload: connection to 10.0.0.22:5433 refused",
     "db3": "exit status 2: connection to 10.0.0.1:5432 refused",
     "js": "\x1b[31mTypeError\x1b[0m: 100%_é is no function\n    at main.js:1",
 }
