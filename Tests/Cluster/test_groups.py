@@ -2,10 +2,11 @@
 
 import json
 import signal
+import subprocess
 
 import pytest
 from harness import Cluster
-from live_nodes import KEY, PATIENCE, STORES, Sandbox, wait_for
+from live_nodes import ENVIRONMENT, KEY, PATIENCE, STORES, Sandbox, wait_for
 
 
 @pytest.fixture(scope="module", params=STORES)
@@ -106,6 +107,23 @@ def test_submit_needs_three_fields(node):
     assert ["error" in outcome for outcome in node.call("jobs.submit", jobs=jobs)] == [False, True]
     assert node.call("job.result", job_id="short") == {"success": "hi\n"}
     assert node.call("job.get", job_id="short")["priority"] == 3
+
+
+def test_outputs_are_collected_across_a_restart(sandbox, new_store):
+    cluster = Cluster(sandbox, new_store("sqlite"), size=1)
+    [node] = cluster.nodes
+    cluster.runner("r", node)
+    array = ["-r", "r", "--id", "a", "--array", "1-20", "-e", "echo", "x" * 9000]
+    node.cli("job", "run", *array)
+    environment = ENVIRONMENT | {"HERO_ENDPOINTS": node.address, "HERO_SECRET": KEY}
+    with subprocess.Popen([node.binary, "job", "run", *array], env=environment, stdout=subprocess.PIPE) as client:
+        # The full pipe holds the client within its first 16 outputs.
+        output = client.stdout.read(1)
+        node.stop()
+        output += client.stdout.read(16 * 9000 - 1)
+        node.start()
+        output += client.stdout.read()
+    assert (client.returncode, len(output)) == (0, 20 * 9000)
 
 
 def test_unchecked_ids_are_reported(sandbox, new_store):

@@ -25,7 +25,7 @@ struct ContextWatch {
   private(set) var failedCount = 0
 
   /// How long all nodes may be unreachable, as during a restart.
-  private static let patience = Duration.seconds(60)
+  static let patience = Duration.seconds(60)
   /// Half a page, so that one query can return the results even if it also matches their neighbours.
   private static let maximumEnds = 500
 

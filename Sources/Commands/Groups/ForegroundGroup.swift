@@ -55,6 +55,7 @@ final class ForegroundGroup: Sendable {
           await output.fetch(result: results[id], withLogs: !printsJSON, from: group.node)
           return output
         }
+        if let outage = outputs.compactMap(\.problem).first(where: { $0.status == .unreachable }) { throw outage }
         for (end, output) in zip(part, outputs) where await !report(group.members[end.index], output) {
           incomplete += 1
         }

@@ -21,14 +21,16 @@ struct MemberOutput: Sendable {
       error = "it was deleted"
       return
     }
-    // The second try begins with `job.result`, which waits for a node that is restarting.
-    for known in [result, JSON?.none] {
-      do throws(CommandFailure) {
-        problem = nil
-        return try await read(known, withLogs: withLogs, node)
-      } catch {
-        problem = .failed("cannot read the output of job \(id): \(error.message)")
+    let deadline = ContinuousClock.now + ContextWatch.patience
+    while true {
+      do throws(CommandFailure) { return try await read(result, withLogs: withLogs, node) } catch {
+        guard error.isTransient || (error.status == .unreachable && ContinuousClock.now < deadline) else {
+          problem = CommandFailure(
+            message: "cannot read the output of job \(id): \(error.message)", status: error.status)
+          return
+        }
       }
+      try? await Task.sleep(for: .milliseconds(250))
     }
   }
 
