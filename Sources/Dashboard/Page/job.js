@@ -131,7 +131,7 @@ function describe(job, runner) {
   ];
 }
 
-const longText = (title, text) => [h("h3", {}, title), h("pre", {tabindex: "0", "aria-label": title}, text)];
+const longText = (title, text) => [h("h3", {}, title), h("pre", {role: "group", tabindex: "0", "aria-label": title}, text)];
 
 const attemptRow = attempt => h("tr", {},
   h("th", {scope: "row"}, attempt.attempt), cell("on", executedBy(attempt)), cell("", state(attempt.outcome ?? "running")),

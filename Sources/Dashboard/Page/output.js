@@ -15,7 +15,7 @@ const MOST_SHOWN = 4000000;
 
 export class Output {
   element;
-  #text = h("pre", {tabindex: "0", "aria-label": "Output", class: "output wrap"});
+  #text = h("pre", {role: "group", tabindex: "0", "aria-label": "Output", class: "output wrap"});
   #state = h("span", {class: "none"});
   #cut = h("p", {class: "warning", hidden: true}, "Only the end of this output is shown and searched. Download it to see the rest.");
   #shown = 0;
