@@ -632,7 +632,7 @@ def shows_workers_and_totals(page):
     call("register_runner", name="far", queue="far")
     call("runner.update", name="far", workers="remote")
     call("jobs.submit", jobs=[{"id": name, "runner": "far", "payload": "true"} for name in ("leased", "behind")])
-    call("work.fetch", runner="far", worker="laptop", executors=["shell"])
+    [work] = call("work.fetch", runner="far", worker="laptop", executors=["shell"])
     page.go("#/workers")
     page.sees("laptop", "busy", "shell")
     page.click("leased")
@@ -640,8 +640,9 @@ def shows_workers_and_totals(page):
     page.go("#/")
     page.sees("Running\n1", "Queued\n1", "Oldest wait · far", "Failed\n", " slots", "exit status 3", "Webhook crm")
     assert page.browser.execute_script("return document.querySelector('.trouble').getBoundingClientRect().bottom + scrollY") < 800
-    for name in "behind", "leased":
-        call("job.stop", job_id=name)
+    call("job.stop", job_id="behind")
+    call("work.finish", lease=work["lease"], success="")
+    call("remove_runner", actor_id="far")
 
 
 def ends_logins(page):
