@@ -97,7 +97,8 @@ class Node:
         self.data = sandbox.path / name
         self.config = sandbox.path / f"{name}.json"
         self.config.touch(0o600)
-        self.config.write_text(json.dumps({"api": {"listen": self.address}, "auth": {"admin_secrets": [KEY]}} | config))
+        api = {"listen": self.address} | config.get("api", {})
+        self.config.write_text(json.dumps({"auth": {"admin_secrets": [KEY]}} | config | {"api": api}))
         self.variables = {"HERO_CONFIG": str(self.config), "HERO_DATA_DIR": str(self.data), "HERO_NODE_NAME": name}
         self.process, self.connect = None, http.client.HTTPConnection
 
