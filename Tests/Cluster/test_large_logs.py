@@ -46,7 +46,7 @@ def bounded(step, *processes):
 
     before = [peak(process) for process in processes]
     yield
-    growth = [round(peak(process) - start, 1) for process, start in zip(processes, before)]
+    growth = [round(peak(process) - start, 1) for process, start in zip(processes, before, strict=True)]
     print(f"{step}: {growth} MiB above {[round(start) for start in before]}")
     assert max(growth) <= 32, step
 
