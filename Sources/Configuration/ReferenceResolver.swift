@@ -73,9 +73,9 @@ struct ReferenceResolver {
   /// Loads a webhook's signing secrets and makes the path of its CA file absolute.
   func webhook(_ hook: WebhookReading) -> WebhookConfiguration {
     let setting = "\(hook.path + "secret")"
-    let secrets = secrets(hook.secret, setting, findings.source(of: setting))
-    if secrets.contains(where: \.isTooShortForKey) {
-      findings.problem(setting, "expected a secret of at least \(KeyText.minimumBytes) bytes (\(hook.secret))")
+    let secrets = hook.secret.map { self.secrets($0, setting, findings.source(of: setting)) } ?? []
+    if let reference = hook.secret, secrets.contains(where: \.isTooShortForKey) {
+      findings.problem(setting, "expected a secret of at least \(KeyText.minimumBytes) bytes (\(reference))")
     }
     hook.checkForm(of: secrets, findings)
     var options = hook.options
@@ -128,7 +128,7 @@ struct ReferenceResolver {
   func keyFiles(_ reading: ConfigurationSchema.Reading) -> [String] {
     var settings = reading.keySettings
     if case .postgres(let url, _) = reading.store.choice { settings.append(("store.postgres.url", [url])) }
-    settings += reading.webhooks.map { ("\($0.path + "secret")", [$0.secret]) }
+    settings += reading.webhooks.map { ("\($0.path + "secret")", [$0.secret].compactMap(\.self)) }
     settings += reading.executors.map { ($0.variablesSetting, $0.variables.map(\.value)) }
     return settings.flatMap { setting, references in
       references.compactMap { if case .file(let path) = $0 { absolute(path, setting) } else { nil } }

@@ -4,30 +4,36 @@ import Webhooks
 /// A configured webhook, with its secret reference still unresolved.
 struct WebhookReading {
   var options: Webhook
-  let secret: SecretReference
+  /// `nil` only with the Slack format, whose receivers verify no signature.
+  let secret: SecretReference?
   let path: SettingPath
 
   private static let finalEvents = [JobEvent.Kind.completed, .failed, .timeout]
+  private static let jobEventNames = finalEvents.map { "job.\($0.rawValue)" }
+  private static let eventNames = jobEventNames + Alert.Kind.allCases.map(\.rawValue)
 
   init?(_ entry: SettingReader) {
     var entry = entry
     defer { entry.finish() }
     let name = entry.required("name", .label(1...64))
     let url = entry.required("url", .webAddress)
-    let secret = entry.required("secret", .secret)
+    let format = entry.value("format", .word, default: WebhookFormat.standard)
+    let secret = format == .slack ? entry.optional("secret", .secret) : entry.required("secret", .secret)
     let events = entry.value(
-      "events", .list(of: .word(Self.finalEvents) { "job.\($0.rawValue)" }, atLeast: 1, what: "final job events"),
-      default: Self.finalEvents)
+      "events", .list(of: .word(Self.eventNames) { $0 }, atLeast: 1, what: "events"),
+      default: Self.jobEventNames)
     let runner: RunnerName? = entry.optional("runner", .name)
     // Empty placeholders let the remaining keys be validated; the entry is dropped below.
     options = Webhook(name: name ?? "", url: url ?? "")
-    options.filter.kinds = Set(events)
+    options.filter.kinds = Set(Self.finalEvents.filter { events.contains("job.\($0.rawValue)") })
+    options.alerts = Set(events.compactMap(Alert.Kind.init(rawValue:)))
+    options.format = format
     options.filter.runners = runner.map { [$0] }
     options.filter.callerID = entry.optional("caller_id", .string())
     entry.fill(&options.allowsPrivate, "allow_private", .bool)
     options.authorities = entry.optional("ca_file", .path)
     path = entry.path
-    guard name != nil, url != nil, let secret else { return nil }
+    guard name != nil, url != nil, secret != nil || format == .slack else { return nil }
     self.secret = secret
   }
 

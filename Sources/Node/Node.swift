@@ -156,7 +156,11 @@ package actor Node {
           registry, system, records: records.keeper, api: api, mustStop: eventHandler { $0.mustStop($1) })
       }
       let scheduler = Scheduler(registry, records.schedules, records.keeper, logger: logger)
+      let alerts = AlertMonitor(
+        configuration.webhooks.map(\.options), webhooks, records, cluster: await cluster?.node,
+        node: configuration.nodeName, on: loop)
       if failure == nil {
+        await alerts?.start()
         await webhooks?.deliverForOtherNodes()
         await ConfiguredSchedules(registry, records.keeper, logger: logger).apply(configuration.schedules)
         await scheduler.start()
@@ -169,6 +173,7 @@ package actor Node {
       renewing.cancel()
       await renewing.value
       await scheduler.stop()
+      await alerts?.stop()
       await stop(server, registry)
       await webhooks?.stop()
     } catch {

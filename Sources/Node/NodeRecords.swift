@@ -17,6 +17,7 @@ struct NodeRecords {
   let runnerOverrides = RunnerDirectory()
   let schedules = ScheduleDirectory()
   let labels = LabelDirectory()
+  let alerts = AlertDirectory()
   private let logger: Logger
 
   /// Reads the file `records`. The node must have locked its data directory before.
@@ -31,12 +32,13 @@ struct NodeRecords {
         path: "\(configuration.dataDirectory)/records", author: configuration.nodeName.member,
         rules: SupervisorAPI.recordRules, on: loop, logger: logger,
         onForget: { createdKeys.forget($0) },
-        onChange: { [runnerOverrides, schedules, labels] in
+        onChange: { [runnerOverrides, schedules, labels, alerts] in
           createdKeys.learn($0)
           secrets.learn($0)
           runnerOverrides.learn($0)
           schedules.learn($0)
           labels.learn($0)
+          alerts.learn($0)
         })
     } catch {
       throw .failed(
@@ -51,7 +53,7 @@ struct NodeRecords {
   /// The kinds that describe members. They stay out of a shared store: they must work while it is down, and must not
   /// outlive the members.
   private static let memberKinds: Set<RecordKind> = [
-    .forgottenMember, .isolatedMember, LabelDirectory.kind, Departure.kind,
+    .forgottenMember, .isolatedMember, LabelDirectory.kind, Departure.kind, AlertDirectory.kind,
   ]
 
   /// Loads the records of a shared store, and keeps later changes there.

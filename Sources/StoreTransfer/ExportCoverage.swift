@@ -28,6 +28,7 @@ enum ExportCoverage {
     25: "what a member held when it stopped",
     27: "the pause of an import",
     35: "dashboard logins",
+    34: "alerts about the running cluster",
   ]
 
   /// A kind that only a newer peer knows is exported, since it may be a user's.

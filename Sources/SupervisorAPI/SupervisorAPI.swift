@@ -63,6 +63,8 @@ public struct SupervisorAPI: Sendable {
     Schedule.firingKind: Schedule.rule, LabelDirectory.kind: LabelDirectory.rule,
     ScheduleNotes.problemKind: Schedule.rule, ScheduleNotes.sourceKind: Schedule.rule,
     ScheduleNotes.triggersKind: Schedule.rule, ScheduleNotes.runsKind: Schedule.rule, Departure.kind: Departure.rule,
+    // `AlertDirectory.kind`, which is declared above this module.
+    RecordKind(rawValue: 34): Schedule.rule,
   ])
 
   /// All methods, by name.

@@ -13,6 +13,9 @@ public struct Webhook: Sendable {
   public var secrets: [String] = []
   /// Selects the events to deliver.
   public var filter = EventFilter()
+  /// The alerts to deliver besides the job events.
+  package var alerts: Set<Alert.Kind> = []
+  package var format = WebhookFormat.standard
   /// Whether the URL may resolve to a non-public address.
   public var allowsPrivate = false
   /// The path of a CA file for verifying the server; `nil` uses the system's CAs.
@@ -64,10 +67,9 @@ struct WebhookMessage: Sendable {
     let signatures = secrets.map { "v1,\(signature(by: Webhook.standardKey($0) ?? Array($0.utf8), at: time))" }
     return [
       "Content-Type: application/json", "webhook-id: \(id)", "webhook-timestamp: \(time)",
-      "webhook-signature: \(signatures.joined(separator: " "))",
       // Disables libcurl's `Expect: 100-continue`.
       "Expect:",
-    ]
+    ] + (secrets.isEmpty ? [] : ["webhook-signature: \(signatures.joined(separator: " "))"])
   }
 
   private func signature(by key: [UInt8], at time: Int64) -> String {

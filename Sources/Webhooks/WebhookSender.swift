@@ -6,7 +6,7 @@ import Logging
 import Supervisor
 import SupervisorAPI
 
-/// Delivers the job-end events in this node's log, and the messages in its outbox, to one webhook.
+/// Delivers the job-end events in this node's log, the messages in its outbox, and its alerts to one webhook.
 ///
 /// Each message is retried until the server returns a 2xx status, up to `maximumAttempts`. The caller persists a
 /// checkpoint; messages after it are sent again following a restart.
@@ -21,15 +21,17 @@ actor WebhookSender {
   /// Receives the checkpoint: the log position up to which no delivery is pending.
   private let onCheckpoint: @Sendable (Int64) async -> Void
 
-  /// Where a message is stored: at a position of the log, or under a key of the outbox.
+  /// Where a message is stored: at a position of the log, under a key of the outbox, or in an alert's record.
   private enum Source: Hashable, Comparable {
     case log(Int64)
     case outbox(Int64)
+    case alert(String)
   }
 
   private struct Delivery: Sendable {
     let source: Source
-    let event: LoggedEvent
+    /// Identifies the job or alert in the log.
+    let metadata: Logger.Metadata
     let message: WebhookMessage
     var attempts = 0
   }
@@ -37,6 +39,8 @@ actor WebhookSender {
   /// The last log position read.
   private var position: Int64 = 0
   private var undelivered: [Source: PendingWebhook] = [:]
+  /// The ids of the alerts from `setAlerts`.
+  private var (pendingAlerts, finishedAlerts) = (Set<String>(), Set<String>())
   /// Signal it after adding to the outbox.
   nonisolated let outboxSignal: ChangeSignal
   /// Deliveries waiting for a free request slot.
@@ -84,7 +88,7 @@ actor WebhookSender {
   var status: WebhookStatus {
     WebhookStatus(
       name: hook.name, node: node, server: hook.server, delivered: delivered, failures: failures, givenUp: givenUp,
-      waiting: undelivered.count, problem: hook.isHeld() ? RestoreHold.notice : problem)
+      waiting: undelivered.count + pendingAlerts.count, problem: hook.isHeld() ? RestoreHold.notice : problem)
   }
 
   /// Reads the log and sends, until it is cancelled.
@@ -148,6 +152,21 @@ actor WebhookSender {
     }
   }
 
+  /// See `Webhooks.setAlerts`.
+  func setAlerts(_ alerts: [Alert]) -> Set<String> {
+    pendingAlerts.formIntersection(alerts.map(\.id))
+    finishedAlerts.formIntersection(alerts.map(\.id))
+    for alert in alerts where !finishedAlerts.contains(alert.id) && pendingAlerts.insert(alert.id).inserted {
+      // An alert that was withdrawn and has returned may still be on its way.
+      let source = Source.alert(alert.id)
+      guard tasks[source] == nil, !ready.contains(where: { $0.source == source }) else { continue }
+      let message = WebhookMessage(id: alert.id, body: hook.format.body(of: alert.data))
+      ready.prepend(Delivery(source: source, metadata: ["alert": "\(alert.id)"], message: message))
+    }
+    sendNext()
+    return finishedAlerts
+  }
+
   /// See `WebhookHandover.handOver`.
   func handOver(to receiver: WebhookHandover.Receiver) async throws(SupervisorError) -> Bool {
     // A message that is in flight would arrive twice.
@@ -177,13 +196,11 @@ actor WebhookSender {
 
   private func enqueue(_ pending: PendingWebhook, from source: Source) {
     let event = pending.event
-    let data = JSON.event(event)
-    let body: JSON = ["type": data["event"] ?? .null, "timestamp": data["at"] ?? .null, "data": data]
     // The id includes the time because positions restart at 1 in a recreated log.
     let message = WebhookMessage(
-      id: "\(pending.node):\(event.position):\(event.event.at.milliseconds)", body: Array(body.text.utf8))
+      id: "\(pending.node):\(event.position):\(event.event.at.milliseconds)", body: hook.format.body(of: .event(event)))
     undelivered[source] = pending
-    ready.append(Delivery(source: source, event: event, message: message))
+    ready.append(Delivery(source: source, metadata: ["job": "\(event.job)"], message: message))
     sendNext()
   }
 
@@ -193,10 +210,14 @@ actor WebhookSender {
     {
       tasks[next.source] = nil
       // It may have been handed over.
-      guard undelivered[next.source] != nil else { continue }
+      guard isPending(next.source) else { continue }
       requestsInFlight += 1
       tasks[next.source] = Task(executorPreference: loop) { await self.attempt(next) }
     }
+  }
+
+  private func isPending(_ source: Source) -> Bool {
+    if case .alert(let id) = source { pendingAlerts.contains(id) } else { undelivered[source] != nil }
   }
 
   private func reportCheckpoint() async {
@@ -214,7 +235,7 @@ actor WebhookSender {
     while hook.isHeld() {
       guard (try? await loop.sleep(for: .milliseconds(200))) != nil else { return }
     }
-    let (event, failure) = (delivery.event, await send(delivery.message))
+    let failure = await send(delivery.message)
     requestsInFlight -= 1
     adjustPace(after: failure)
     sendNext()
@@ -229,10 +250,12 @@ actor WebhookSender {
     }
     failures += 1
     if isDisabled { return }
+    var metadata = delivery.metadata
+    metadata["reason"] = "\(problem)"
     if self.problem == nil {
       logger.warning(
         "webhook delivery failed; retrying",
-        metadata: ["job": "\(event.job)", "reason": "\(problem)"])
+        metadata: metadata)
     }
     self.problem = problem
     var next = delivery
@@ -240,7 +263,7 @@ actor WebhookSender {
     guard next.attempts < Self.maximumAttempts else {
       givenUp += 1
       logger.error(
-        "webhook delivery abandoned after the last attempt", metadata: ["job": "\(event.job)", "reason": "\(problem)"])
+        "webhook delivery abandoned after the last attempt", metadata: metadata)
       return await finish(delivery.source)
     }
     let pause = Backoff().pause(after: next.attempts, fraction: .random(in: 0..<1))
@@ -260,7 +283,12 @@ actor WebhookSender {
   }
 
   private func finish(_ source: Source) async {
-    await settle([source])
+    if case .alert(let id) = source {
+      pendingAlerts.remove(id)
+      finishedAlerts.insert(id)
+    } else {
+      await settle([source])
+    }
     tasks[source] = nil
   }
 

@@ -105,6 +105,12 @@ public actor Webhooks {
     await pendingSave?.value
   }
 
+  /// Sets the alerts that this node has to send to a webhook.
+  /// - Returns: the ids of those that are delivered or given up.
+  package func setAlerts(_ alerts: [Alert], of webhook: String) async -> Set<String> {
+    await senders.first { $0.sender.hook.name == webhook }?.sender.setAlerts(alerts) ?? []
+  }
+
   /// Each webhook's delivery counts and latest error, in configuration order.
   public var statuses: [WebhookStatus] {
     get async {

@@ -1,0 +1,20 @@
+import JSONRPC
+
+/// A webhook message about a schedule or a node.
+package struct Alert: Sendable {
+  package enum Kind: String, Sendable, CaseIterable {
+    case scheduleMissed = "schedule.missed"
+    case scheduleFailing = "schedule.failing"
+    case nodeFailed = "node.failed"
+  }
+
+  /// The `webhook-id`, which is the same whichever node sends the message.
+  package let id: String
+  /// An object with `event`, `at` and the fields of that event.
+  package let data: JSON
+
+  package init(id: String, data: JSON) {
+    self.id = id
+    self.data = data
+  }
+}
