@@ -1,0 +1,90 @@
+# Prometheus alerting rules; see docs/operations/alerts.md. HeroNodeDown expects the scrape job hero-supervisor.
+groups:
+  - name: hero-supervisor
+    rules:
+      - alert: HeroNodeDown
+        expr: up{job="hero-supervisor"} == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: Prometheus cannot scrape the node
+          runbook: docs/operations/troubleshooting.md#a-node-is-down
+      - alert: HeroMemberFailed
+        expr: max by (job) (hero_cluster_members{state="failed"}) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: A member of the cluster has failed
+          runbook: docs/operations/troubleshooting.md#a-node-is-down
+      - alert: HeroNodeAlone
+        expr: hero_cluster_alone == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The node finds no peers
+          runbook: docs/operations/troubleshooting.md#a-node-is-down
+      - alert: HeroStoreUnwritable
+        expr: hero_store_writable == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The node rejects new jobs
+          runbook: docs/operations/troubleshooting.md#the-disk-is-full
+      - alert: HeroQueueBehind
+        expr: hero_jobs_oldest_queued_seconds > 600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A job has waited for over ten minutes
+          runbook: docs/operations/troubleshooting.md#a-job-does-not-start
+      - alert: HeroQueueOnHold
+        expr: hero_queues_on_hold > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The machine lacks resources to start jobs
+          runbook: docs/operations/troubleshooting.md#a-job-does-not-start
+      - alert: HeroRetriesExhausted
+        expr: increase(hero_jobs_exhausted_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Jobs failed despite retries
+          runbook: docs/operations/troubleshooting.md#a-job-fails-or-does-not-end
+      - alert: HeroScheduleFailing
+        expr: max by (job, schedule) (hero_schedule_failing) == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: A schedule cannot create jobs
+          runbook: docs/operations/troubleshooting.md#a-schedule-does-not-run
+      - alert: HeroScheduleMissed
+        # A node counts the runs that it missed while down before its first scrape, so increase() cannot see them.
+        expr: >-
+          increase(hero_schedule_firings_total{outcome=~"missed|refused"}[1h]) > 0
+          or (hero_schedule_firings_total{outcome=~"missed|refused"} > 0
+            and on (job, instance) time() - process_start_time_seconds < 3600)
+        labels: {severity: warning}
+        annotations:
+          summary: A scheduled run did not happen
+          runbook: docs/operations/troubleshooting.md#a-schedule-does-not-run
+      - alert: HeroWebhookFailing
+        expr: >-
+          hero_webhook_waiting > 0
+          unless ignoring (outcome) increase(hero_webhook_messages_total{outcome="delivered"}[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A webhook delivers nothing
+          runbook: docs/operations/troubleshooting.md#a-webhook-is-not-delivered
+      - alert: HeroAPICertificateExpiring
+        expr: hero_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: The API certificate expires within 14 days
+          runbook: docs/operations/troubleshooting.md#a-certificate-expires
+      - alert: HeroPeerCertificateExpiring
+        expr: hero_cluster_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: The peer certificate expires within 14 days
+          runbook: docs/operations/troubleshooting.md#a-certificate-expires
