@@ -193,6 +193,8 @@ actor EmbeddedRouting: NodeActor, JobRouting {
     // list, yet may have the job.
     let peers = view.ownership.peers.filter { $0 != asked }
     var missing = view.ownership.absent
+    // Until it has joined, a node may not know the member that has the job.
+    let isJoining = services.lifecycle.phase == .joining
     let holder = await withTaskGroup(of: (NodeName, Bool?).self) { group -> NodeName? in
       for peer in peers {
         group.addTask {
@@ -210,7 +212,7 @@ actor EmbeddedRouting: NodeActor, JobRouting {
       return nil
     }
     if let holder { return holder }
-    if missing.isEmpty { throw .store(.notFound(id)) }
+    if missing.isEmpty { throw isJoining ? .joining : .store(.notFound(id)) }
     throw .ownerUnreachable(missing.sorted(), "no reachable node has job \(id)")
   }
 }
