@@ -1,0 +1,182 @@
+# Run with `promtool test rules`. Each rule is silent at 10 minutes and fires at 30.
+rule_files: [../../deploy/alerts.yml]
+tests:
+  - interval: 1m
+    input_series:
+      - series: up{job="hero-supervisor",instance="n1"}
+        values: 1x10 0x30
+    alert_rule_test:
+      - {alertname: HeroNodeDown, eval_time: 10m, exp_alerts: []}
+      - alertname: HeroNodeDown
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: hero-supervisor, instance: n1, severity: critical}
+            exp_annotations:
+              summary: Prometheus cannot scrape the node
+              runbook: docs/operations/troubleshooting.md#a-node-is-down
+  - interval: 1m
+    input_series:
+      - series: hero_cluster_members{job="hero-supervisor",instance="n1",state="failed"}
+        values: 0x10 1x30
+      - series: hero_cluster_members{job="hero-supervisor",instance="n2",state="failed"}
+        values: 0x10 1x30
+    alert_rule_test:
+      - {alertname: HeroMemberFailed, eval_time: 10m, exp_alerts: []}
+      - alertname: HeroMemberFailed
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: hero-supervisor, severity: critical}
+            exp_annotations:
+              summary: A member of the cluster has failed
+              runbook: docs/operations/troubleshooting.md#a-node-is-down
+  - interval: 1m
+    input_series:
+      - series: hero_cluster_alone{job="hero-supervisor",instance="n1"}
+        values: 0x10 1x30
+    alert_rule_test:
+      - {alertname: HeroNodeAlone, eval_time: 10m, exp_alerts: []}
+      - alertname: HeroNodeAlone
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: hero-supervisor, instance: n1, severity: critical}
+            exp_annotations:
+              summary: The node finds no peers
+              runbook: docs/operations/troubleshooting.md#a-node-is-down
+  - interval: 1m
+    input_series:
+      - series: hero_store_writable{job="hero-supervisor",instance="n1"}
+        values: 1x10 0x30
+    alert_rule_test:
+      - {alertname: HeroStoreUnwritable, eval_time: 10m, exp_alerts: []}
+      - alertname: HeroStoreUnwritable
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: hero-supervisor, instance: n1, severity: critical}
+            exp_annotations:
+              summary: The node rejects new jobs
+              runbook: docs/operations/troubleshooting.md#the-disk-is-full
+  - interval: 1m
+    input_series:
+      - series: hero_jobs_oldest_queued_seconds{job="hero-supervisor",instance="n1"}
+        values: 600x10 660+60x30
+    alert_rule_test:
+      - {alertname: HeroQueueBehind, eval_time: 10m, exp_alerts: []}
+      - alertname: HeroQueueBehind
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: hero-supervisor, instance: n1, severity: warning}
+            exp_annotations:
+              summary: A job has waited for over ten minutes
+              runbook: docs/operations/troubleshooting.md#a-job-does-not-start
+  - interval: 1m
+    input_series:
+      - series: hero_queues_on_hold{job="hero-supervisor",instance="n1",reason="EMFILE"}
+        values: 0x10 1x30
+    alert_rule_test:
+      - {alertname: HeroQueueOnHold, eval_time: 10m, exp_alerts: []}
+      - alertname: HeroQueueOnHold
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: hero-supervisor, instance: n1, reason: EMFILE, severity: warning}
+            exp_annotations:
+              summary: The machine lacks resources to start jobs
+              runbook: docs/operations/troubleshooting.md#a-job-does-not-start
+  - interval: 1m
+    input_series:
+      - series: hero_jobs_exhausted_total{job="hero-supervisor",instance="n1"}
+        values: 3x10 4x30
+    alert_rule_test:
+      - {alertname: HeroRetriesExhausted, eval_time: 10m, exp_alerts: []}
+      - alertname: HeroRetriesExhausted
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: hero-supervisor, instance: n1, severity: warning}
+            exp_annotations:
+              summary: Jobs failed despite retries
+              runbook: docs/operations/troubleshooting.md#a-job-fails-or-does-not-end
+  - interval: 1m
+    input_series:
+      - series: hero_schedule_failing{job="hero-supervisor",instance="n1",schedule="nightly"}
+        values: 0x10 1x30
+      - series: hero_schedule_failing{job="hero-supervisor",instance="n2",schedule="nightly"}
+        values: 0x10 1x30
+    alert_rule_test:
+      - {alertname: HeroScheduleFailing, eval_time: 10m, exp_alerts: []}
+      - alertname: HeroScheduleFailing
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: hero-supervisor, schedule: nightly, severity: critical}
+            exp_annotations:
+              summary: A schedule cannot create jobs
+              runbook: docs/operations/troubleshooting.md#a-schedule-does-not-run
+  - interval: 1m
+    input_series:
+      - series: hero_schedule_firings_total{job="hero-supervisor",instance="n1",outcome="missed"}
+        values: 0x10 1x30
+    alert_rule_test:
+      - {alertname: HeroScheduleMissed, eval_time: 10m, exp_alerts: []}
+      - alertname: HeroScheduleMissed
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: hero-supervisor, instance: n1, outcome: missed, severity: warning}
+            exp_annotations:
+              summary: A scheduled run did not happen
+              runbook: docs/operations/troubleshooting.md#a-schedule-does-not-run
+  - interval: 1m
+    input_series:
+      - series: hero_schedule_firings_total{job="hero-supervisor",instance="n1",outcome="missed"}
+        values: _x20 1x20
+      - series: process_start_time_seconds{job="hero-supervisor",instance="n1"}
+        values: _x20 1190x20
+    alert_rule_test:
+      - {alertname: HeroScheduleMissed, eval_time: 10m, exp_alerts: []}
+      - alertname: HeroScheduleMissed
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: hero-supervisor, instance: n1, outcome: missed, severity: warning}
+            exp_annotations:
+              summary: A scheduled run did not happen
+              runbook: docs/operations/troubleshooting.md#a-schedule-does-not-run
+  - interval: 1m
+    input_series:
+      - series: hero_webhook_waiting{job="hero-supervisor",instance="n1",webhook="chat"}
+        values: 0x10 2x30
+      - series: hero_webhook_waiting{job="hero-supervisor",instance="n1",webhook="busy"}
+        values: 5x40
+      - series: hero_webhook_messages_total{job="hero-supervisor",instance="n1",webhook="busy",outcome="delivered"}
+        values: 0+9x40
+    alert_rule_test:
+      - {alertname: HeroWebhookFailing, eval_time: 10m, exp_alerts: []}
+      - alertname: HeroWebhookFailing
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: hero-supervisor, instance: n1, webhook: chat, severity: warning}
+            exp_annotations:
+              summary: A webhook delivers nothing
+              runbook: docs/operations/troubleshooting.md#a-webhook-is-not-delivered
+  - interval: 1m
+    input_series:
+      - series: hero_tls_certificate_expiry_timestamp_seconds{job="hero-supervisor",instance="n1"}
+        values: 1210500x40
+    alert_rule_test:
+      - {alertname: HeroAPICertificateExpiring, eval_time: 10m, exp_alerts: []}
+      - alertname: HeroAPICertificateExpiring
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: hero-supervisor, instance: n1, severity: warning}
+            exp_annotations:
+              summary: The API certificate expires within 14 days
+              runbook: docs/operations/troubleshooting.md#a-certificate-expires
+  - interval: 1m
+    input_series:
+      - series: hero_cluster_certificate_expiry_timestamp_seconds{job="hero-supervisor",instance="n1"}
+        values: 1210500x40
+    alert_rule_test:
+      - {alertname: HeroPeerCertificateExpiring, eval_time: 10m, exp_alerts: []}
+      - alertname: HeroPeerCertificateExpiring
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: hero-supervisor, instance: n1, severity: warning}
+            exp_annotations:
+              summary: The peer certificate expires within 14 days
+              runbook: docs/operations/troubleshooting.md#a-certificate-expires
