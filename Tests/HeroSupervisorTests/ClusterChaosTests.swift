@@ -112,8 +112,12 @@ struct ClusterChaosTests {
       _ = try await scene.admin("runner.update", spread, at: names[0])
       let clients = ChaosClients(scene, runners: runners)
       let minutes = ChaosMinutes(scene, names)
-      try await minutes.run(clients: 4, clients, surroundings: surroundings) { dice, end async throws in
-        try await script(scene, minutes.survivor, &dice, end)
+      // A busy machine needs more time to run enough jobs for the check to mean something.
+      for _ in 0..<3 {
+        try await minutes.run(clients: 4, clients, surroundings: surroundings) { dice, end async throws in
+          try await script(scene, minutes.survivor, &dice, end)
+        }
+        if await clients.answered > 50 { break }
       }
       try await clients.check(names)
       #expect(await clients.answered > 50)

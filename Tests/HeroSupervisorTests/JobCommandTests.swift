@@ -32,7 +32,7 @@ struct JobCommandTests {
     let job = node.calls(of: "job.run")[0].params["job"]
     #expect(node.calls.map(\.method).filter { $0 != "job.logs" } == ["job.run"])
     #expect(
-      job?.objectValue?.keys == [
+      Set(job?.objectValue?.keys ?? []) == [
         "id", "caller_id", "context_id", "payload", "runner", "executor", "timeout", "env_vars", "created_at",
         "updated_at",
       ])

@@ -175,7 +175,7 @@ struct RetentionSweeperTests {
       for number in 0..<10 { try await store.make(.sample("\(number)"), .completed) }
       try store.pool.write { database in
         try database.execute("DROP INDEX jobs_by_stdin; DROP INDEX jobs_by_inputs")
-        for name in JobAttachments.columnNames {
+        for name in JobAttachments.columnNames + ["interruptions"] {
           try database.execute("ALTER TABLE jobs DROP COLUMN \(name); ALTER TABLE incoming DROP COLUMN \(name)")
         }
         try database.execute(

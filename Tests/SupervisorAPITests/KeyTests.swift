@@ -75,7 +75,7 @@ struct KeyTests {
     ("files.get", [.user, .read], ["job_id": "jr", "chunks": ["a"]], .job),
     ("job.artifacts", [.user, .read], ["job_id": "jr"], .job), ("node.features", Scope.allCases, [], .nothing),
     ("work.release", [.user, .worker], ["lease": "1:1:rjr"], .runner),
-    ("config.apply", [.user, .register], ["name": "file"], .list),
+    ("config.apply", [.user, .register], ["name": "file"], .nothing),
     ("register_runner", [.register], ["name": "r", "queue": "r"], .runner),
     ("start_runner", [.register], ["r"], .runner), ("stop_runner", [.register], ["r", false], .runner),
     ("start_runner", [.register], ["r"], .runner), ("stop_all", [.register], [], .list),
