@@ -67,7 +67,9 @@ package struct HeroSupervisor: AsyncParsableCommand {
   /// - Throws: `CommandFailure` for an unknown command, or the parser's error, which may be a request for help.
   package static func command(from arguments: [String]) async throws -> any ParsableCommand {
     if let unknown = UnknownCommand(arguments, of: self) { throw unknown.failure }
-    let command = try await asyncParseAsRoot(arguments)
+    // Asynchronous parsing would start the global executor's threads, which wake an idle node every second.
+    let node = arguments.first == "node" ? try? NodeCommand.parse(Array(arguments.dropFirst())) : nil
+    let command: any ParsableCommand = if let node { node } else { try await asyncParseAsRoot(arguments) }
     RepeatedOptions.warn(in: arguments, of: type(of: command))
     return command
   }
