@@ -85,6 +85,11 @@ package struct FileScan: Sendable {
     guard status.st_mode & S_IFMT == S_IFDIR else { return try add(status, as: target, locate) }
     let identity = [status.st_dev, status.st_ino]
     if ancestors.contains(identity) { throw FileError("\"\(target)\" is a link to a directory that contains it") }
+    // Links and repeated paths can lead through far more directories than there are files.
+    if identities.updateValue(identity, forKey: ExactText("\(target)/")) == identity { return }
+    if (identities.count - files.count) / 4 > max(limits.count, 10_000) {
+      throw FileError("the files are in too many directories (jobs.max_files)")
+    }
     let names = try names(in: locate())
     if names.isEmpty, !target.isEmpty { try add(status, as: target, locate) }
     for name in names {
