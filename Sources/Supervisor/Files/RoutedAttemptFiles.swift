@@ -77,8 +77,14 @@ struct RoutedAttemptFiles: AttemptFiles {
   private func running() async throws(SupervisorError) -> JobFileState {
     do throws(SupervisorError) {
       let state = try await files.state(of: job, .all, isLocal: lease == nil)
-      guard state.status == .running, state.lease == lease?.number else { throw .leaseOver(job) }
-      return state
+      if state.status == .running, state.lease == lease?.number { return state }
+      guard let lease, !files.routing.storeHasAllJobs else { throw .leaseOver(job) }
+      // Another job may have the same id.
+      let all = await files.router.askMembers { [job] in try await $0.fileState(job, of: .all) }
+      guard let own = all.values.first(where: { $0.status == .running && $0.lease == lease.number }) else {
+        throw .leaseOver(job)
+      }
+      return own
     } catch .store(.notFound) {
       throw .leaseOver(job)
     }

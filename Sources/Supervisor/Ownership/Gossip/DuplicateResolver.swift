@@ -69,6 +69,14 @@ actor DuplicateResolver: NodeActor {
       if own.job == other.job, own.isWaiting, other.isWaiting { continue }
       let winsTie = node < peer && !DuplicateRule.prefers(other, over: own)
       guard !hidden.contains(id), winsTie || DuplicateRule.prefers(own, over: other) else {
+        if own.status.isFinal, DuplicateRule.isRedundant(own, beside: other),
+          view.ownership.members[peer.member]?.checksNames == true
+        {
+          // An interrupted handover still needs this copy's output.
+          let end = PiecePlace(attempt: other.attempt + 1, number: 0)
+          let page = try await peers.ask(peer, "job \(id)") { try await $0.outputPage(of: id, from: end) }
+          if !page.completes { continue }
+        }
         return try await giveWay(own, to: other, at: peer, in: store)
       }
       // A peer of protocol 5 cannot give way. Its upgrade leads to another comparison.
@@ -85,8 +93,8 @@ actor DuplicateResolver: NodeActor {
   ) async throws(JobStoreError) -> Bool {
     let id = own.job.id
     guard own.status != .running else {
-      // A remote worker finds its job by id.
-      if own.lease == nil { hidden.insert(id) }
+      // A remote worker finds its job by id, and so do file transfers.
+      if own.lease == nil, !own.job.features.contains(.files) { hidden.insert(id) }
       return false
     }
     var (kept, rival): (JobRecord?, JobRecord?) = (own, winner)
