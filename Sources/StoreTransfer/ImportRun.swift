@@ -44,8 +44,16 @@ package struct ImportRun {
   package mutating func run() async {
     var progress = ProgressLine()
     do throws(JobStoreError) {
+      // Files precede their jobs, and running nodes delete those that stay unused for too long.
+      var sets: [String: RunnerName] = [:]
+      var retainedAt = ContinuousClock.now
       while let line = nextLine() {
         try await take(line)
+        if case .postgres = store, case .files(.set(let set)) = line { sets[set.id] = set.runner }
+        if retainedAt.duration(to: .now) > configuration.jobs.options.uploadTime / 4 {
+          for (id, runner) in sets { _ = try await store.jobs.retain(id, of: runner) }
+          retainedAt = .now
+        }
         if batch.count == 1 { progress.show("\(reader.jobCount - 1) jobs") }
       }
       try await writeBatch()
