@@ -203,8 +203,9 @@ def test_a_worker_awaits_its_runner_and_interrupts_like_a_node(sandbox, gates):
     n1.call("register_runner", name="r", queue="r", workers="remote", concurrency=2)
     submit(n1, gates.job("long", "r"), gates.job("once", "r", max_attempts=1))
     wait_for("both jobs", lambda: len(gates.starts()) == 2)
-    for number in signal.SIGTERM, signal.SIGINT:
-        worker.send_signal(number)
+    worker.terminate()
+    wait_for("the first signal", lambda: "worker stopping" in (sandbox.path / "worker.log").read_text())
+    worker.terminate()
     assert result(n1, "once") == {"error": "the worker was stopped"}
     wait_for("the other job to be requeued", lambda: get(n1, "long")["status"] == "queued")
 

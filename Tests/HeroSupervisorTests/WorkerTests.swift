@@ -65,7 +65,7 @@ struct WorkerTests {
       try await scene.eventually("it runs") { FileManager.default.fileExists(atPath: scene.runs) }
       await scene.kill("n1")
       _ = scene.write("", to: "runs.gate")
-      #expect(await worker.said("cannot upload job output"))
+      #expect(await worker.said("cannot finish or release a job"))
       try await scene.start("n1")
       #expect(try await scene.call("n1", "job.result", ["j"]) == ["success": ""])
       #expect(try await scene.call("n1", "job.logs", ["job_id": "j", "stream": "stderr"])["data"] == "late\n")

@@ -93,6 +93,7 @@ struct AuditTrailTests {
       let ofSchedules = ["update", "pause", "resume", "trigger", "delete"].map { "schedule.\($0)" }
       _ = try await node.call("schedule.get", ["s"])
       for method in ofSchedules { _ = try await node.call(method, ["secret": .string(Key.user), "name": "s"]) }
+      _ = try await node.call("config.apply", ["secret": .string(Key.user), "name": "file"])
       let reading: [(String, JSON)] = [
         ("runner.get", ["r"]), ("schedule.list", []), ("jobs.overview", []), ("jobs.count", []), ("worker.list", []),
         ("list_runners", []), ("jobs.list", []), ("job.status", ["e"]), ("get_all_status", []), ("jobs.query", [[:]]),
@@ -133,7 +134,7 @@ struct AuditTrailTests {
           "user key 1 jobs.stop caller_id=nobody: ok", "user key 1 jobs.retry caller_id=nobody: ok",
           "user key 1 jobs.delete caller_id=nobody: ok",
           "user key 1 schedule.create schedule=s: ok",
-        ] + ofSchedules.map { "user key 1 \($0) schedule=s: ok" })
+        ] + ofSchedules.map { "user key 1 \($0) schedule=s: ok" } + ["user key 1 config.apply named=file: ok"])
       // All methods were called, so that a new one that changes something is not forgotten.
       let called = Set(reading.map(\.0) + ["schedule.get", "files.get"]).union(
         lines.compactMap { $0.firstMatch(of: #/ key(?: \d)? ([a-z_.]+)/#)?.1 }.map(String.init))

@@ -103,7 +103,9 @@ struct HTTPEndpointTests {
       for path in files + Dashboard.files.keys.map({ "/dashboard/\($0)" }) {
         let file = try await node.exchange("GET", path)
         #expect(file.status == 200, "\(path)")
-        #expect(!file.text.contains("innerHTML") && !file.text.contains("localStorage"), "\(path)")
+        #expect(!file.text.contains("innerHTML"), "\(path)")
+        // A login stores its proof there. The browser test checks that the key is not stored.
+        #expect(!file.text.contains("localStorage") || path == "/dashboard/login.js", "\(path)")
         // The namespace of SVG is a name, from which nothing is loaded.
         let address = /https?:\/\/(?!www\.w3\.org\/2000\/svg")[a-z]/
         #expect(file.text.firstMatch(of: address) == nil || path.hasSuffix(".svg"), "\(path)")

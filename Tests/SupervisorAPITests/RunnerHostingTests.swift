@@ -74,7 +74,11 @@ struct RunnerHostingTests {
       let (name, queue) = (RunnerName(trusted: "r"), QueueName(trusted: "q"))
       await registry.placement.open(at: nil)
       await registry.placement.stop()
-      for member in ["n1", "n2"] { registry.view.learn(sampleMember(member, .alive)) }
+      // With protocol 5, a takeover makes no call back to the scripted peer.
+      let profile = MemberProfile(address: MemberAddress("127.0.0.1:1"), protocols: 5...5)
+      registry.view.learn(sampleMember("n1", .alive))
+      registry.view.learn(
+        Member(name: peer.member, profile: profile, incarnation: Incarnation(1), state: .alive, since: .zero))
       duringMove.withLock {
         $0 = {
           if hasSeenClaim {
