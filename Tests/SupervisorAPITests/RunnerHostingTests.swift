@@ -1,7 +1,6 @@
 // A registration in a cluster, where another node may claim the same runner at the same time.
 
 import EventLoop
-import Gossip
 import SQLiteJobStore
 import Synchronization
 import TestKit
@@ -9,6 +8,7 @@ import Testing
 
 @testable import Cluster
 @testable import Execution
+@testable import Gossip
 @testable import JobModel
 @testable import Supervisor
 
