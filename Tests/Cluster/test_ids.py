@@ -156,3 +156,27 @@ def test_duplicates_of_an_outage_resolve_to_one_job_and_none_is_lost(cluster, ga
     events = n3.call("events.list", kinds=["job.moved"])["events"]
     for job_id, new_id in derived.items():
         assert any(event["job"] == job_id and new_id in event["reason"] for event in events)
+
+
+def test_a_running_duplicate_keeps_its_artifacts(cluster, gates):
+    n1, n2, _ = cluster.nodes
+    n1.call("job.run", job=echo("running", "a", "first"))
+    n1.call("job.run", job=echo("waiting", "a", "first"))
+    cluster.kill(n1)
+    wait_for("n1 to fail", lambda: members(n2)["n1"] == "failed")
+    second = gates.job("running", "b", artifacts=["out"])
+    second["payload"] += "; echo kept >out"
+    assert codes(n2, [second, echo("waiting", "b", "second", run_at=LATER)]) == [None, None]
+    gates.wait_for_start("running")
+
+    def renamed(job_id):
+        return any(found["id"].startswith(f"{job_id}~") for found in n2.jobs())
+
+    cluster.start(n1)
+    wait_for("the nodes to compare their ids", lambda: renamed("waiting"))
+    gates.open("running")
+    wait_for("one job to give way", lambda: renamed("running"))
+    [kept] = [found for found in n2.jobs(runner="b") if found["id"].startswith("running")]
+    assert kept["status"] == "completed"
+    n2.cli("job", "artifacts", kept["id"])
+    assert (n2.sandbox.path / "out").read_text() == "kept\n"
