@@ -655,6 +655,8 @@ def ends_logins(page):
     call("key.revoke", name="brief")
     page.go("#/jobs")
     page.sees("Your login has ended")
+    page.go("#/runners")
+    page.sees("Your login has ended")
     page.load()
     page.find("//input[@name='key']").send_keys(key + Keys.ENTER)
     page.sees("Log out")

@@ -42,6 +42,8 @@ const lost = document.getElementById("lost");
 let ending = new AbortController();
 /** Whether the node has said who the user is. */
 let isKnown = false;
+/** Why the last login ended. It stays with the login form, also if the route changes. */
+let logoutWarning;
 
 function showView({keepsFocus = false} = {}) {
   ending.abort();
@@ -55,8 +57,10 @@ function showView({keepsFocus = false} = {}) {
   if (!session.holder) {
     main.append(h("h1", {}, "Log in"), h("p", {}, "Enter your API key."), keys.loginForm());
     main.querySelector("input").focus();
+    if (logoutWarning) notify(logoutWarning, true);
     return;
   }
+  logoutWarning = undefined;
   const view = views[route.view] ?? overview;
   view.show(main, route, ending.signal, problem => {
     error.hidden = !problem;
@@ -95,8 +99,8 @@ function leave(warning) {
   clearView();
   session.disconnect();
   isKnown = false;
+  logoutWarning = warning;
   showView();
-  if (warning) notify(warning, true);
 }
 
 async function logOut() {
