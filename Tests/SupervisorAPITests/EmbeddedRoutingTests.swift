@@ -52,6 +52,7 @@ private final class PeerCalls: Sendable {
     var options = TestNode.Options()
     options.peers = { _ throws(ClusterError) in await calls.answerNo() }
     try await TestNode.run(options) { node async throws in
+      node.registry.context.lifecycle.enter(.open)
       for name in ["n1", "n2"] { node.registry.view.learn(sampleMember(name, .alive)) }
       let (job, store) = (sampleJob(), node.store)
       await #expect(throws: SupervisorError.store(.notFound(job.id))) { try await node.registry.summary(job.id) }
