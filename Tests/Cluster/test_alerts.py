@@ -3,7 +3,6 @@
 import http.server
 import json
 import re
-import shutil
 import subprocess
 import threading
 from pathlib import Path
@@ -86,7 +85,6 @@ def test_one_node_sends_each_alert_and_a_peer_takes_over(sandbox, new_store, inb
     assert all(message["mrkdwn"] is False for message in chat)
 
 
-@pytest.mark.skipif(not shutil.which("promtool"), reason="there is no promtool; scripts/test installs it")
 def test_promtool_accepts_the_rules_and_the_dashboard_queries(tmp_path):
     subprocess.run(["promtool", "test", "rules", RULE_TESTS], check=True)
     rules = [{"record": f"q{n}", "expr": query.replace("$__rate_interval", "5m")} for n, query in enumerate(QUERIES)]
