@@ -269,6 +269,7 @@ public actor ClusterNode {
     case .up(let link):
       logger.debug(
         "peer link", metadata: ["peer": "\(link.name)", "dialled": "\(link.isDialler)", "version": "\(link.version)"])
+      if link.isDialler { tasks.start(on: pushPull) { await $0.runIfRestarted(link) } }
     case .down(let peer, let end):
       guard !isClosed else { return }
       if case .lost(let reason) = end {
@@ -375,13 +376,16 @@ public actor ClusterNode {
   /// The polling interval. A fault is an absence of traffic, so no event signals it.
   private static let linkCheckInterval = Duration.seconds(5)
 
-  /// Checks certificate expiry and connectivity periodically until the node closes.
+  /// Checks certificate expiry, connectivity and unnoticed restarts periodically until the node closes.
   private func watchLinks() async {
     while (try? await loop.sleep(for: Self.linkCheckInterval)) != nil, !isClosed {
       // Poll for expiry instead of setting a timer, because the wall clock may be adjusted.
       await links?.endExpired(at: Int64(GossipNode.date / 1000))
       if let faults = await monitor?.check() { onEvent(.faults(faults)) }
       await publishIsolation()
+      for link in await links?.usable ?? [] where link.isDialler {
+        tasks.start(on: pushPull) { await $0.runIfRestarted(link) }
+      }
     }
   }
 

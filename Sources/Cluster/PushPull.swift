@@ -73,6 +73,17 @@ actor PushPull {
     }
   }
 
+  /// Runs a push-pull if the link leads to another process than the one that the member table describes.
+  ///
+  /// A peer that lost its disk and restarted between two probes is never suspected. Without seeds it finds nobody, and
+  /// it sends no digest to addresses that it does not know, so nothing else would bring it back.
+  func runIfRestarted(_ link: PeerLink) async {
+    guard let known = await node.gossip.member(link.name), known.isPresent,
+      known.profile.address == link.peer.profile.address, known.profile.startedAt != link.peer.profile.startedAt
+    else { return }
+    await run(with: known.profile.address)
+  }
+
   /// Returns the encoded state without its large records.
   private func smallState() async -> [UInt8] {
     var state = await node.gossip.membership.state
