@@ -40,8 +40,10 @@ extension SQLiteJobStore {
   }
 
   public func query(_ query: JobQuery) async throws(JobStoreError) -> JobPage {
-    let (sql, arguments) = try Self.statement(query)
+    let usual = try Self.statement(query)
     return try await connections.reading { database in
+      let sparse = try Self.sparseStatuses(of: query, in: database)
+      let (sql, arguments) = sparse.isEmpty ? usual : try Self.statement(query, byRunner: sparse)
       var jobs: [JobRecord] = []
       var positions: [String] = []
       var bytes = 0
@@ -57,9 +59,23 @@ extension SQLiteJobStore {
     }
   }
 
+  /// For a filter by runner and by caller or context, returns the statuses in which the runner has few jobs.
+  ///
+  /// No index covers both, and the planner always takes the label's, where it may pass another runner's whole backlog.
+  static func sparseStatuses(of query: JobQuery, in database: Database) throws -> [JobStatus] {
+    guard let runner = query.runner, query.callerID != nil || query.contextID != nil else { return [] }
+    let sql = "SELECT 1 FROM jobs INDEXED BY jobs_by_runner WHERE runner = ? AND status = ? LIMIT 1 OFFSET 500"
+    return try (query.status.map { [$0] } ?? JobStatus.allCases).filter {
+      try database.int(sql, [.text(runner.rawValue), .integer($0.number)]) == nil
+    }
+  }
+
   /// Returns the SQL and arguments that list the matching jobs, newest first. It selects one row beyond the limit, to
   /// detect a further page.
-  static func statement(_ query: JobQuery) throws(JobStoreError) -> (sql: String, [BoundValue]) {
+  /// - Parameter byRunner: the statuses to read from the runner's index.
+  static func statement(_ query: JobQuery, byRunner: [JobStatus] = []) throws(JobStoreError) -> (
+    sql: String, [BoundValue]
+  ) {
     var conditions: [String] = []
     var arguments: [BoundValue] = []
     func add(_ condition: String, _ value: BoundValue?) {
@@ -95,7 +111,8 @@ extension SQLiteJobStore {
     for runner in runners.map({ $0.map(Optional.some) }) ?? [nil] {
       for status in statuses {
         let own = (runner == nil ? [] : ["runner = ?"]) + ["status = \(status.number)"]
-        parts.append("SELECT \(columns) FROM jobs WHERE \((conditions + own).joined(separator: " AND "))")
+        let table = byRunner.contains(status) ? "jobs INDEXED BY jobs_by_runner" : "jobs"
+        parts.append("SELECT \(columns) FROM \(table) WHERE \((conditions + own).joined(separator: " AND "))")
         values += arguments
         if let runner { values.append(.text(runner.rawValue)) }
       }

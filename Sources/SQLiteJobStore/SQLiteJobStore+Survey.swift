@@ -18,13 +18,15 @@ extension SQLiteJobStore: JobSurveyStore {
     let values = filters.compactMap(\.1) + runners.map { BoundValue.text($0.rawValue) }
     let index =
       query.contextID != nil ? "context" : query.callerID != nil ? "caller" : runners.isEmpty ? "status" : "runner"
-    let counts = statuses.map { status in
-      let filter = (conditions + ["status = \(status.number)"]).joined(separator: " AND ")
-      return (status, "SELECT count(*) FROM (SELECT 1 FROM jobs INDEXED BY jobs_by_\(index) WHERE \(filter) LIMIT ?)")
-    }
-    return try await connections.reading { database in
+    return try await connections.reading { [conditions] database in
+      let sparse = try Self.sparseStatuses(of: query, in: database)
       var found: [JobStatus: Int] = [:]
-      for (status, sql) in counts { found[status] = Int(try database.int(sql, values + [.integer(Int64(limit))]) ?? 0) }
+      for status in statuses {
+        let filter = (conditions + ["status = \(status.number)"]).joined(separator: " AND ")
+        let table = "jobs INDEXED BY jobs_by_\(sparse.contains(status) ? "runner" : index)"
+        let sql = "SELECT count(*) FROM (SELECT 1 FROM \(table) WHERE \(filter) LIMIT ?)"
+        found[status] = Int(try database.int(sql, values + [.integer(Int64(limit))]) ?? 0)
+      }
       return found
     }
   }

@@ -72,6 +72,35 @@ struct ExactTextTests {
     }
   }
 
+  @Test("a filter by runner and caller does not read another runner's backlog")
+  func indexOfRunnerAndCaller() async throws {
+    try await StoreFixture.with { fixture in
+      let store = try await fixture.open()
+      let job = Job.sample("mine", caller: "a")
+      _ = try await store.create(.queued(job))
+      try store.pool.write {
+        try $0.run(
+          """
+          WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 600)
+          INSERT INTO jobs (id, runner, executor, caller_id, context_id, payload, timeout, status, attempt, created_at, updated_at)
+          SELECT i, 'busy', 'echo', 'a', '', x'00', 60, 1, 0, i, i FROM n
+          """)
+      }
+      for (runner, index, count) in [(job.runner, "runner", 1), (RunnerName(trusted: "busy"), "caller", 600)] {
+        var query = JobQuery()
+        (query.runner, query.callerID, query.status, query.limit) = (runner, "a", .queued, 1000)
+        let plan = try store.pool.read { [query] database in
+          let sparse = try SQLiteJobStore.sparseStatuses(of: query, in: database)
+          let (sql, arguments) = try SQLiteJobStore.statement(query, byRunner: sparse)
+          return try database.fetch("EXPLAIN QUERY PLAN \(sql)", arguments) { $0.text(3)! }
+        }
+        #expect(plan.count == 1 && plan[0].contains("SEARCH jobs USING INDEX jobs_by_\(index)"), "\(plan)")
+        #expect(try await store.query(query).jobs.count == count)
+        #expect(try await store.count(query, statuses: [.queued], limit: 1000) == [.queued: count])
+      }
+    }
+  }
+
   @Test("a page of an export searches an index from its position", arguments: ExportPart.allCases)
   func indexOfExport(part: ExportPart) async throws {
     try await StoreFixture.with { fixture in
