@@ -28,8 +28,8 @@ import Testing
     return jobs.compactMap { $0["id"]?.stringValue }.sorted()
   }
 
-  private func advance(_ node: TestNode, hours: Int) {
-    node.store.time.set(node.store.time.now + .seconds(hours * 3600))
+  private func advance(_ node: TestNode, hours: Int, minutes: Int = 0) {
+    node.store.time.set(node.store.time.now + .seconds(hours * 3600 + minutes * 60))
     node.loop.execute { [view = node.registry.view] in view.changed() }
   }
 
@@ -41,6 +41,12 @@ import Testing
       }
     }
     #expect(isSettled)
+  }
+
+  /// The outcomes, newest first, with "job" for each run that has one.
+  private func outcomes(_ node: TestNode) async -> [String]? {
+    let runs = try? await call(node, "get", ["runs": 20])["runs"]?.arrayValue
+    return runs?.compactMap { $0["job_id"]?.stringValue == nil ? $0["outcome"]?.stringValue : "job" }
   }
 
   /// Returns once the queue has started every earlier job that it may start.
@@ -103,6 +109,41 @@ import Testing
       let ids = try await jobs(node)
       #expect(ids.count == count)
       #expect(try await call(node, "get")["last"]?["job_id"]?.stringValue == ids.last)
+      #expect(await outcomes(node) == ids.map { _ in "job" })
+    }
+  }
+
+  @Test(arguments: [
+    ("none", 3, ["missed"]), ("one", 3, ["job", "missed"]), ("one", 1, ["job"]), ("all", 2, ["job", "job"]),
+  ])
+  func `firings that are dropped after an outage are one missed run`(policy: String, hours: Int, expected: [String])
+    async throws
+  {
+    try await TestNode.run(options) { node async throws in
+      try await call(node, "create", ["every_seconds": 3600, "catch_up": .string(policy), "job": slow])
+      advance(node, hours: hours, minutes: 30)
+      await settle(node)
+      #expect(await eventually { await outcomes(node) == expected })
+    }
+  }
+
+  @Test func `a new timing has missed nothing`() async throws {
+    try await TestNode.run(options) { node async throws in
+      try await call(node, "create", ["every_seconds": 86400, "job": slow])
+      advance(node, hours: 5)
+      try await call(node, "update", ["every_seconds": 3600])
+      advance(node, hours: 1)
+      await settle(node)
+      #expect(await outcomes(node) == ["job"])
+    }
+  }
+
+  @Test func `a firing whose job is rejected is a refused run`() async throws {
+    try await TestNode.run(options) { node async throws in
+      try await call(
+        node, "create", ["every_seconds": 3600, "job": ["runner": "r", "payload": "", "executor": "shel"]])
+      advance(node, hours: 1)
+      #expect(await eventually { await outcomes(node) == ["refused"] })
     }
   }
 

@@ -65,6 +65,10 @@ struct ScheduleTests {
     var busy = schedule(.cron(try CronExpression("* * * * * *"), zone: "UTC"))
     busy.catchUp = .all
     let due = try #require(busy.due(after: nil, at: 315_360_000))
-    #expect(due.last == 315_360_000 && due.firings.count == 161)
+    #expect(due.last == 315_360_000 && due.firings.count == 161 && due.dropped == due.firings[0] - 1)
+    // The 13 firings that are on time do not count towards the 100.
+    var frequent = schedule(.every(seconds: 5))
+    frequent.catchUp = .all
+    #expect(frequent.due(after: nil, at: 100_000)?.firings.count == 113)
   }
 }

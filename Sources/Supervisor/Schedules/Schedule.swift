@@ -307,9 +307,9 @@ extension Schedule {
   ///
   /// In the result, `firings` has the times to run, in order; it is empty if the catch-up policy drops them all. The
   /// result's `last` is the latest firing time that has passed. The caller records it, so that dropped firings are not
-  /// considered again.
+  /// considered again. `dropped` is the latest of those.
   /// - Parameter last: the firing before, if there was one.
-  func due(after last: Firing?, at now: Int64) -> (firings: [Int64], last: Int64)? {
+  func due(after last: Firing?, at now: Int64) -> (firings: [Int64], last: Int64, dropped: Int64?)? {
     guard !isPaused, let first = next(after: max(last?.time ?? createdAt, createdAt)), first <= now else { return nil }
     let all = times(from: first, to: now)
     let missed = all.filter { now - $0 > Self.misfireSeconds }
@@ -320,7 +320,7 @@ extension Schedule {
       case .one: timely.isEmpty ? missed.suffix(1) : []
       case .all: missed.suffix(Self.maximumCaughtUp)
       }
-    return (Array(caughtUp + timely), all.last!)
+    return (Array(caughtUp + timely), all.last!, missed.dropLast(caughtUp.count).last)
   }
 
   /// Returns the time up to which the catch-up policy drops firings if the schedule is resumed at `now`; `nil` if it
@@ -331,7 +331,7 @@ extension Schedule {
     return times(from: first, to: now).dropLast(kept).last
   }
 
-  /// Returns the firing times from `first` to `now`. If there are more than `maximumCaughtUp`, the earliest may be left
+  /// Returns the firing times from `first` to `now`. If more than `maximumCaughtUp` are missed, the earliest may be left
   /// out: the search goes back from `now`, because the range may span years.
   private func times(from first: Int64, to now: Int64) -> [Int64] {
     // Seconds to look back: at first a little more than a firing may be late, then further until enough are found.
@@ -339,7 +339,8 @@ extension Schedule {
     while true {
       var times = now - span <= first ? [first] : []
       while let next = next(after: times.last ?? now - span), next <= now { times.append(next) }
-      if times.count > Self.maximumCaughtUp || now - span <= first { return times }
+      let missed = times.count { now - $0 > Self.misfireSeconds }
+      if missed > Self.maximumCaughtUp || now - span <= first { return times }
       span *= 8
     }
   }

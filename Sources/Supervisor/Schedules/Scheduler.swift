@@ -95,7 +95,8 @@ public actor Scheduler {
         nextDue[schedule.name] = known
         next = min(next, known.until)
       } else if let due = schedule.due(after: entry.last, at: second) {
-        fire(due.firings.isEmpty ? [due.last] : due.firings, entry, makesJobs: !due.firings.isEmpty)
+        fire(
+          due.firings.isEmpty ? [due.last] : due.firings, entry, makesJobs: !due.firings.isEmpty, dropped: due.dropped)
       } else if !schedule.isPaused, let time = schedule.next(after: max(entry.last?.time ?? 0, schedule.createdAt)) {
         nextDue[schedule.name] = (entry, time)
         next = min(next, time)
@@ -108,12 +109,15 @@ public actor Scheduler {
 
   /// Starts a task that fires a schedule for each of these times in order, and stops at the first failure.
   /// - Parameter makesJobs: if `false`, only marks the firings as done.
-  private func fire(_ firings: [Int64], _ entry: ScheduleDirectory.Entry, makesJobs: Bool) {
+  /// - Parameter dropped: the latest firing that the catch-up policy drops, which is recorded as missed.
+  private func fire(_ firings: [Int64], _ entry: ScheduleDirectory.Entry, makesJobs: Bool, dropped: Int64? = nil) {
     let schedule = entry.schedule
     firingTasks[schedule.name] = Task(executorPreference: registry.loop) {
       var (before, isCatchingUp) = (entry.last, false)
       for time in firings {
-        let outcome = await self.fire(time, schedule, after: before, makesJob: makesJobs, isCatchingUp: isCatchingUp)
+        let outcome = await self.fire(
+          time, schedule, after: before, makesJob: makesJobs, isCatchingUp: isCatchingUp,
+          dropped: time == firings.first ? dropped : nil)
         guard let outcome, let now = self.directory[schedule.name], now.schedule == schedule, now.last?.time == time,
           self.registry.isOwner(of: schedule.job.runner)
         else { break }
@@ -151,9 +155,9 @@ public actor Scheduler {
   /// Carries out one firing: announces it, creates its job, and records it as done.
   /// - Parameter isCatchingUp: whether the previous job belongs to the same catch-up, and so is no reason to skip.
   /// - Returns: `nil` if the firing is not done, and has to be retried.
-  private func fire(_ time: Int64, _ schedule: Schedule, after before: Firing?, makesJob: Bool, isCatchingUp: Bool)
-    async -> FiringOutcome?
-  {
+  private func fire(
+    _ time: Int64, _ schedule: Schedule, after before: Firing?, makesJob: Bool, isCatchingUp: Bool, dropped: Int64?
+  ) async -> FiringOutcome? {
     do {
       let isAnnounced = before?.time == time && before?.isDone == false
       let overlap = schedule.overlap == .skip && isCatchingUp ? .queue : schedule.overlap
@@ -173,6 +177,8 @@ public actor Scheduler {
       if !isAnnounced {
         let firing = Firing(time: time, isDone: !makesJob, formerJobTime: formerTime)
         guard try await publish(.begin(firing, after: before), schedule.name) else { return nil }
+        // Only now is it certain that no other node has run it.
+        if let dropped, dropped != time { await record(.missed, at: dropped, of: schedule.name) }
       }
       var outcome = makesJob ? FiringOutcome.skipped : .missed
       if makesJob, try await apply(overlap, at: time, schedule, after: formerTime) {
@@ -181,10 +187,7 @@ public actor Scheduler {
       let done = Firing(time: time, isDone: true, formerJobTime: outcome == .fired ? nil : formerTime)
       // Another node may have completed and counted the firing.
       if makesJob, try await !publish(.complete(done), schedule.name) { return outcome }
-      registry.measurements.firings.add(outcome)
-      if outcome != .fired {
-        await history.record([ScheduleRun(time: time, outcome: outcome.rawValue)], of: schedule.name)
-      }
+      await record(outcome, at: time, of: schedule.name)
       if outcome != .refused { directory.setFiringError(nil, of: schedule.name) }
       return outcome
     } catch {
@@ -196,6 +199,11 @@ public actor Scheduler {
       try? await registry.loop.sleep(for: .seconds(1))
       return nil
     }
+  }
+
+  private func record(_ outcome: FiringOutcome, at time: Int64, of name: ScheduleName) async {
+    registry.measurements.firings.add(outcome)
+    if outcome != .fired { await history.record([ScheduleRun(time: time, outcome: outcome.rawValue)], of: name) }
   }
 
   /// Waits for the previous runs to end if the queue would not: a job has only one limit, and its own may admit several.
