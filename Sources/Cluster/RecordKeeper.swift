@@ -97,6 +97,14 @@ public actor RecordKeeper {
     _ decide: @Sendable (Record?, RecordMap) throws(Refusal) -> Change?
   ) async throws(RecordsUnwritable) -> Result<Record?, Refusal> {
     if let database, database.holds(subject.kind) { return try await change(subject, in: database, decide) }
+    return try await changeOnDisk(subject, decide)
+  }
+
+  /// Like `change`, but works while the database is down: the record is uploaded in the background.
+  package func changeOnDisk<Refusal: Error>(
+    _ subject: Record.Subject,
+    _ decide: @Sendable (Record?, RecordMap) throws(Refusal) -> Change?
+  ) async throws(RecordsUnwritable) -> Result<Record?, Refusal> {
     // Wait while an earlier change of this subject is being written. It may still be rolled back, so `decide` must not
     // see it yet.
     await writeWaiters.wait(while: { fallbacks[subject] != nil })

@@ -7,8 +7,7 @@ import Webhooks
 
 /// Turns failed nodes and missed or failing schedules into webhook messages, one for the whole cluster.
 ///
-/// A message is first written to a replicated record. Its author sends it, and a peer takes over if the author is gone.
-/// Members wait in the order of their names before they write, so the later ones normally find the work done.
+/// A message is first written to a replicated record; `AlertDuty` decides by which node.
 actor AlertMonitor {
   private nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
@@ -17,24 +16,12 @@ actor AlertMonitor {
   private let records: NodeRecords
   private let cluster: ClusterNode?
   private let node: NodeName
-  /// The occurrences of current conditions that need no further message, by record name.
-  private var reported: [ExactText: Int64] = [:]
-  /// For how many rounds each change has been due.
-  private var waited: [Step: Int] = [:]
+  private var duty: AlertDuty
   private var task: Task<Void, Never>?
 
-  private enum Step: Hashable {
-    case raise(ExactText)
-    case adopt(ExactText)
-    case clear(ExactText)
-  }
-
   private static let round = Duration.seconds(1)
-  private static let roundsPerRank = 3
   /// A schedule fails briefly whenever its runner is between two owners.
   private static let roundsToFail = 5
-  /// A condition that returns within this many rounds has not ended.
-  private static let roundsToClear = 10
 
   /// Returns `nil` if no webhook asks for alerts.
   init?(
@@ -48,11 +35,13 @@ actor AlertMonitor {
     self.cluster = cluster
     self.node = node
     self.loop = loop
+    duty = AlertDuty(node: node.member)
   }
 
-  /// Call it before the scheduler starts: the misses and failed members that are already known are not reported.
+  /// Members that have failed already are not reported. Misses are: the node may have stopped just after one.
   func start() async {
-    reported = await conditions(await cluster?.members ?? []).mapValues { $0.condition.occurrence }
+    let failed = await conditions(await cluster?.members ?? []).filter { $0.value.condition.kind == .nodeFailed }
+    duty = AlertDuty(node: node.member, ignoring: failed.mapValues { $0.condition.occurrence })
     task = Task(executorPreference: loop) {
       while (try? await self.loop.sleep(for: Self.round)) != nil {
         await self.updateRecords()
@@ -87,44 +76,39 @@ actor AlertMonitor {
 
   private func updateRecords() async {
     let members = await cluster?.members ?? []
-    let present = Set(members.filter(\.isPresent).map(\.name) + [node.member])
-    let turn = present.filter { $0 < node.member }.count * Self.roundsPerRank
     let current = await conditions(members)
-    let (stored, before) = (records.alerts.all, waited)
-    waited = [:]
-    reported = reported.filter { current[$0.key] != nil }
-    func isDue(_ step: Step, after rounds: Int) -> Bool {
-      waited[step] = before[step, default: 0] + 1
-      return before[step, default: 0] >= rounds && !Task.isCancelled
+    var stored = records.alerts.all
+    for (name, (entry, record)) in stored where !hooks.contains(where: { $0.name == entry.webhook }) {
+      stored[name] = nil
+      if record.author == node.member { await write(.remove(body: []), to: name, replacing: record) }
     }
-
-    for (name, (condition, webhook)) in current where condition.occurrence > reported[name] ?? .min {
-      if let known = stored[name]?.entry, known.occurrence >= condition.occurrence {
-        reported[name] = known.occurrence
-      } else if isDue(.raise(name), after: turn + (condition.kind == .scheduleFailing ? Self.roundsToFail : 0)) {
+    let steps = duty.round(
+      current: current.mapValues { condition, _ in
+        .init(occurrence: condition.occurrence, delay: condition.kind == .scheduleFailing ? Self.roundsToFail : 0)
+      },
+      stored: stored.mapValues { entry, record in
+        .init(occurrence: entry.occurrence, sender: entry.pending == nil ? nil : record.author)
+      }, present: Set(members.filter(\.isPresent).map(\.name)))
+    for (name, step) in steps where !Task.isCancelled {
+      let record = stored[name]?.record
+      switch step {
+      case .raise:
+        guard let (condition, webhook) = current[name] else { continue }
         let entry = AlertDirectory.Entry(
           webhook: webhook, occurrence: condition.occurrence, pending: condition.alert(from: node, at: .now))
-        await write(.set(body: entry.body), to: name, replacing: stored[name]?.record)
-      }
-    }
-    for (name, (entry, record)) in stored {
-      if !hooks.contains(where: { $0.name == entry.webhook }) {
-        if record.author == node.member { await write(.remove(body: []), to: name, replacing: record) }
-      } else if entry.pending != nil {
-        guard !present.contains(record.author), isDue(.adopt(name), after: turn) else { continue }
-        await write(.set(body: record.body), to: name, replacing: record)
-      } else if current[name] == nil, isDue(.clear(name), after: turn + Self.roundsToClear) {
-        await write(.remove(body: []), to: name, replacing: record)
+        await write(.set(body: entry.body), to: name, replacing: record)
+      case .adopt: if let record { await write(.set(body: record.body), to: name, replacing: record) }
+      case .clear: await write(.remove(body: []), to: name, replacing: record)
       }
     }
   }
 
   /// Passes this node's pending alerts to the senders, and records those that they have finished.
   private func deliver() async {
-    let own = records.alerts.all.values.filter { $0.record.author == node.member }
     for hook in hooks {
-      let stored = own.filter { $0.entry.webhook == hook.name }
-      let finished = await webhooks.setAlerts(stored.compactMap { $0.entry.pending }, of: hook.name)
+      let stored = records.alerts.all.values.filter { $0.entry.webhook == hook.name }
+      let own = stored.filter { $0.record.author == node.member }
+      let finished = await webhooks.setAlerts(own.compactMap { $0.entry.pending }, of: hook.name)
       for (entry, record) in stored {
         guard let alert = entry.pending, finished.contains(alert.id) else { continue }
         let done = AlertDirectory.Entry(webhook: entry.webhook, occurrence: entry.occurrence)
@@ -136,7 +120,7 @@ actor AlertMonitor {
   /// Does nothing if the record has changed meanwhile. The next round repeats a failed write.
   private func write(_ change: RecordKeeper.Change, to name: ExactText, replacing expected: Record?) async {
     let subject = Record.Subject(kind: AlertDirectory.kind, name: name)
-    _ = try? await records.keeper.change(subject) { (known, _) throws(Never) in
+    _ = try? await records.keeper.changeOnDisk(subject) { (known, _) throws(Never) in
       (known?.isRemoved == true ? nil : known) == expected ? change : nil
     }
   }

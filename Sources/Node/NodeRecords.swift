@@ -53,7 +53,7 @@ struct NodeRecords {
   /// The kinds that describe members. They stay out of a shared store: they must work while it is down, and must not
   /// outlive the members.
   private static let memberKinds: Set<RecordKind> = [
-    .forgottenMember, .isolatedMember, LabelDirectory.kind, Departure.kind, AlertDirectory.kind,
+    .forgottenMember, .isolatedMember, LabelDirectory.kind, Departure.kind,
   ]
 
   /// Loads the records of a shared store, and keeps later changes there.

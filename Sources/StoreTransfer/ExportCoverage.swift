@@ -12,6 +12,7 @@ enum ExportCoverage {
     18: "sources of schedules",
     19: "triggered runs",
     33: "outcomes of schedules",
+    34: "alerts",
     29: "secrets, encrypted",
     31: "the names under which runners were applied",
     32: "the names under which schedules were applied",
@@ -28,7 +29,6 @@ enum ExportCoverage {
     25: "what a member held when it stopped",
     27: "the pause of an import",
     35: "dashboard logins",
-    34: "alerts about the running cluster",
   ]
 
   /// A kind that only a newer peer knows is exported, since it may be a user's.

@@ -154,6 +154,8 @@ actor WebhookSender {
 
   /// See `Webhooks.setAlerts`.
   func setAlerts(_ alerts: [Alert]) -> Set<String> {
+    // An alert that a peer has taken over meanwhile is still reported once.
+    let finished = finishedAlerts
     pendingAlerts.formIntersection(alerts.map(\.id))
     finishedAlerts.formIntersection(alerts.map(\.id))
     for alert in alerts where !finishedAlerts.contains(alert.id) && pendingAlerts.insert(alert.id).inserted {
@@ -164,7 +166,7 @@ actor WebhookSender {
       ready.prepend(Delivery(source: source, metadata: ["alert": "\(alert.id)"], message: message))
     }
     sendNext()
-    return finishedAlerts
+    return finished
   }
 
   /// See `WebhookHandover.handOver`.
