@@ -13,6 +13,7 @@
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -39,7 +40,16 @@ static int empty_capabilities(void) {
   return syscall(SYS_capset, &head, data);
 }
 
+/* Only a pipe's owner can open it as /dev/stdin or /dev/stderr. If this fails, the descriptors still work. */
+static void hand_over_pipes(uid_t uid, gid_t gid) {
+  for (int stream = STDIN_FILENO; stream <= STDERR_FILENO; stream++) {
+    struct stat status;
+    if (fstat(stream, &status) == 0 && S_ISFIFO(status.st_mode) && fchown(stream, uid, gid) != 0) return;
+  }
+}
+
 static int change_identity(uid_t uid, gid_t gid) {
+  hand_over_pipes(uid, gid);
   if (setgroups(0, 0) != 0 || setresgid(gid, gid, gid) != 0 || setresuid(uid, uid, uid) != 0) return -1;
   /* setresuid(2) does this too, but not under every securebit that the node may have inherited. */
   if (empty_capabilities() != 0) return -1;
