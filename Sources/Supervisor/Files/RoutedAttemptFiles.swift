@@ -78,16 +78,22 @@ struct RoutedAttemptFiles: AttemptFiles {
     do throws(SupervisorError) {
       let state = try await files.state(of: job, .all, isLocal: lease == nil)
       if state.status == .running, state.lease == lease?.number { return state }
-      guard let lease, !files.routing.storeHasAllJobs else { throw .leaseOver(job) }
-      // Another job may have the same id.
-      let all = await files.router.askMembers { [job] in try await $0.fileState(job, of: .all) }
-      guard let own = all.values.first(where: { $0.status == .running && $0.lease == lease.number }) else {
-        throw .leaseOver(job)
-      }
-      return own
+      guard let lease, state.lease != lease.number, !files.routing.storeHasAllJobs else { throw .leaseOver(job) }
+      return try await duplicate(under: lease)
     } catch .store(.notFound) {
       throw .leaseOver(job)
     }
+  }
+
+  /// Searches all members, since another job may have the same id.
+  private func duplicate(under lease: WorkLease) async throws(SupervisorError) -> JobFileState {
+    let all = await files.router.askMembers { [job] member -> [JobFileState] in
+      do { return [try await member.fileState(job, of: .all)] } catch SupervisorError.store(.notFound) { return [] }
+    }
+    let own = all.values.joined().first { $0.lease == lease.number }
+    if own == nil, !all.unreachable.isEmpty { throw .ownerUnreachable(all.unreachable, "job \(job) may run there") }
+    guard let own, own.status == .running else { throw .leaseOver(job) }
+    return own
   }
 
   private func source(_ name: ExactText, of own: JobFileState) async throws -> (JobID, JobFileState) {
