@@ -62,6 +62,8 @@ extension Runner {
   {
     let record = stored.leased(timeoutSeconds: timeoutSeconds(of: stored.job))
     var timeLeft = Duration.seconds(record.job.timeoutSeconds) + Self.reportingTime
+    // Transfers do not count, and only the worker knows when they begin and end.
+    if record.job.features.contains(.files) { timeLeft += execution.settings.uploadTime }
     if isResumed, let start = record.startedAt {
       // The job may have ended in time while there was no owner to report to.
       timeLeft = max(timeLeft - max(.zero, start.duration(to: store.time.now)), .seconds(lease.seconds))
