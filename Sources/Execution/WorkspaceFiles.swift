@@ -59,8 +59,7 @@ struct WorkspaceFiles: Sendable {
       problem = "artifact \"\(missing)\" does not exist"
     } catch {
       if let reason = attempt.stopReason {
-        report.end = .interrupted(reason)
-        return
+        return await replaceEnd(of: &report, by: .interrupted(reason))
       }
       // The job chose the names in the message.
       var text = Array("\(error)".utf8)
@@ -71,7 +70,11 @@ struct WorkspaceFiles: Sendable {
     case .error(let text): outcome.result = .error("\(text)\n\(problem)")
     case .success: (outcome.result, report.summary) = (.error(problem), "its artifacts are incomplete")
     }
-    report.end = .finished(outcome)
+    await replaceEnd(of: &report, by: .finished(outcome))
+  }
+
+  private func replaceEnd(of report: inout AttemptReport, by end: AttemptEnd) async {
+    report.end = end
     // The output is no longer implied by the result.
     if let process = attempt.process { report.unstored = await process.unstoredPieces }
   }
