@@ -67,6 +67,8 @@ extension PostgresJobStore: WholeJobStore {
     add("not_before", .times(records.map { $0.notBefore?.milliseconds }))
     add("unmet", .texts(records.map { $0.unmetDependencies?.text }))
     add("result", .datas(records.map { $0.result.map { Array($0.text.utf8) } }))
+    // See `StepStatements.markingSeal`.
+    add("lease", .texts(whole.map { $0.hasPagedOutput && $0.record.status.isFinal && $0.output == nil ? "" : nil }))
     add("history", .texts(whole.map { $0.history }))
     add("stdout", .datas(whole.map { JobColumns.stdout($0.output, $0.record.result) }))
     add("stderr", .datas(whole.map { $0.output?.stderr }))

@@ -307,14 +307,22 @@ struct StepStatements {
       ])
   }
 
+  /// A node of 0.1.0 knows no seals, and reads a completed job's pieces only if `lease` is not NULL. An empty one
+  /// decodes as no lease.
+  private static let markingSeal = """
+    , lease = COALESCE(j.lease, (SELECT ''::text FROM hero_pieces AS p
+      WHERE \(piecesOfJob) AND abs(p.attempt) = j.attempt AND abs(p.number) = \(OutputPiece.seal.number)))
+    """
+
   private var finish: Statement {
-    Statement(
-      name: "finish",
+    let mayBeSealed = finishes.contains { $0.status == .completed && $0.output == nil }
+    return Statement(
+      name: mayBeSealed ? "finish with pieces" : "finish",
       sql: """
         UPDATE hero_jobs AS j SET status = x.status, result = x.result, completed_at = \(at), updated_at = \(at),
           step = x.step, pid = NULL, start_ticks = NULL, boot_id = NULL, session = NULL, node = NULL,
           stdout = x.stdout, stderr = x.stderr, stdout_dropped = x.stdout_dropped, stderr_dropped = x.stderr_dropped,
-          unmet = NULL, history = \(history("j.attempt"))
+          unmet = NULL, history = \(history("j.attempt"))\(mayBeSealed ? Self.markingSeal : "")
         FROM unnest($2::text[], $3::bigint[], $4::timestamptz[], $5::bigint[], $6::bytea[], $7::bytea[], $8::bytea[],
           $9::bigint[], $10::bigint[], $11::text[])
           AS x(id, step, at, status, result, stdout, stderr, stdout_dropped, stderr_dropped, events)
