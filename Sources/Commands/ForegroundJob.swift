@@ -18,6 +18,7 @@ struct ForegroundJob {
   func run(_ method: String, _ params: JSON) async throws {
     let interrupt = Interrupt(self)
     await interrupt.install()
+    defer { interrupt.isWaiting.store(false, ordering: .relaxed) }
     let (output, errors) = (startCopy("stdout"), startCopy("stderr"))
     let progress = StandardStreams.errorIsTerminal ? Task { await showProgress() } : nil
     let outcome = await Result.of { () async throws(CommandFailure) in try await node.call(method, params) }
@@ -149,6 +150,8 @@ private final class Interrupt: Sendable {
   private let job: ForegroundJob
   /// The first signal received, or 0.
   private let firstSignal = Atomic<Int32>(0)
+  /// The handlers outlive the wait, into the download of the artifacts.
+  let isWaiting = Atomic(true)
 
   init(_ job: ForegroundJob) { self.job = job }
 
@@ -164,6 +167,12 @@ private final class Interrupt: Sendable {
   }
 
   private func interrupted(_ signal: Int32) {
+    guard isWaiting.load(ordering: .relaxed) else {
+      let hint = "download its artifacts with `hero-supervisor job artifacts \(job.id)`"
+      job.console.notice(
+        CommandFailure(message: "interrupted after the job had ended", hints: [hint], status: .interrupted).rendered)
+      exit(128 + signal)
+    }
     let isFirst = firstSignal.compareExchange(expected: 0, desired: signal, ordering: .relaxed).exchanged
     guard isFirst, job.stopsOnInterrupt else {
       job.console.notice(

@@ -61,7 +61,8 @@ struct JobRun: AsyncParsableCommand {
     if fields.id != nil, !job.offsets.isEmpty { try await job.create(on: node) }
     let foreground = ForegroundJob(node: node, id: job.id, printsJSON: client.json, stopsOnInterrupt: stopOnInterrupt)
     func download() async throws(CommandFailure) {
-      try await node.downloadArtifacts(of: job.id, declared: fields.flags.attachments.artifact, to: ".", force: force)
+      try await node.downloadArtifacts(
+        of: job.id, declared: fields.flags.attachments.artifact, to: ".", force: force, console: foreground.console)
     }
     do { try await foreground.run("job.run", job.params) } catch let status as ExitCode {
       // A job that failed may have left a report.

@@ -11,8 +11,9 @@ extension NodeConnection {
     async throws(CommandFailure)
   {
     if inputs.isEmpty, stdin == nil { return }
-    let (runner, progress) = (job["runner"]?.stringValue ?? "", Self.progress("uploading"))
-    defer { ProgressLine.wipeTerminal() }
+    let console = JobConsole()
+    let (runner, progress) = (job["runner"]?.stringValue ?? "", Self.progress("uploading", on: console))
+    defer { console.clearProgress() }
     do {
       if !inputs.isEmpty {
         job["inputs"] = .string(
@@ -29,16 +30,18 @@ extension NodeConnection {
 
   /// Saves a job's artifacts, and returns their paths below `directory`.
   /// - Parameter declared: the job's `artifacts`, if this command submitted it.
+  /// - Parameter console: the one that printed the job's output, which the progress line must not overwrite.
   @discardableResult
   func downloadArtifacts(
-    of id: String, declared: [String]?, to directory: String, inside name: String? = nil, force: Bool
+    of id: String, declared: [String]?, to directory: String, inside name: String? = nil, force: Bool,
+    console: JobConsole = JobConsole()
   ) async throws(CommandFailure) -> [String] {
     if declared?.isEmpty == true { return [] }
-    defer { ProgressLine.wipeTerminal() }
+    defer { console.clearProgress() }
     do {
       return try await client.downloadArtifacts(
         of: id, declared: declared, to: directory, inside: name, overwrite: force,
-        progress: Self.progress("downloading"))
+        progress: Self.progress("downloading", on: console))
     } catch let error as ClientError {
       throw failure(error, calling: "job.artifacts")
     } catch {
@@ -50,11 +53,10 @@ extension NodeConnection {
     }
   }
 
-  private static func progress(_ verb: String) -> FileProgress {
+  private static func progress(_ verb: String, on console: JobConsole) -> FileProgress {
     { done, total in
       func megabytes(_ bytes: Int) -> String { "\(bytes / 1_000_000).\(bytes / 100_000 % 10)" }
-      var line = ProgressLine()
-      line.show("\(verb): \(megabytes(done)) of \(megabytes(total)) MB (\(done * 100 / max(total, 1)) %)")
+      console.showProgress("\(verb): \(megabytes(done)) of \(megabytes(total)) MB (\(done * 100 / max(total, 1)) %)")
     }
   }
 }

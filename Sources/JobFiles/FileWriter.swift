@@ -7,7 +7,7 @@ package final class FileWriter: @unchecked Sendable {
   private let root: OpenFile
   private let overwrites: Bool
   private let owner: (uid: uid_t, gid: gid_t)?
-  private var partial: (file: OpenFile, parent: OpenFile, name: String)?
+  private var partial: (file: OpenFile, parent: OpenFile, name: String, isLinked: Bool)?
 
   package init(in root: OpenFile, overwrites: Bool = false, owner: (uid: uid_t, gid: gid_t)? = nil) {
     (self.root, self.overwrites, self.owner) = (root, overwrites, owner)
@@ -73,17 +73,31 @@ package final class FileWriter: @unchecked Sendable {
     return current
   }
 
+  /// Prefers a file without a name, of which a killed process leaves nothing behind.
+  private func begin(_ entry: FileEntry, in parent: OpenFile) throws(FileError) {
+    let name = OpenFile.temporaryName()
+    let mode: mode_t = entry.kind == .executable ? 0o777 : 0o666
+    if entry.chunks.count > 1,
+      let file = try? OpenFile(".", in: parent, flags: O_WRONLY | OpenFile.unnamed, mode: mode, label: entry.path),
+      access(file.handle, F_OK) == 0
+    {
+      partial = (file, parent, name, false)
+    } else {
+      let file = try OpenFile(name, in: parent, flags: O_WRONLY | O_CREAT | O_EXCL, mode: mode, label: entry.path)
+      partial = (file, parent, name, true)
+    }
+  }
+
   private func append(_ data: [UInt8], to entry: FileEntry, at offset: Int) throws(FileError) {
     if offset == 0, let parent = try directory(of: entry, creates: true) {
-      let name = OpenFile.temporaryName()
-      let mode: mode_t = entry.kind == .executable ? 0o777 : 0o666
-      partial = (
-        try OpenFile(name, in: parent, flags: O_WRONLY | O_CREAT | O_EXCL, mode: mode, label: entry.path), parent, name
-      )
+      try begin(entry, in: parent)
     }
-    let (file, parent, temporary) = partial!
+    let (file, parent, temporary, isLinked) = partial!
     try file.append(data[...])
     guard offset + data.count == entry.size else { return }
+    guard isLinked || linkat(AT_FDCWD, file.handle, parent.descriptor, temporary, AT_SYMLINK_FOLLOW) == 0 else {
+      throw .system("create", entry.path)
+    }
     try assignOwner(file)
     let (name, directory) = (RelativePath.components(entry.path).last!, parent.descriptor)
     // A link never replaces a file, but not every file system has links.

@@ -4,6 +4,8 @@ import Glibc
 package final class OpenFile: Sendable {
   /// `O_PATH`, which Glibc does not export: it locates a file without the side effects of opening it.
   static let locating: Int32 = 0o10000000
+  /// `O_TMPFILE`, likewise: it creates a file that has no name until it is linked.
+  static let unnamed: Int32 = 0o20000000 | O_DIRECTORY
 
   package let descriptor: Int32
   /// The path for messages.

@@ -102,7 +102,7 @@ final class ForegroundGroup: Sendable {
       console.clearProgress()
       do throws(CommandFailure) {
         try await group.node.downloadArtifacts(
-          of: member.id, declared: declared.map(\.cell), to: ".", inside: member.name, force: force)
+          of: member.id, declared: declared.map(\.cell), to: ".", inside: member.name, force: force, console: console)
       } catch {
         problems.append(error)
       }
