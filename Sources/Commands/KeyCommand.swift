@@ -42,7 +42,9 @@ struct KeyCreate: AsyncParsableCommand {
   @Option(
     help: "A scope to grant; may be repeated.", completion: .list(["admin", "user", "register", "read", "worker"]))
   var scope: [String]
-  @Option(help: "Restrict the key to this runner; may be repeated. (default: all)", completion: .runnerName)
+  @Option(
+    name: .shortAndLong, help: "Restrict the key to this runner; may be repeated. (default: all)",
+    completion: .runnerName)
   var runner: [String] = []
   @Option(help: "Restrict the key to this caller_id and apply the limits of that caller. (default: any)")
   var callerID: String?

@@ -35,7 +35,7 @@ struct SecretSet: AsyncParsableCommand {
 
   @OptionGroup var client: ClientOptions
   @Argument(help: "The secret's name.") var name: String
-  @Option(help: "The runner whose jobs may use it.", completion: .runnerName) var runner: String
+  @Option(name: .shortAndLong, help: "The runner whose jobs may use it.", completion: .runnerName) var runner: String
   @Flag(help: "Keep the final line ending of a file or pipe.") var keepNewline = false
 
   func run() async throws {
@@ -90,7 +90,7 @@ struct SecretList: AsyncParsableCommand {
 
   @OptionGroup var client: ClientOptions
   @OptionGroup var lists: ListOptions
-  @Option(help: "List only this runner's secrets.", completion: .runnerName) var runner: String?
+  @Option(name: .shortAndLong, help: "List only this runner's secrets.", completion: .runnerName) var runner: String?
 
   func run() async throws {
     var params: JSONObject = [:]
@@ -118,7 +118,7 @@ struct SecretDelete: AsyncParsableCommand {
 
   @OptionGroup var client: ClientOptions
   @Argument(help: "The secret's name.") var name: String
-  @Option(help: "The secret's runner.", completion: .runnerName) var runner: String
+  @Option(name: .shortAndLong, help: "The secret's runner.", completion: .runnerName) var runner: String
 
   func run() async throws {
     try await client.perform(

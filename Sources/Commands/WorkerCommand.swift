@@ -30,7 +30,7 @@ struct WorkerCommand: AsyncParsableCommand {
       """)
 
   @OptionGroup var client: ClientOptions
-  @Option(help: "The runner to fetch jobs from.", completion: .runnerName) var runner: String
+  @Option(name: .shortAndLong, help: "The runner to fetch jobs from.", completion: .runnerName) var runner: String
   @Option(help: "The maximum number of concurrent jobs.") var concurrency = 1
   @Option(help: ArgumentHelp("The worker's name. (default: HOSTNAME:PID)", valueName: "name"))
   var name: String?
