@@ -53,7 +53,8 @@ schedules:
 
 
 def test_create_update_and_prune(node):
-    assert "would apply 2 changes" in apply(node, SHOP, "--dry-run").stdout
+    plan = apply(node, SHOP, "--dry-run").stdout
+    assert "would apply 2 changes" in plan and "+ job.timeout: the runner's default\n" in plan
     assert "no" not in node.call("list_runners")
     apply(node, SHOP)
     node.call("secret.set", runner="no", name="token", value="swordfish")
@@ -97,6 +98,9 @@ def test_an_invalid_file_changes_nothing(node):
         ("---\nname: b", "one YAML document"),
         ("x-a: " + "[" * 99 + "]" * 99, "levels deep"),
         (bomb, "expands to more than"),
+        ("```", "line 4 is a Markdown fence"),
+        ("schedules:\u00a0[]\n", "line 4 has a no-break space"),
+        ("\u00a0\u00a0- name: b", "line 4 has a no-break space"),
     ]:
         assert message in refusal(node, start + rest)
     assert "first" not in node.call("list_runners")
@@ -142,3 +146,26 @@ MAILTO=ops
         stored = node.call("schedule.get", name=name)
         assert (stored["time_zone"], stored["overlap"], stored["catch_up"]) == (zone, "allow", "none")
         assert node.call("job.result", job_id=node.call("schedule.trigger", name=name)) == {"success": output}
+
+
+def test_background_commands_of_a_crontab_finish(node):
+    (node.sandbox.path / "table").write_text("""HOME=/
+@yearly sleep 0.2 && echo late 2>&1 &
+@yearly (sleep 1 &)
+SHELL=/bin/bash
+@yearly sleep 0.2 && echo late & true
+""")
+    done = node.cli("schedule", "import-crontab", "table", "--name", "bg", "--time-zone", "UTC", check=False)
+    assert "line 3: a job kills the background processes" in done.stderr
+    apply(node, done.stdout)
+    for name in ["bg-sleep", "bg-sleep-2"]:
+        assert node.call("job.result", job_id=node.call("schedule.trigger", name=name)) == {"success": "late\n"}
+
+
+def test_every_runner_option_has_the_short_name(node):
+    commands, names = [json.loads(node.cli("--experimental-dump-help").stdout)["command"]], set()
+    for command in commands:
+        commands += command.get("subcommands", [])
+        for argument in command.get("arguments", []):
+            names.add(tuple(sorted(name["name"] for name in argument.get("names", []))))
+    assert {option for option in names if "runner" in option} == {("r", "runner")}

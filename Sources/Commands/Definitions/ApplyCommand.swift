@@ -61,7 +61,9 @@ struct ApplyCommand: AsyncParsableCommand {
       return
     }
     for case (let sign, let value?) in [("-", before), ("+", after)] {
-      StandardStreams.out("  \(sign) \(path.joined(separator: ".")): \(value.text)\n")
+      // A job's timeout of 0 would read as no limit.
+      let text = path == ["job", "timeout"] && value.doubleValue == 0 ? "the runner's default" : value.text
+      StandardStreams.out("  \(sign) \(path.joined(separator: ".")): \(text)\n")
     }
   }
 }

@@ -62,7 +62,7 @@ struct CrontabConversion {
 
   private mutating func addSchedule(_ fields: [String], _ command: Substring) throws(Unconvertible) {
     let ownZone = variables["CRON_TZ"]?.stringValue ?? ""
-    let script = CrontabLine.script(command, shell: variables["SHELL"]?.stringValue ?? "/bin/sh")
+    let script = try CrontabLine.script(command, shell: variables["SHELL"]?.stringValue ?? "/bin/sh")
     let schedule: JSON = [
       "name": .string(newName(for: command)), "cron": .string(try CrontabLine.expression(fields).text),
       "time_zone": .string(ownZone.isEmpty ? zone : ownZone), "overlap": "allow", "catch_up": "none",

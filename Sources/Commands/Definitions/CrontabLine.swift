@@ -54,7 +54,7 @@ enum CrontabLine {
   }
 
   /// Returns a script that runs a command in the home directory. An unescaped `%` begins a line of standard input.
-  static func script(_ command: Substring, shell: String) -> String {
+  static func script(_ command: Substring, shell: String) throws(Unconvertible) -> String {
     var parts = [""]
     var isEscaped = false
     for character in command {
@@ -67,11 +67,24 @@ enum CrontabLine {
       isEscaped = character == "\\" && !isEscaped
     }
     let start = "cd || exit; "
-    let line = parts.removeFirst()
+    let line = try awaitingBackground(parts.removeFirst(), shell: shell)
     if parts.last == "" { parts.removeLast() }
     if parts.isEmpty, shell == "/bin/sh" { return start + line }
     let input = parts.isEmpty ? "exec" : "printf '%s\\n' \(parts.map(shellWord).joined(separator: " ")) |"
     return "\(start)\(input) \(shellWord(shell)) -c \(shellWord(line))"
+  }
+
+  /// Cron lets background processes run on, but a job kills them when its shell exits. For dash, `command &>FILE` starts
+  /// one too. Waiting does no harm if the `&` is quoted, so the line need not be parsed.
+  private static func awaitingBackground(_ line: String, shell: String) throws(Unconvertible) -> String {
+    let rest = ["&&", ">&", "<&", "|&"].reduce(line) { $0.replacing($1, with: "") }
+    guard rest.contains("&") else { return line }
+    let isBourne = ["sh", "ash", "dash", "bash", "ksh", "zsh"].contains(shell.split(separator: "/").last ?? "")
+    let compact = rest.filter { !$0.isWhitespace }
+    guard isBourne, !["&)", "&'", "&\"", "&disown"].contains(where: { compact.contains($0) }) else {
+      throw Unconvertible(reason: "a job kills the background processes that it leaves; remove the &")
+    }
+    return "trap wait EXIT; " + line
   }
 
   private static func shellWord(_ text: String) -> String {

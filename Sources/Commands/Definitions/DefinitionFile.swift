@@ -19,12 +19,31 @@ struct DefinitionFile {
   /// - Parameter keys: the valid top-level keys. Those that begin with `x-` may hold anchors, and are dropped.
   init(_ path: String, keys: [String]) throws(CommandFailure) {
     let input = try InputText(path)
+    do throws(CommandFailure) { self = try DefinitionFile(input, keys: keys) } catch {
+      var failure = error
+      failure.hints = Self.pasteMarks(in: input) + failure.hints
+      throw failure
+    }
+  }
+
+  private init(_ input: InputText, keys: [String]) throws(CommandFailure) {
     guard case .mapping(let members) = try YAMLParser.parse(input.text, name: input.name) else {
       throw .usage("\(input.name): expected a mapping with the keys \(keys.joined(separator: ", "))")
     }
     name = input.name
     fields = Self.object(members.filter { !$0.key.hasPrefix("x-") })
     try refuseKeys(of: fields, otherThan: keys, at: "")
+  }
+
+  /// Points out what copying from a web page leaves behind, which the parser's errors do not name.
+  private static func pasteMarks(in input: InputText) -> [String] {
+    let lines = input.lines
+    let fence = lines.first { $0.text.hasPrefix("```") }
+    let space = lines.first { $0.text.contains("\u{A0}") }
+    return [
+      fence.map { "line \($0.number) is a Markdown fence; remove it" },
+      space.map { "line \($0.number) has a no-break space (U+00A0), which YAML does not treat as a space" },
+    ].compactMap(\.self)
   }
 
   func problem(_ path: String, _ message: String) -> CommandFailure { .usage("\(name): \(path): \(message)") }
