@@ -129,6 +129,7 @@ struct ForegroundJob {
     let start = clock.now
     var status = "starting"
     var lastPoll = start
+    var waiting = WaitingReason()
     // Show no progress line for a job that ends within 300 ms.
     try? await Task.sleep(for: .milliseconds(300))
     while !Task.isCancelled {
@@ -137,7 +138,10 @@ struct ForegroundJob {
         status = (try? await node.status(ofJob: id, timeout: .seconds(2))) ?? status
         if Task.isCancelled { break }
       }
-      console.showProgress("job \(id): \(status), \(ProgressLine.elapsed(start.duration(to: clock.now)))")
+      let reason = await waiting.text(for: ["created", "queued"].contains(status) ? id : nil, on: node)
+      let state = "\(status), \(ProgressLine.elapsed(start.duration(to: clock.now)))"
+      // A UUID and a reason do not fit on one line.
+      console.showProgress(reason.map { "\(state): \($0)" } ?? "job \(id): \(state)")
       try? await Task.sleep(for: .milliseconds(100))
     }
     console.clearProgress()

@@ -118,7 +118,8 @@ struct JobStatusCommand: AsyncParsableCommand {
   @Argument(help: "The job id.", completion: .jobID) var id: String
 
   func run() async throws {
-    let result = try await client.call("job.status", ["job_id": .string(id)])
+    let node = try NodeConnection.open(client)
+    let result = try await node.expectingJob(id) { try await node.call("job.status", ["job_id": .string(id)]) }
     if client.json { return StandardStreams.out(json: result) }
     let row = result.cells("job_id", "status", "created_at", "started_at", "completed_at")
     let table = Table(["JOB", "STATUS", "CREATED", "STARTED", "COMPLETED"], rows: [row])

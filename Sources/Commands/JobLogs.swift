@@ -79,7 +79,7 @@ struct JobLogs: AsyncParsableCommand {
       let logs = RunnerLogs(runner: runner ?? "", copy: copy, tail: tail, since: since)
       return try await follow ? logs.run() : logs.latest()
     }
-    let missing = try await copy.run(id, tail: tail, attempt: attempt).missing
+    let missing = try await node.expectingJob(id) { try await copy.run(id, tail: tail, attempt: attempt).missing }
     if missing > 0 { throw CommandFailure.truncated(id, missing: missing) }
   }
 }

@@ -133,6 +133,6 @@ struct JobResultCommand: AsyncParsableCommand {
   func run() async throws {
     let foreground = ForegroundJob(
       node: try NodeConnection.open(client), id: id, printsJSON: client.json, stopsOnInterrupt: false)
-    try await foreground.run("job.result", ["job_id": .string(id)])
+    try await foreground.node.expectingJob(id) { try await foreground.run("job.result", ["job_id": .string(id)]) }
   }
 }

@@ -16,7 +16,8 @@ struct JobShow: AsyncParsableCommand {
   @Argument(help: "The job id.", completion: .jobID) var id: String
 
   func run() async throws {
-    let job = try await NodeConnection.open(client).details(ofJob: id)
+    let node = try NodeConnection.open(client)
+    let job = try await node.expectingJob(id) { try await node.details(ofJob: id) }
     if client.json { return StandardStreams.out(json: job) }
     StandardStreams.out(table: Self.text(job))
   }

@@ -21,19 +21,26 @@ struct NewJob {
   /// times if their offsets match, and lets the node compare all other fields.
   mutating func create(on node: NodeConnection) async throws(CommandFailure) {
     do throws(CommandFailure) { _ = try await node.call("jobs.create", params) } catch {
-      guard error.code == ErrorCode.conflict, !offsets.isEmpty, let stored = try? await node.details(ofJob: id),
-        let createdAt = Self.milliseconds(stored["created_at"])
-      else { throw error }
-      for offset in offsets {
-        guard let time = Self.milliseconds(stored[offset.field]),
-          abs(time - createdAt - offset.milliseconds) <= Self.toleranceMilliseconds
-        else { throw error }
-        fields[offset.field] = stored[offset.field]
-      }
+      guard error.code == ErrorCode.conflict, let notice = await adoptTimes(of: id, on: node) else { throw error }
       _ = try await node.call("jobs.create", params)
-      let kept = offsets.map { "\($0.flag) \(stored[cell: $0.field])" }.joined(separator: " ")
-      StandardStreams.error("job \(id) already exists; keeping \(kept)\n")
+      StandardStreams.error(notice)
     }
+  }
+
+  /// Replaces the relative times with those of an existing job, if their offsets match.
+  /// - Returns: a notice for the user, or `nil` if nothing was replaced.
+  mutating func adoptTimes(of id: String, on node: NodeConnection) async -> String? {
+    guard !offsets.isEmpty, let stored = try? await node.details(ofJob: id),
+      let createdAt = Self.milliseconds(stored["created_at"])
+    else { return nil }
+    for offset in offsets {
+      guard let time = Self.milliseconds(stored[offset.field]),
+        abs(time - createdAt - offset.milliseconds) <= Self.toleranceMilliseconds
+      else { return nil }
+    }
+    for offset in offsets { fields[offset.field] = stored[offset.field] }
+    let kept = offsets.map { "\($0.flag) \(stored[cell: $0.field])" }.joined(separator: " ")
+    return "job \(id) already exists; keeping \(kept)\n"
   }
 
   private static func milliseconds(_ time: JSON?) -> Int64? {

@@ -1,6 +1,9 @@
 """Arrays and pipelines, through a node that does not own the runner."""
 
 import json
+import os
+import pty
+import select
 import signal
 import subprocess
 
@@ -58,6 +61,45 @@ def test_stopping(node):
     client.terminate()
     assert client.wait(PATIENCE) == 128 + signal.SIGTERM
     assert [job["status"] for job in node.call("jobs.query", context_id="b")["jobs"]] == ["failed"] * 3
+
+
+def test_a_repeat_keeps_relative_times(node):
+    (node.sandbox.path / "later.yaml").write_text(
+        "steps: {a: {payload: x, run_at: '2090-01-01T00:00:00Z'}, b: {payload: x}}"
+    )
+    for context, arguments in [("later-a", ["--array", "1-2", "x"]), ("later-p", ["--pipeline", "later.yaml"])]:
+        command = ["--detach", "--id", context, *arguments, "--run-at"]
+        assert [run(node, *command, delay, check=False).returncode for delay in ["+1h", "+1h", "+9h"]] == [0, 0, 4]
+
+
+def test_commands_for_one_job_recognise_a_context(node):
+    run(node, "--id", "several", "--array", "1-2", "true")
+    for verb in ["show", "status", "logs", "result"]:
+        done = node.cli("job", verb, "several", check=False)
+        assert done.returncode == 4 and "job list --context several" in done.stderr
+
+
+def test_a_terminal_shows_why_nothing_starts(node, sandbox):
+    screen, terminal = pty.openpty()
+    sandbox.callback(os.close, screen)
+    sandbox.callback(os.close, terminal)
+    for arguments in [["--after", "typo1"], ["--input-from", "in=typo2", "--array", "1-2"]]:
+        client = subprocess.Popen(
+            [node.binary, "job", "run", "-r", "r", *arguments, "true"],
+            env=ENVIRONMENT | {"HERO_ENDPOINTS": node.address, "HERO_SECRET": KEY, "TERM": "xterm"},
+            stdin=subprocess.DEVNULL,
+            stderr=terminal,
+        )
+        sandbox.callback(client.wait)
+        sandbox.callback(client.kill)
+    shown = bytearray()
+
+    def explained():
+        if select.select([screen], [], [], 0)[0]:
+            shown.extend(os.read(screen, 65536))
+        return all(b'"typo%d", which does not exist' % number in shown for number in (1, 2))
+
+    wait_for(lambda: f"both reasons in {shown[-300:]}", explained)
 
 
 def test_a_pipeline_passes_files_results_and_secrets(node):

@@ -23,6 +23,8 @@ struct ContextWatch {
   private var failingSince: ContinuousClock.Instant?
   private(set) var endedCount = 0
   private(set) var failedCount = 0
+  /// The first job that has not ended, if it is queued.
+  private(set) var queuedJob: String?
 
   /// How long all nodes may be unreachable, as during a restart.
   static let patience = Duration.seconds(60)
@@ -78,6 +80,7 @@ struct ContextWatch {
     while let index = ends[reported...].firstIndex(where: { $0 == nil }) {
       do throws(CommandFailure) {
         let job = try await node.call("job.status", ["job_id": .string(ids[index])])
+        queuedJob = job["status"] == "queued" ? ids[index] : nil
         if job["completed_at"]?.isNull == false { note(job, at: index) }
         return
       } catch {
@@ -94,10 +97,12 @@ struct ContextWatch {
     if job[cell: "status"] != "completed" { failedCount += 1 }
   }
 
-  var progress: String {
+  var bar: String {
     let width = 24
     let filled = width * endedCount / max(ids.count, 1)
     let bar = String(repeating: "#", count: filled) + String(repeating: "-", count: width - filled)
-    return "[\(bar)] \(endedCount)/\(ids.count)" + (failedCount > 0 ? ", \(failedCount) failed" : "")
+    return "[\(bar)]"
   }
+
+  var counts: String { "\(endedCount)/\(ids.count)" + (failedCount > 0 ? ", \(failedCount) failed" : "") }
 }

@@ -43,6 +43,7 @@ final class ForegroundGroup: Sendable {
     let start = ContinuousClock.now
     var watch = ContextWatch(group.members.map(\.id), context: group.context, on: group.node)
     var incomplete = 0
+    var waiting = WaitingReason()
     while let ends = try await watch.next() {
       // `interrupt` ends the program.
       while isInterrupted.load(ordering: .relaxed) { try? await Task.sleep(for: .seconds(1)) }
@@ -60,7 +61,10 @@ final class ForegroundGroup: Sendable {
           incomplete += 1
         }
       }
-      console.showProgress("\(watch.progress), \(ProgressLine.elapsed(start.duration(to: .now)))")
+      guard StandardStreams.errorIsTerminal else { continue }
+      let reason = await waiting.text(for: watch.queuedJob, on: group.node)
+      let state = "\(watch.counts), \(ProgressLine.elapsed(start.duration(to: .now)))"
+      console.showProgress(reason.map { "\(state): \($0)" } ?? "\(watch.bar) \(state)")
     }
     let total = counted(group.members.count, "job")
     if watch.failedCount > 0 {

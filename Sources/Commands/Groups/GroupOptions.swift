@@ -47,6 +47,10 @@ struct GroupOptions: ParsableArguments {
     var group = JobGroup(
       node: try NodeConnection.open(client), prefix: prefix, context: fields.flags.contextID ?? prefix)
     var template = try fields.job()
+    let sample = steps?.firstStep(without: template.offsets.map(\.field)) ?? items?.first.map { "\($0.0)" }
+    if fields.id != nil, let sample, let notice = await template.adoptTimes(of: group.id(of: sample), on: group.node) {
+      StandardStreams.error(notice)
+    }
     if let steps {
       try await steps.add(to: &group, template, fields)
     } else {

@@ -121,6 +121,16 @@ extension CommandFailure {
 }
 
 extension NodeConnection {
+  /// Runs a command that takes one job, and explains its failure if `id` is the context of an array or a pipeline.
+  func expectingJob<Value>(_ id: String, _ command: () async throws -> Value) async throws -> Value {
+    do { return try await command() } catch var failure as CommandFailure where failure.code == ErrorCode.notFound {
+      if await isGroup([id], after: failure) {
+        failure.hints = ["it is an array or a pipeline; `hero-supervisor job list --context \(id)` shows its jobs"]
+      }
+      throw failure
+    }
+  }
+
   /// Whether a lone argument that failed as a job's id is the context of an array or a pipeline. Other contexts, such
   /// as `cli`, may hold unrelated jobs, so they need `--context`.
   func isGroup(_ arguments: [String], after failure: CommandFailure) async -> Bool {

@@ -38,6 +38,11 @@ struct Pipeline {
     }
   }
 
+  /// Returns the name of a step that takes these fields from the command's options.
+  func firstStep(without fields: [String]) -> String? {
+    steps.first { step in fields.allSatisfy { step.fields[$0] == nil } }?.name
+  }
+
   /// Adds a job for each step, and uploads its files.
   /// - Parameter template: the job that the command's options describe.
   func add(to group: inout JobGroup, _ template: NewJob, _ options: JobFields) async throws(CommandFailure) {
