@@ -8,7 +8,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from live_nodes import BINARY, STORES, Node, Sandbox, wait_for
+from live_nodes import BINARY, STORES, Node, Sandbox, job, wait_for
 
 from . import calls
 from .workload import Workload
@@ -79,7 +79,41 @@ def upgrade(store):
         print(f"ok: {store}: {workload.verify()}", flush=True)
 
 
+def return_to_old_node(store):
+    """An old node joins late, and takes over a streamed log and a job that a planned stop has interrupted."""
+    with Sandbox() as sandbox:
+        config = {
+            "store": sandbox.store(store),
+            "jobs": {"max_output_bytes": 1 << 24, "drain_seconds": 0},
+            "api": {"max_response_bytes": 1 << 20},
+        }
+        first = {"listen": f"127.0.0.1:{sandbox.port()}", "keys": [secrets.token_hex(32)]}
+        second = first | {"listen": f"127.0.0.1:{sandbox.port()}", "seeds": [first["listen"]]}
+        new = Node(sandbox, BINARY, "new", config | {"cluster": first}).start()
+        new.call("register_runner", name="r", queue="r")
+        jobs = [job("large", "r", "seq -f %0999.0f 1100"), job("interrupted", "r", "echo started; sleep 600")]
+        new.call("jobs.submit", jobs=jobs)
+        wait_for("the second job", lambda: new.call("job.logs", job_id="interrupted")["data"])
+        new.call("runner.pause", name="r")
+        new.stop()
+        new.start()
+        old = Node(sandbox, OLD_BINARY, "old", config | {"cluster": second}).start()
+        wait_for("two members", lambda: present(new) == present(old) == {"new", "old"})
+
+        def expect(field, value, method, **params):
+            wait_for(f"{method} {params}", lambda: old.respond(method, params).get("result", {}).get(field) == value)
+
+        expect("data", "1100\n", "job.logs", job_id="large", offset=1_099_995)
+        wait_for("the retry", lambda: "result" in new.respond("job.retry", {"job_id": "large"}))
+        wait_for("the move", lambda: "result" in new.respond("runner.move", {"name": "r", "node": "old"}))
+        for job_id in "interrupted", "large":
+            expect("node", "old", "job.get", job_id=job_id)
+        expect("data", "1100\n", "job.logs", job_id="large", offset=1_099_995)
+        print(f"ok: {store}: jobs return to an old node", flush=True)
+
+
 if not set(sys.argv[1:]) <= set(STORES):
     sys.exit("usage: scripts/test-upgrade [sqlite|postgres]")
 for name in sys.argv[1:] or STORES:
     upgrade(name)
+    return_to_old_node(name)

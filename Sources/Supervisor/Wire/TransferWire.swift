@@ -58,7 +58,7 @@ struct ReleaseRequest: Hashable, Sendable {
   /// The giver's activity as last reported to the receiver. The giver delays its response until it has jobs to offer or
   /// its activity differs from this; `nil` asks for an immediate response.
   var known: GiverActivity?
-  /// Whether the offers may have `JobRecord.unmetDependencies` and `interruptions`, which an older receiver refuses.
+  /// Whether the offers may have `JobRecord.unmetDependencies`, which an older receiver refuses.
   var acceptsUnmet = false
 }
 

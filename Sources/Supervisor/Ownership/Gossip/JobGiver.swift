@@ -331,17 +331,20 @@ actor JobGiver: NodeActor {
         settled.remove(request.runner)
       }
       if !records.isEmpty || activity != request.known && !isWithheld {
+        // Protocol 5 rejects an offer with interruptions, and takes a placeholder for the output.
+        let version = view.ownership.members[request.receiver.member]?.profile.protocols.upperBound ?? 5
         let offers = records.map { record in
           let id = TransferID.random()
           outgoing.offer(record, to: request.receiver, as: id)
           var offer = OfferedJob(transfer: id, record: record)
-          if !request.acceptsUnmet { (offer.record.unmetDependencies, offer.record.interruptions) = (nil, 0) }
+          if !request.acceptsUnmet { offer.record.unmetDependencies = nil }
+          if version < 6 { offer.record.interruptions = 0 }
           return offer
         }
         let histories = try? await store.histories(records.map(\.job.id))
         return Release(
           offers: offers, activity: activity, histories: histories?.map { $0 ?? "" } ?? [],
-          pieces: await pieces(of: records, paging: request.acceptsUnmet))
+          pieces: await pieces(of: records, paging: version >= 6))
       }
       // A backlog without an offer may be due to a failed read, whose end nothing signals.
       await signals.changes.wait(after: seenChangeCount, atMost: activity.hasBacklog || isWithheld ? .seconds(1) : nil)
