@@ -22,11 +22,14 @@ export async function perform(method, params, done) {
   }
 }
 
+/** Buttons that replace each other, and so share the focus. */
+const OPPOSITES = {"runner.resume": "runner.pause", "schedule.resume": "schedule.pause", "start_runner": "stop_runner"};
+
 /** A button for an action; nothing if the key does not allow it. */
 export function actionButton(method, text, run, {danger = false, label} = {}) {
   if (!session.may(method)) return null;
   return h("button", {
-    type: "button", class: danger && "danger", "aria-label": label,
+    type: "button", class: danger && "danger", "aria-label": label, "data-control": OPPOSITES[method] ?? method,
     onclick: async event => {
       const button = event.currentTarget;
       // A disabled button would lose the focus to which a dialog returns.

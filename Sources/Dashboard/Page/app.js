@@ -49,7 +49,7 @@ function showView({keepsFocus = false} = {}) {
   ending.abort();
   dismissErrors();
   ending = new AbortController();
-  const focused = document.activeElement?.name;
+  const {name: focused, selectionStart, selectionEnd} = document.activeElement ?? {};
   const route = currentRoute();
   const error = h("p", {role: "alert", class: "problem", hidden: true});
   main.replaceChildren(error);
@@ -70,7 +70,9 @@ function showView({keepsFocus = false} = {}) {
   // A changed filter keeps the focus; a new view moves it to the heading.
   const heading = main.querySelector("h1");
   heading.tabIndex = -1;
-  ((focused && main.querySelector(`[name="${focused}"]`)) || heading).focus();
+  const target = (focused && main.querySelector(`[name="${focused}"]`)) || heading;
+  target.focus();
+  if (selectionEnd) target.setSelectionRange?.(selectionStart, selectionEnd);
 }
 
 function showFrame({view, name}) {

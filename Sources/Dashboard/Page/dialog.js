@@ -1,6 +1,6 @@
 // Modal dialogs and notifications.
 
-import {h} from "./dom.js";
+import {h, noteFocus} from "./dom.js";
 
 /**
  * Shows a dialog and returns its form's values, or null if the user cancels.
@@ -10,6 +10,7 @@ import {h} from "./dom.js";
 export function ask(title, {text, fields = [], action = "OK", danger = false, other}) {
   return new Promise(resolve => {
     let answer = null;
+    const restoreFocus = noteFocus();
     const close = value => {
       answer = value;
       dialog.close();
@@ -29,6 +30,7 @@ export function ask(title, {text, fields = [], action = "OK", danger = false, ot
       "aria-labelledby": "question",
       onclose: () => {
         dialog.remove();
+        restoreFocus();
         resolve(answer);
       },
     }, form);

@@ -51,7 +51,7 @@ for (const type of ["pointerup", "pointercancel", "keyup"]) {
 
 /**
  * Renders one child of `parent` per item. Unchanged items keep their elements, with focus, selection and open menus; a
- * replaced element passes the focus to the same position in its replacement. While a pointer or the space bar is down,
+ * replaced element passes the focus to the same control in its replacement. While a pointer or the space bar is down,
  * nothing changes until its release.
  */
 export function showList(parent, items, keyOf, render) {
@@ -59,6 +59,7 @@ export function showList(parent, items, keyOf, render) {
     postponed.set(parent, [parent, items, keyOf, render]);
     return;
   }
+  const restoreFocus = parent.contains(document.activeElement) ? noteFocus() : null;
   const keys = new Set(items.map(keyOf));
   const old = new Map();
   for (const child of [...parent.children]) {
@@ -72,15 +73,14 @@ export function showList(parent, items, keyOf, render) {
     let child = old.get(key);
     if (child && shown.get(child).text !== text) {
       const successor = remember(render(item), key, text);
-      const focus = focusables(child).indexOf(document.activeElement);
       if (next === child) next = successor;
       child.replaceWith(successor);
-      focusables(successor)[focus]?.focus();
       child = successor;
     }
     child ??= remember(render(item), key, text);
     if (child === next) next = next.nextElementSibling; else parent.insertBefore(child, next);
   }
+  restoreFocus?.();
 }
 
 function remember(element, key, text) {
@@ -88,7 +88,32 @@ function remember(element, key, text) {
   return element;
 }
 
-const focusables = element => [element, ...element.querySelectorAll("a, button, input, select, textarea")];
+/** What identifies a control across redraws. Its position does not: Enter would then trigger another action. */
+const purposeOf = control => control.dataset.control ?? control.href ?? control.ariaLabel ?? control.textContent;
+
+const controlsLike = (control, item) =>
+  [...item.querySelectorAll(control.localName)].filter(other => purposeOf(other) === purposeOf(control));
+
+/**
+ * Returns a function that restores the focus if `showList` has moved or replaced its item in the meantime. If the control
+ * is gone, the item gets the focus. If the item is gone, the browser continues from where it was.
+ */
+export function noteFocus() {
+  const control = document.activeElement;
+  let item = control;
+  while (item && !shown.has(item)) item = item.parentElement;
+  const parent = item?.parentElement;
+  return () => {
+    if (!parent || document.activeElement !== document.body) return;
+    const successor = [...parent.children].find(child => shown.get(child).key === shown.get(item).key);
+    if (!successor) return;
+    const matches = controlsLike(control, successor);
+    const target = matches[controlsLike(control, item).indexOf(control)] ?? matches[0] ?? successor;
+    if (!target.matches("a, button, input, [tabindex]")) target.tabIndex = -1;
+    // The user may have scrolled away.
+    target.focus({preventScroll: true});
+  };
+}
 
 /** A list of class `name` that shows its first `limit` items, and the others on request. */
 export function shortList(name, limit, keyOf, render) {

@@ -40,8 +40,11 @@ export function span(seconds) {
   return `${Math.round(seconds / 86400)} days`;
 }
 
+/** Like `span`, but in milliseconds below a second. */
+export const preciseSpan = seconds => seconds < 1 ? `${Math.round(Math.max(0, seconds) * 1000)} ms` : span(seconds);
+
 /** How long something took, or has taken until now. */
-export const took = (from, to) => from ? span(((to ? new Date(to) : Date.now()) - new Date(from)) / 1000) : "";
+export const took = (from, to) => from ? preciseSpan(((to ? new Date(to) : Date.now()) - new Date(from)) / 1000) : "";
 
 /** `1 job`, `2 jobs`. */
 export const count = (number, noun) => `${number} ${noun}${number === 1 ? "" : "s"}`;

@@ -12,7 +12,7 @@ const [WIDTH, HEIGHT, COLUMN_GAP, ROW_GAP, LANE] = [150, 52, 48, 10, 6];
 export function drawGraph(steps, current) {
   const places = layOut(steps);
   const width = Math.max(...places.map(place => place.x)) + WIDTH;
-  const height = Math.max(...places.map(place => place.y)) + HEIGHT / 2;
+  const height = Math.max(...places.map(place => place.y + (place.step ? HEIGHT : LANE) / 2));
   const edges = shape("svg", {width, height, "aria-hidden": "true"});
   for (const {x, y, step, sources} of places) {
     const bend = x - COLUMN_GAP / 2;
@@ -28,6 +28,12 @@ export function drawGraph(steps, current) {
     Object.assign(box.style, {left: `${x}px`, top: `${y - HEIGHT / 2}px`, width: `${WIDTH}px`, height: `${HEIGHT}px`});
     return box;
   }));
+}
+
+/** Scrolls the graph, but not the page, to the marked step. */
+export function revealCurrent(frame) {
+  const box = frame.querySelector("[aria-current]");
+  if (box) frame.scrollTo(box.offsetLeft - (frame.clientWidth - WIDTH) / 2, box.offsetTop - (frame.clientHeight - HEIGHT) / 2);
 }
 
 /** Puts each step right of its dependencies. An edge gets a lane in each column that it crosses, so no step hides it. */

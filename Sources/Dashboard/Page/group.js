@@ -5,7 +5,7 @@ import {connection} from "./connection.js";
 import {ask, notify} from "./dialog.js";
 import {h, showList} from "./dom.js";
 import {count, digits, state} from "./format.js";
-import {drawGraph} from "./graph.js";
+import {drawGraph, revealCurrent} from "./graph.js";
 import {keepFresh, PROMPTLY} from "./refresh.js";
 import {address} from "./route.js";
 
@@ -52,8 +52,10 @@ export function showGroup(parent, {context, current, changed}, signal, report) {
       isTooLarge = Boolean(next);
       const steps = jobs.map(job => ({after: [], ...job, name: memberName(job.id, context) || job.id}))
         .sort((a, b) => a.name.localeCompare(b.name, undefined, {numeric: true}));
+      const isNew = !graph.firstChild;
       showList(graph, kind === "Pipeline" ? [steps] : [], () => "graph", () =>
         isTooLarge ? h("p", {class: "none"}, "Too many steps to draw.") : drawGraph(steps, current));
+      if (isNew) revealCurrent(graph);
     }
     const totals = await connection.call("jobs.count", {context_id: context, limit: MOST_COUNTED});
     showList(head, [totals.counts.failed + totals.counts.timeout > 0], () => kind, hasFailures => h("div", {class: "bar"},

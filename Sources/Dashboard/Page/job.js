@@ -5,11 +5,11 @@ import {describeArtifacts} from "./artifacts.js";
 import {connection} from "./connection.js";
 import {cell, h, showList, table} from "./dom.js";
 import {follow} from "./feed.js";
-import {ago, firstLine, plainReason, size, span, state, took} from "./format.js";
+import {ago, firstLine, plainReason, preciseSpan, size, state, took} from "./format.js";
 import {isGrouped, showGroup} from "./group.js";
 import {Output} from "./output.js";
 import {describeOptions, isTimed, timedStart} from "./options.js";
-import {keepFresh} from "./refresh.js";
+import {keepFresh, REGULARLY} from "./refresh.js";
 import {address} from "./route.js";
 import {session} from "./session.js";
 import {plainText} from "./terminal.js";
@@ -20,8 +20,8 @@ export function show(main, {name: id}, signal, report) {
   // Screen readers announce state changes, but not every update of the elapsed time.
   const status = h("span", {role: "status"});
   const summary = h("span", {}, "Loading …");
-  const reason = h("pre", {class: "reason", hidden: true});
-  const buttons = h("p", {class: "actions"});
+  const reason = h("pre", {class: "reason", role: "group", tabindex: "0", "aria-label": "Reason", hidden: true});
+  const buttons = h("div");
   const output = new Output(id, signal);
   const details = h("section", {"aria-label": "Details"});
   const attempts = table("Attempts", ["Attempt", "Ran on", "Outcome", "Reason", "Started", "Duration", "CPU time", "Peak memory"]);
@@ -31,6 +31,8 @@ export function show(main, {name: id}, signal, report) {
     group, output.element, artifacts, h("h2", {}, "Attempts"), attempts, details, h("h2", {}, "Timeline"), timeline);
 
   let shown = "";
+  /** The end of the attempt whose artifacts are shown. */
+  let collectedAt;
   let runner;
   let refreshGroup;
   const refresh = keepFresh(async () => {
@@ -53,17 +55,19 @@ export function show(main, {name: id}, signal, report) {
     reason.hidden = !words;
     reason.className = ENDED.includes(job.status) ? "reason error" : "reason";
     showList(buttons, [{status: job.status, isTimed: isTimed(job)}], () => "actions", state =>
-      h("span", {}, actions(id, state, refresh)));
-    details.replaceChildren(...describe(job, runner));
+      h("p", {class: "actions"}, actions(id, state, refresh)));
+    showList(details, [job], () => "details", () => h("div", {}, describe(job, runner)));
     showList(attempts.tBodies[0], job.attempts, attempt => attempt.attempt, attemptRow);
     showList(timeline, history, step => JSON.stringify(step), stepItem);
-    artifacts.replaceChildren(...await describeArtifacts(job, ENDED.includes(job.status)));
+    const endedAt = ENDED.includes(job.status) && job.completed_at;
+    if (endedAt !== collectedAt) artifacts.replaceChildren(...await describeArtifacts(job, Boolean(endedAt)));
+    collectedAt = endedAt;
     shown = text;
     return pace;
   }, signal, error => {
     report(error);
     if (error && !shown) summary.textContent = "";
-  });
+  }, REGULARLY);
   follow({job: id}, 1, signal, news => { if (news.length) refresh(); });
 }
 
@@ -137,10 +141,8 @@ const attemptRow = attempt => h("tr", {},
   h("th", {scope: "row"}, attempt.attempt), cell("on", executedBy(attempt)), cell("", state(attempt.outcome ?? "running")),
   h("td", {class: "reason", title: attempt.reason && plainReason(attempt.reason)}, firstLine(attempt.reason ?? "")), cell("", ago(attempt.started_at)),
   cell("took", took(attempt.started_at, attempt.ended_at)),
-  cell("CPU", attempt.cpu_seconds !== undefined && cpuTime(attempt.cpu_seconds)),
+  cell("CPU", attempt.cpu_seconds !== undefined && preciseSpan(attempt.cpu_seconds)),
   cell("memory", attempt.peak_memory_bytes !== undefined && size(attempt.peak_memory_bytes)));
-
-const cpuTime = seconds => seconds < 1 ? `${Math.round(seconds * 1000)} ms` : span(seconds);
 
 const stepItem = step => h("li", {class: step.event.replace(".", " ")},
   ago(step.at), ` ${step.event.slice(4)} on ${step.node}`, step.by && ` by ${step.by}`, step.reason && h("span", {class: "reason"}, ` ${plainReason(step.reason)}`));

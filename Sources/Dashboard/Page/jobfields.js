@@ -68,8 +68,10 @@ export function onSubmit(form, send) {
   form.addEventListener("submit", async event => {
     event.preventDefault();
     const button = form.querySelector("button.primary");
-    button.disabled = true;
-    if (!await send(new FormData(form))) button.disabled = false;
+    // A disabled button would lose the focus.
+    if (button.ariaBusy) return;
+    button.ariaBusy = "true";
+    if (!await send(new FormData(form))) button.ariaBusy = null;
   });
   return form;
 }

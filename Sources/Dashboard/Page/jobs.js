@@ -6,7 +6,7 @@ import {ago, command, digits, jobLink, state, took} from "./format.js";
 import {showGroup} from "./group.js";
 import {filterForm, parametersOf, readFilters} from "./jobfilters.js";
 import {isTimed, timedStart} from "./options.js";
-import {keepFresh} from "./refresh.js";
+import {keepFresh, REGULARLY} from "./refresh.js";
 import {address, showLinks} from "./route.js";
 import {Selection} from "./selection.js";
 import {session} from "./session.js";
@@ -69,7 +69,7 @@ export function show(main, {query}, signal, report) {
   }, signal, error => {
     report(error);
     if (error) none.hidden = true;
-  });
+  }, REGULARLY);
 }
 
 async function loadPage(parameters, cursor, signal) {

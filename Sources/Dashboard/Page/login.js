@@ -3,14 +3,27 @@
 
 const PROOF = "hero.proof";
 const TIMEOUT_MS = 20000;
+const RETRY_PAUSES_MS = [250, 1000];
 
 async function post(step, secret, proof) {
-  const response = await fetch(`/dashboard/${step}`, {
+  const response = await fetchWithRetries(`/dashboard/${step}`, {
     method: "POST", signal: AbortSignal.timeout(TIMEOUT_MS),
     headers: {...(secret && {Authorization: `Bearer ${secret}`}), ...(proof && {"Hero-Proof": proof})},
   });
   if (!response.ok) throw new Error((await response.text()).trim());
   return response.json();
+}
+
+/** A browser cancels its requests whenever the network changes, which must not cost a login or a logout. */
+async function fetchWithRetries(path, options) {
+  for (const pause of RETRY_PAUSES_MS) {
+    try {
+      return await fetch(path, options);
+    } catch {
+      await new Promise(resolve => setTimeout(resolve, pause));
+    }
+  }
+  return fetch(path, options);
 }
 
 function storedProof() {

@@ -25,6 +25,7 @@ export class Output {
   #streams;
   #attempt;
   #isFollowing = false;
+  #subscription;
   #hasEnded = false;
   #dropped = 0;
   /** The attempt selector, shown if the job has had several. */
@@ -68,16 +69,25 @@ export class Output {
   /** Shows what an attempt has written, and what it writes until its end. */
   async follow(attempt) {
     this.#offer(attempt);
-    if (this.#isPast || this.#isFollowing || (this.#hasEnded && attempt === this.#attempt)) return;
+    if (this.#isPast || (attempt === this.#attempt && (this.#isFollowing || this.#hasEnded))) return;
+    this.#unfollow();
+    this.#subscription = new AbortController();
+    const signal = AbortSignal.any([this.#signal, this.#subscription.signal]);
     if (attempt !== this.#attempt) this.#begin(attempt);
     this.#isFollowing = true;
     this.#hasEnded = false;
     try {
-      await connection.subscribe("job", {job_id: this.#jobID}, this.#signal, event => this.#take(event));
+      await connection.subscribe("job", {job_id: this.#jobID}, signal, event => this.#take(event));
     } catch {
-      this.#isFollowing = false;
+      if (!signal.aborted) this.#isFollowing = false;
     }
     this.#tell();
+  }
+
+  /** Only a new subscription delivers an attempt's output from its start. */
+  #unfollow() {
+    this.#subscription?.abort();
+    this.#isFollowing = false;
   }
 
   /** Lets one choose among the attempts, once there are several. */
@@ -90,6 +100,7 @@ export class Output {
   }
 
   async #choose(attempt) {
+    this.#unfollow();
     this.#isPast = attempt !== this.#last;
     this.#hasEnded = false;
     this.#begin(attempt);
@@ -118,7 +129,7 @@ export class Output {
       this.#isFollowing = false;
       this.#hasEnded = true;
       this.#countDropped().catch(() => {});
-    } else if (event.event === "job.output" && !this.#isPast) {
+    } else if (event.event === "job.output") {
       if (event.attempt !== this.#attempt) this.#begin(event.attempt);
       this.#add(event.stream, bytesOf(event), event.offset);
     }
@@ -185,7 +196,7 @@ export class Output {
   #tell() {
     const isEmpty = STREAMS.every(name => !this.#streams.get(name).offset);
     this.#state.className = this.#dropped ? "warning" : "none";
-    this.#state.textContent = this.#isFollowing && !this.#isPast ? "live" : this.#dropped
+    this.#state.textContent = this.#isFollowing ? "live" : this.#dropped
       ? `Truncated: ${this.#dropped} bytes dropped (jobs.max_output_bytes)` : isEmpty ? "none" : "";
   }
 

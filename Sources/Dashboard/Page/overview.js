@@ -8,7 +8,7 @@ import {ago, count} from "./format.js";
 import {Nodes} from "./nodes.js";
 import {showPlots} from "./plots.js";
 import {findProblems} from "./problems.js";
-import {keepFresh, PROMPTLY} from "./refresh.js";
+import {keepFresh, PROMPTLY, REGULARLY} from "./refresh.js";
 import {session} from "./session.js";
 import {Totals} from "./totals.js";
 import {Webhooks} from "./webhooks.js";
@@ -22,7 +22,7 @@ const SCHEDULES_PAUSE_MS = 30000;
 
 export function show(main, {query}, signal, report) {
   const summary = h("p", {class: "summary", role: "status"}, "Loading …");
-  const problems = shortList("problems", SHOWN_PROBLEMS, problem => `${problem.text} ${problem.detail}`, problemItem);
+  const problems = shortList("problems", SHOWN_PROBLEMS, ({text, href, detail}) => `${text} ${href ?? detail}`, problemItem);
   const open = h("section", {"aria-label": "Problems", hidden: true}, h("h2", {}, "Problems"), problems.element);
   const trouble = h("div", {class: "trouble"}, open);
   const [nodes, hooks, news, totals] = [new Nodes(), new Webhooks(), new News(), new Totals()];
@@ -58,7 +58,7 @@ export function show(main, {query}, signal, report) {
     webhooks = await connection.call("webhook.list");
     hooks.show(webhooks);
     draw();
-  }, signal, report);
+  }, signal, report, REGULARLY);
   const refreshRunners = keepFresh(async () => {
     runners = await connection.call("get_all_runner_status");
     draw();
@@ -69,7 +69,7 @@ export function show(main, {query}, signal, report) {
       connection.call("cluster.members"), connection.call("cluster.status"),
     ]);
     draw();
-  }, signal, report, {longest: 15000});
+  }, signal, report, REGULARLY);
 
   function draw() {
     if (!members) return;

@@ -60,8 +60,8 @@ function problemsOfRunners(runners, members) {
   // Moved runners are worth reporting only while a node is absent.
   const moved = runners.filter(runner => runner.epoch > 1 && runner.state !== "unavailable");
   if (moved.length && members.some(member => member.state !== "alive" || member.draining)) {
-    const places = moved.map(({name, node}) => `${name} is on ${node}`);
-    found.push({text: "Moved runners", detail: someOf(places)});
+    const nodes = [...new Set(moved.map(runner => runner.node))].sort();
+    found.push({text: `${count(moved.length, "runner")} moved to ${someOf(nodes)}`, detail: someOf(moved.map(runner => runner.name))});
   }
   return found;
 }

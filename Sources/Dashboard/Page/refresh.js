@@ -7,6 +7,8 @@ const SHORTEST_MS = 5000;
 const BYTES_PER_SECOND = 1000;
 /** The pace of small responses, which large ones that arrive at the same time must not slow down. */
 export const PROMPTLY = {longest: SHORTEST_MS};
+/** The same for responses of moderate size. */
+export const REGULARLY = {longest: 15000};
 
 /**
  * Calls `load` now and every few seconds until `signal` aborts: less often for large responses, and never while the tab
@@ -19,6 +21,7 @@ export function keepFresh(load, signal, report, {shortest = SHORTEST_MS, longest
   let timer;
   let isLoading = false;
   let isStale = false;
+  let hasFailed = false;
 
   async function run() {
     clearTimeout(timer);
@@ -31,8 +34,11 @@ export function keepFresh(load, signal, report, {shortest = SHORTEST_MS, longest
     let isFinal = false;
     try {
       isFinal = await load() === "final";
-      if (!signal.aborted) report(null);
+      // The error on the page may be that of another part of the view.
+      if (!signal.aborted && hasFailed) report(null);
+      hasFailed = false;
     } catch (error) {
+      hasFailed = true;
       // The page says by itself that the connection is lost.
       if (!signal.aborted && !(error instanceof ConnectionLost)) report(error);
     }

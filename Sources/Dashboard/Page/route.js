@@ -6,7 +6,12 @@ import {h, showList} from "./dom.js";
 export function currentRoute() {
   const [path, query] = location.hash.replace(/^#\/?/, "").split("?");
   const [view, name] = path.split("/");
-  return {view: view || "overview", name: name && decodeURIComponent(name), query: new URLSearchParams(query)};
+  return {view: view || "overview", name: name && decode(name), query: new URLSearchParams(query)};
+}
+
+/** A name that was pasted into the address bar may contain a bare "%". */
+function decode(name) {
+  try { return decodeURIComponent(name); } catch { return name; }
 }
 
 /** An address in the page; empty filters are left out. */

@@ -10,6 +10,8 @@ import {keepFresh} from "./refresh.js";
 import {address, pageOf, showLinks} from "./route.js";
 import {changeSettings} from "./runnersettings.js";
 
+const NAMES = new Intl.Collator(undefined, {numeric: true});
+
 export function show(main, {query}, signal, report) {
   const form = h("form", {
     class: "filters", onsubmit: event => event.preventDefault(),
@@ -19,6 +21,7 @@ export function show(main, {query}, signal, report) {
   field("Node", h("input", {name: "node", type: "search", value: query.get("node") ?? ""})));
   const none = h("p", {class: "none", hidden: true}, "No runners.");
   const runners = table("Runners", ["Runner", "State", "Node", "Queued", "Running", "Jobs/min", "Completed", "Failed", "Timeout", ""]);
+  runners.className = "runners";
   const gaps = h("p", {class: "problem", hidden: true});
   const pace = new Pace();
   const pages = h("nav", {class: "pages", "aria-label": "Pages"});
@@ -35,7 +38,7 @@ export function show(main, {query}, signal, report) {
     const name = query.get("name") ?? "";
     const node = query.get("node");
     const matching = all.filter(runner => runner.name.includes(name) && (!node || runner.node === node))
-      .sort((a, b) => (b.state === "unavailable") - (a.state === "unavailable") || a.name.localeCompare(b.name));
+      .sort((a, b) => (b.state === "unavailable") - (a.state === "unavailable") || NAMES.compare(a.name, b.name));
     const page = pageOf(matching, "runners", query);
     none.hidden = matching.length > 0;
     none.textContent = all.length ? "No matching runners." : "No runners yet. Register one to run jobs.";

@@ -48,7 +48,7 @@ function outcomes({runs, unreachable}) {
   return [
     last ? [
       h("div", {class: "runs"}, runs.toReversed().map(mark)),
-      last.job_id ? h("a", {href: jobAddress(last.job_id)}, state(last.outcome)) : state(last.outcome), " ", ago(last.at),
+      last.job_id ? h("a", {href: jobAddress(last.job_id), "data-control": "last"}, state(last.outcome)) : state(last.outcome), " ", ago(last.at),
     ] : h("span", {class: "none"}, "No runs yet"),
     unreachable && h("small", {class: "warning"}, `May omit runs on ${unreachable.join(", ")}`),
   ];
@@ -66,7 +66,9 @@ const health = ({paused, state: name = paused ? "paused" : "active", problem, wa
   state(name), problem && h("div", {}, problem), warnings.map(warning => h("div", {class: "warning"}, warning)),
 ];
 
-const shortTime = at => new Date(at).toLocaleString([], {dateStyle: "short", timeStyle: "short"});
+/** Names the browser's time zone, which may differ from the schedule's in the next column. */
+const shortTime = at =>
+  new Date(at).toLocaleString([], {month: "short", day: "numeric", hour: "numeric", minute: "2-digit", timeZoneName: "short"});
 
 const timing = ({cron, time_zone: zone, every_seconds: seconds}) =>
   cron ? [h("code", {}, cron), " ", h("span", {class: "zone"}, zone)] : `every ${seconds} s`;

@@ -122,7 +122,7 @@ class Session {
       connection.call("cluster.status"), connection.call("cluster.members"),
     ]);
     this.place = [cluster, node].filter(Boolean).join(" · ");
-    const others = members.filter(member => member.state === "alive" && member.name !== node && member.api);
+    const others = members.filter(member => ["alive", "suspect"].includes(member.state) && member.name !== node && member.api);
     this.others = others.slice(0, 5);
     connection.others = others.map(member => member.api.startsWith("https://")
       ? member.api.replace("https:", "wss:") : `ws://${member.api}`);

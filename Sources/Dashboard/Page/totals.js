@@ -34,7 +34,8 @@ const tile = ({title, value, filter, isBad}) => h("a", {href: address("jobs", fi
 
 function failureLine({reason, count: jobs, status, runners, last_at: at, job_id: id, search}) {
   const text = firstLine(reason) || status;
+  const href = jobs > 1 ? address("jobs", {status, search}) : jobAddress(id);
   return h("li", {}, h("strong", {}, `${jobs}×`),
-    h("a", {class: "line reason", title: text, href: jobs > 1 ? address("jobs", {status, search}) : jobAddress(id)}, text),
+    h("a", {class: "line reason", title: text, href, "data-control": "reason"}, text),
     h("small", {class: "line", title: someOf(runners)}, runners.length > 1 ? count(runners.length, "runner") : runners[0]), ago(at));
 }
