@@ -81,7 +81,7 @@ extension SupervisorAPI {
     }
     // Version 0.1.0 leaves this note behind when it deletes a schedule.
     if isNew { try await removeRecord(ScheduleNotes.sourceKind, name.rawValue) }
-    return await json(of: try schedule(name, grant))
+    return await json(of: try schedule(name, grant), warning: await registry.earlyWarning(about: wanted))
   }
 
   private func update(_ name: ScheduleName, _ params: Params, _ grant: Grant) async throws(JSONRPCError) -> JSON {
@@ -90,7 +90,9 @@ extension SupervisorAPI {
     let source = registry.schedules.notes(of: name).source
     if source == .removedFromConfig { try await removeRecord(ScheduleNotes.sourceKind, name.rawValue) }
     let reverted = "the schedule is defined in the configuration, so the next node start reverts this change"
-    return await json(of: try schedule(name, grant), warning: source == .config ? reverted : nil)
+    let entry = try schedule(name, grant)
+    let warning = source == .config ? reverted : await registry.earlyWarning(about: entry.schedule)
+    return await json(of: entry, warning: warning)
   }
 
   /// Parses and checks the schedule that a call asks for.

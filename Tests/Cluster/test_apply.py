@@ -106,6 +106,11 @@ def test_an_invalid_file_changes_nothing(node):
     assert "first" not in node.call("list_runners")
 
 
+def test_a_misspelt_executor_is_reported_without_the_owner(node):
+    done = node.cli("schedule", "create", "typo", "-r", "fixed", "--cron", "@yearly", "-e", "shel", "true")
+    assert 'does not allow executor "shel"' in done.stderr
+
+
 def test_scopes(node):
     file = {"name": "team", "runners": [{"name": "team"}], "schedules": [schedule("team", "team")]}
     both = ["user", "register"]

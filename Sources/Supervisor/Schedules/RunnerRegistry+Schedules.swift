@@ -37,6 +37,15 @@ extension RunnerRegistry {
     return schedules.firingError(of: schedule)
   }
 
+  /// Checks a schedule that was just changed against this node's executors, because another owner reports its problem
+  /// only later. That node may have other executors, so this is a warning.
+  package func earlyWarning(about schedule: Schedule) async -> String? {
+    let name = schedule.job.runner
+    guard !isOwner(of: name), let queue = queue(of: name), await problem(of: schedule) == nil else { return nil }
+    let reason = await problem(of: schedule.job, queue: queue, overrides: overrides[name])
+    return reason.map { "could not run on this node: \($0)" }
+  }
+
   /// The ways in which a schedule that creates jobs may still not do what its author expects.
   package nonisolated func warnings(about schedule: Schedule) -> [String] {
     var warnings = overrides.isHeld ? [RestoreHold.notice] : []
