@@ -1,5 +1,6 @@
 # What the three commands do before they measure; they include this file.
 # Builds a node, unless BINARY names one that is built already, and C programs into .build/ceilings, as `build` is told.
+case " $* " in *" --help "* | *" -h "*) BINARY=unused ;; esac
 export BINARY_IS_GIVEN=${BINARY:+yes}
 if [ -z "${BINARY:-}" ]; then
   make --no-print-directory release
