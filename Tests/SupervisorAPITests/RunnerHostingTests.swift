@@ -96,6 +96,23 @@ struct RunnerHostingTests {
     }
   }
 
+  @Test func `a runner whose new owner is slow to host it is unreachable, not unknown`() async throws {
+    var options = TestNode.Options()
+    options.peers = { peer throws(ClusterError) in throw .unreachable(peer, reason: "it is busy") }
+    try await TestNode.run(options) { node async throws in
+      let (registry, name, owner) = (node.registry, RunnerName(trusted: "moving"), NodeName(trusted: "n1"))
+      await registry.placement.open(at: nil)
+      await registry.placement.stop()
+      registry.view.learn(sampleMember("n1", .alive))
+      registry.view.learn(RunnerClaim(RegisteredRunner(name: name, queue: QueueName(trusted: "m")), owner: owner))
+      let job = Job(id: JobID(trusted: "j"), callerID: "", contextID: "", payload: "", runner: name, executor: .shell)
+      let (run, status) = (Task { try await registry.run(job) }, Task { try await registry.status(name) })
+      let expected = SupervisorError.ownerUnreachable([owner], "runner moving is being moved or removed")
+      await #expect(throws: expected) { try await run.value }
+      await #expect(throws: expected) { try await status.value }
+    }
+  }
+
   @Test func `a stop that waits for a job does not bring back a runner that is removed meanwhile`() async throws {
     try await TestNode.run { node async throws in
       let (registry, name) = (node.registry, RunnerName(trusted: "own"))

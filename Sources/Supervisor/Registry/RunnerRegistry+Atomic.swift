@@ -30,7 +30,7 @@ extension RunnerRegistry {
           continue
         }
       }
-      return errors.map { $0 ?? Self.refusedWithOthers }
+      return errors.map { $0.map(router.forClient) ?? Self.refusedWithOthers }
     }
   }
 

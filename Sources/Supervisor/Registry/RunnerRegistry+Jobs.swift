@@ -8,26 +8,26 @@ extension RunnerRegistry {
   public func create(_ job: Job) async throws(SupervisorError) {
     try context.lifecycle.requireOpen()
     if job.options?.after.isEmpty == false { try await refuseCycle(job) }
-    try await routing.create(job)
+    do { try await routing.create(job) } catch { throw router.forClient(error) }
   }
 
   /// Creates and enqueues a job, then waits for its result.
   public nonisolated func run(_ job: Job) async throws(SupervisorError) -> JobResult {
     try context.lifecycle.requireOpen()
     if job.options?.after.isEmpty == false { try await refuseCycle(job) }
-    return try await routing.run(job)
+    do { return try await routing.run(job) } catch { throw router.forClient(error) }
   }
 
   /// Enqueues a created job. Has no effect if it is already queued or running.
   public func start(_ id: JobID, of scope: JobScope = .all) async throws(SupervisorError) {
     try context.lifecycle.requireOpen()
-    try await routing.start(id, of: scope)
+    do { try await routing.start(id, of: scope) } catch { throw router.forClient(error) }
   }
 
   /// Queues an ended job for another attempt.
   public func retry(_ id: JobID, of scope: JobScope = .all) async throws(SupervisorError) {
     try context.lifecycle.requireOpen()
-    try await routing.retry(id, of: scope)
+    do { try await routing.retry(id, of: scope) } catch { throw router.forClient(error) }
   }
 
   /// Like `start`, but also skips any remaining `runAt` delay or retry backoff.
@@ -76,7 +76,7 @@ extension RunnerRegistry {
 
   /// Waits for a job to end and returns its result.
   public func result(_ id: JobID, of scope: JobScope = .all) async throws(SupervisorError) -> JobResult {
-    try await routing.result(id, of: scope)
+    do { return try await routing.result(id, of: scope) } catch { throw router.forClient(error) }
   }
 
   /// Waits at most `time` for a job's result.

@@ -1,3 +1,4 @@
+import Cluster
 import Distributed
 import Gossip
 
@@ -29,15 +30,22 @@ extension RunnerRegistry {
     try await router.ask(owner, "registering runner \(name)") { try await $0.register(name, queue: queue) }
   }
 
+  private func askOwner<Value: Sendable>(
+    of name: RunnerName, within limit: Duration? = ClusterSystem.defaultLimit,
+    _ body: @Sendable (NodeSupervisor) async throws -> Value
+  ) async throws(SupervisorError) -> Value {
+    do { return try await router.askOwner(of: name, within: limit, body) } catch { throw router.forClient(error) }
+  }
+
   /// Stops a runner, fails its unfinished jobs and unregisters it.
   public func remove(_ name: RunnerName) async throws(SupervisorError) {
-    try await router.askOwner(of: name, within: nil) { try await $0.remove(name) }
+    try await askOwner(of: name, within: nil) { try await $0.remove(name) }
   }
 
   /// Lets a stopped runner take jobs from its queue again.
   public func start(_ name: RunnerName) async throws(SupervisorError) {
     try context.lifecycle.requireOpen()
-    try await router.askOwner(of: name) { try await $0.startRunner(name) }
+    try await askOwner(of: name) { try await $0.startRunner(name) }
   }
 
   /// Stops a runner and waits for its running jobs; `force` stops them too. It stays stopped across node restarts.
@@ -48,6 +56,8 @@ extension RunnerRegistry {
     } catch .runnerNotFound where view.claim(of: name).map({ $0.epoch != epoch }) == true {
       // The runner moved while the call waited for its jobs.
       try await stop(name, force: force)
+    } catch {
+      throw router.forClient(error)
     }
   }
 
@@ -59,18 +69,18 @@ extension RunnerRegistry {
     // Keep the target from passing the queue on to a member that joins. Errors are ignored: a node of an older version
     // does not know `pin`, and an unreachable one fails the move below.
     try? await router.ask(target, within: .seconds(2), "runner \(name)") { try await $0.pin(claim.queueName) }
-    try await router.askOwner(of: name, within: nil) { try await $0.move(claim.queueName, to: target) }
+    try await askOwner(of: name, within: nil) { try await $0.move(claim.queueName, to: target) }
   }
 
   /// Fetches a runner's status from its owner. The counts include jobs that ended on other nodes.
   public func status(_ name: RunnerName) async throws(SupervisorError) -> RunnerStatus {
-    let status = try await router.askOwner(of: name) { try await $0.status(name) }
+    let status = try await askOwner(of: name) { try await $0.status(name) }
     return await routing.addingJobsElsewhere([status])[0]
   }
 
   /// Returns a runner's effective settings: run-time overrides on top of its owner's configuration.
   public func settings(of name: RunnerName) async throws(SupervisorError) -> RunnerOverrides {
-    RunnerOverrides(text: try await router.askOwner(of: name) { try await $0.settings(of: name) })
+    RunnerOverrides(text: try await askOwner(of: name) { try await $0.settings(of: name) })
   }
 
   /// Returns why a runner's queue is on hold; `nil` if it is not, or if its owner does not respond.

@@ -80,6 +80,12 @@ actor Router: NodeActor {
     }
   }
 
+  /// Between nodes, `runnerNotFound` also means "not hosted here". A client must get a transient error for that.
+  nonisolated func forClient(_ error: SupervisorError) -> SupervisorError {
+    guard isClustered, case .runnerNotFound(let name) = error, let claim = view.claim(of: name) else { return error }
+    return .ownerUnreachable([claim.ownerName], "runner \(name) is being moved or removed")
+  }
+
   struct Answers<Value: Sendable>: Sendable {
     var values: [Value] = []
     var unreachable: [NodeName] = []
