@@ -69,6 +69,9 @@ private struct Reason {
 
   /// The stretches of the message between control characters and words that contain a digit.
   private var fixedParts: [ArraySlice<UInt8>] {
+    // Otherwise each later step of a failed pipeline would take a line, and crowd out the cause.
+    let dependency = ArraySlice("after which it was to run, did not complete".utf8)
+    if ending.isEmpty, message.suffix(dependency.count) == dependency { return [dependency] }
     func isDigit(_ byte: UInt8) -> Bool { (0x30...0x39).contains(byte) }
     var masked = message
     let words = message.split { !isDigit($0) && !(0x61...0x7A).contains($0 | 0x20) && $0 != UInt8(ascii: "-") }

@@ -56,7 +56,7 @@ export const someOf = names =>
 /** A state, in its colour and with its sign. */
 export const state = name => h("span", {class: `state ${name}`}, name);
 
-/** A reason without colours. Events store control characters as spaces; a reset gives such sequences away. */
+/** A reason without colours. Events of 0.1.0 have spaces for their escapes; a reset gives such sequences away. */
 export const plainReason = text => plainText(/ \[(0|39)m/.test(text) ? text.replaceAll(/ \[\d[\d;]*m/g, "") : text);
 
 /** The first line of a reason, for lists. */

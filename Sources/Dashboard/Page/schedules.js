@@ -66,7 +66,7 @@ const health = ({paused, state: name = paused ? "paused" : "active", problem, wa
   state(name), problem && h("div", {}, problem), warnings.map(warning => h("div", {class: "warning"}, warning)),
 ];
 
-/** Names the browser's time zone, which may differ from the schedule's in the next column. */
+/** Names the browser's time zone, which may differ from the schedule's. */
 const shortTime = at =>
   new Date(at).toLocaleString([], {month: "short", day: "numeric", hour: "numeric", minute: "2-digit", timeZoneName: "short"});
 
