@@ -19,6 +19,8 @@ KEY = "admin-key-for-tests-only"
 # Only a failing test waits this long.
 PATIENCE = float(os.environ.get("HERO_PATIENCE", 120))
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith(("HERO_", "PG"))}
+# Below the ports of the Swift and client tests, which stay unreserved while a server of theirs is down.
+PORTS = range(8200, 10000)
 
 
 class RPCError(Exception):
@@ -59,14 +61,15 @@ class Sandbox(contextlib.ExitStack):
 
     def port(self):
         """Returns a free port. A bound socket that never listens keeps others from it, also during a restart."""
-        while True:
-            holder = self.enter_context(socket.socket())
-            address = ("127.0.0.1", random.SystemRandom().randrange(12000, 32000))
-            with socket.socket(type=socket.SOCK_DGRAM) as datagrams, contextlib.suppress(OSError):
-                datagrams.bind(address)
-                holder.bind(address)
+        for port in random.SystemRandom().sample(PORTS, len(PORTS)):
+            with socket.socket() as holder, socket.socket(type=socket.SOCK_DGRAM) as udp, contextlib.suppress(OSError):
+                # TCP comes first, so that the UDP port of a node that restarts is never touched.
+                holder.bind(("127.0.0.1", port))
+                udp.bind(("127.0.0.1", port))
                 holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-                return address[1]
+                self.enter_context(holder.dup())
+                return port
+        raise AssertionError(f"no free port in {PORTS}")
 
     def spawn(self, name, command, **variables):
         with open(self.path / f"{name}.log", "ab") as log:

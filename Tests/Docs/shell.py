@@ -3,34 +3,19 @@
 import contextlib
 import json
 import os
-import random
 import re
 import shutil
 import signal
-import socket
 import subprocess
-import tempfile
 from pathlib import Path
 
 from examples import Step, matches, parse, until
+from live_nodes import ROOT, Sandbox
 
-ROOT = Path(__file__).resolve().parents[2]
 API = "127.0.0.1:8082"
 LOOPBACK = re.compile(r"127\.0\.0\.1:[1-9]\d*")
 # Ends a page that hangs; a healthy one takes seconds.
 TIMEOUT_SECONDS = 120
-
-
-def free_addresses(count: int) -> list[str]:
-    """Picks ports below Linux's ephemeral range, so that no outgoing connection takes one before it is used."""
-    ports: set[int] = set()
-    while len(ports) < count:
-        port = random.randrange(10_000, 30_000)
-        with socket.socket() as tcp, socket.socket(type=socket.SOCK_DGRAM) as udp, contextlib.suppress(OSError):
-            tcp.bind(("127.0.0.1", port))
-            udp.bind(("127.0.0.1", port))
-            ports.add(port)
-    return [f"127.0.0.1:{port}" for port in ports]
 
 
 def node_steps(api: str) -> list[Step]:
@@ -103,14 +88,13 @@ def copy_example(source: Path, work: Path) -> None:
 
 
 def failed_examples(page: str, binary: Path, files: Path | None = None) -> list[str]:
-    written = {API, *LOOPBACK.findall(page)}
-    addresses = dict(zip(written, free_addresses(len(written)), strict=True))
-    examples = parse(LOOPBACK.sub(lambda found: addresses[found[0]], page))
-    if not examples.steps:
-        return []
-    steps = (node_steps(addresses[API]) if examples.needs_node else []) + examples.steps
-    with tempfile.TemporaryDirectory(prefix="hero-docs-") as directory:
-        results = Path(directory)
+    with Sandbox() as sandbox:
+        addresses = {written: f"127.0.0.1:{sandbox.port()}" for written in {API, *LOOPBACK.findall(page)}}
+        examples = parse(LOOPBACK.sub(lambda found: addresses[found[0]], page))
+        if not examples.steps:
+            return []
+        steps = (node_steps(addresses[API]) if examples.needs_node else []) + examples.steps
+        results = sandbox.path
         work = results / "work"
         work.mkdir()
         if files:
