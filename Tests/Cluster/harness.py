@@ -1,5 +1,6 @@
 """A cluster of real nodes on loopback, and jobs that record their starts and end when told to."""
 
+import re
 import secrets
 import shutil
 import subprocess
@@ -30,7 +31,11 @@ def settled(node, method, /, **params):
 
     def attempt():
         try:
-            return [node.call(method, **params)]
+            result = node.call(method, **params)
+            # A submission succeeds as a call, and has an error for each job that was not accepted.
+            outcomes = result if method == "jobs.submit" else []
+            if not any(outcome.get("error", {}).get("code") in TRANSIENT for outcome in outcomes):
+                return [result]
         except RPCError as error:
             if error.code not in TRANSIENT:
                 raise
@@ -40,6 +45,10 @@ def settled(node, method, /, **params):
 
 def members(node):
     return {member["name"]: member["state"] for member in node.call("cluster.members")}
+
+
+def links(node):
+    return int(re.search(r"^hero_cluster_links (\d+)", node.http("GET", "/metrics")[1], re.M)[1])
 
 
 class Cluster:
@@ -63,11 +72,22 @@ class Cluster:
         return [node for node in self.nodes if node.process and node.process.poll() is None]
 
     def start(self, *nodes):
-        """Starts the nodes, and waits until all running nodes see each other."""
+        """Starts the nodes, and waits until all running nodes see each other and have their links."""
         for node in nodes:
             node.start()
-        alive = {(node.name, "alive") for node in self.running}
-        wait_for("the nodes to see each other", lambda: all(alive <= members(node).items() for node in self.running))
+        wait_for(lambda: f"the nodes to see each other: {self.views()}", self.is_connected)
+
+    def views(self):
+        """What each running node knows about each member."""
+        listed = {node.name: node.call("cluster.members") for node in self.running}
+        return {name: {row["name"]: (row["state"], row["incarnation"]) for row in listed[name]} for name in listed}
+
+    def is_connected(self):
+        views = self.views()
+        # After a quick restart, "alive" alone may describe the previous process, whose failure is yet to be declared.
+        current = {(name, ("alive", view[name][1])) for name, view in views.items()}
+        # Only linked peers learn of a new runner or record before its call returns.
+        return all(current <= views[node.name].items() and links(node) >= len(views) - 1 for node in self.running)
 
     def stop(self, *nodes):
         for node in nodes:

@@ -21,7 +21,7 @@ def start(sandbox, store, *slots, **settings):
 
 
 def submit(node, *jobs):
-    settled(node, "jobs.submit", jobs=list(jobs))
+    assert [outcome for outcome in settled(node, "jobs.submit", jobs=list(jobs)) if "error" in outcome] == []
 
 
 def get(node, job_id):
@@ -121,10 +121,13 @@ def test_runners_of_several_owners_share_a_node(sandbox, gates):
     submit(n1, *[gates.job(f"{runner}0", runner) for runner in "st"])
     assert get(n1, "t0")["waiting"].startswith("waiting for capacity: node n3")
     assert len(gates.starts()) == 3
-    gates.open(*[f"r{n}" for n in range(30)])
-    gates.wait_for_start("r29")
-    starts = gates.starts()
-    assert max(starts.index("s0"), starts.index("t0")) < starts.index("r25")
+    # One slot is freed at a time, so that the jobs of r cannot run out while another owner is slow to fill its slot.
+    for n in range(22):
+        gates.open(f"r{n}")
+        wait_for("the next job", lambda n=n: len(gates.starts()) == n + 4)
+        if {"s0", "t0"} <= set(gates.starts()):
+            return
+    pytest.fail(f"r kept the slots: {gates.starts()}")
 
 
 def test_the_death_of_a_node_ends_its_leases(sandbox, store, gates):

@@ -7,11 +7,15 @@ import signal
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from harness import Cluster, error_code, members, settled
+from harness import TRANSIENT, Cluster, error_code, members, settled
 from live_nodes import KEY, PATIENCE, job, wait_for
 
 TAKEN = -32004
 LATER = "2090-01-01T00:00:00Z"
+
+
+class SlowMember(Exception):
+    """A submission was accepted without a reply from every member."""
 
 
 @pytest.fixture
@@ -26,14 +30,22 @@ def codes(node, jobs, **params):
     return [outcome.get("error", {}).get("code") for outcome in node.call("jobs.submit", jobs=jobs, **params)]
 
 
-def unchecked(node, method, **params):
-    """Returns the Hero-Unreachable header of a successful call."""
+def exchange(node, method, **params):
+    """Returns the result of a call and its Hero-Unreachable header."""
     with contextlib.closing(node.connect(node.address, timeout=PATIENCE)) as connection:
         request = json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": params})
         connection.request("POST", "/", request, {"Authorization": f"Bearer {KEY}", "Content-Type": "application/json"})
         response = connection.getresponse()
-        assert b'"error"' not in response.read()
-        return response.getheader("Hero-Unreachable")
+        body = json.load(response)
+        assert "result" in body, body
+        return body["result"], response.getheader("Hero-Unreachable")
+
+
+def unchecked(node, method, **params):
+    """Returns the members that a successful call could not ask."""
+    result, names = exchange(node, method, **params)
+    assert '"error"' not in json.dumps(result)
+    return names
 
 
 def echo(job_id, runner, payload="", **fields):
@@ -90,17 +102,32 @@ def test_a_unique_key_holds_on_former_owners(cluster, gates):
 
 def test_concurrent_creators_and_transfers_leave_one_job_per_id(cluster):
     n1, n2, n3 = cluster.nodes
-    ids = [f"j{number:03}" for number in range(300)]
-    a, b = ([echo(job_id, runner, run_at=LATER) for job_id in ids] for runner in "ab")
-    with ThreadPoolExecutor() as pool:
-        first, second = pool.map(codes, [n1, n2], [a, b])
-        assert all({one, other} == {None, TAKEN} for one, other in zip(first, second, strict=True))
-        moves = pool.submit(lambda: [cluster.move(runner, node) for node in (n3, n1, n2) for runner in "ab"])
-        while not moves.done():
-            for before, now in zip(first + second, codes(n3, a + b), strict=True):
-                assert now in (before, -32005)
-        moves.result()
-    assert sorted(found["id"] for found in n3.jobs()) == ids
+
+    def submit(node, jobs):
+        outcomes, silent = exchange(node, "jobs.submit", jobs=jobs)
+        if silent:
+            raise SlowMember
+        return [outcome.get("error", {}).get("code") for outcome in outcomes]
+
+    def decide(node, jobs):
+        return wait_for("a decision", lambda: set(TRANSIENT).isdisjoint(found := submit(node, jobs)) and found)
+
+    # Ids are exclusive among the members that reply within a second, so a round with a slower one proves nothing.
+    for context in "12345":
+        ids = [f"j{context}-{number:03}" for number in range(300)]
+        a, b = ([echo(job_id, runner, run_at=LATER, context_id=context) for job_id in ids] for runner in "ab")
+        cluster.move("a", n1)
+        with contextlib.suppress(SlowMember), ThreadPoolExecutor() as pool:
+            first, second = pool.map(decide, [n1, n2], [a, b])
+            assert all({one, other} == {None, TAKEN} for one, other in zip(first, second, strict=True))
+            moves = pool.submit(lambda: [cluster.move(runner, node) for node in (n3, n1, n2) for runner in "ab"])
+            while not moves.done():
+                for before, now in zip(first + second, submit(n3, a + b), strict=True):
+                    assert now in (before, *TRANSIENT)
+            moves.result()
+            assert sorted(found["id"] for found in n3.jobs(context_id=context)) == ids
+            return
+    pytest.fail("a member was too slow in every round")
 
 
 def test_a_silent_member_is_named_until_it_replies(cluster):
@@ -135,8 +162,13 @@ def test_duplicates_of_an_outage_resolve_to_one_job_and_none_is_lost(cluster, ga
         responses = [node.respond("job.result", {"job_id": job_id, "wait_seconds": 0}) for node in cluster.nodes]
         return {response.get("result", {}).get("success") for response in responses}
 
+    derived = {}
+
     def listed():
-        return sorted(re.sub("~[0-9a-f]{16}$", "~", found["id"]) for found in n3.jobs())
+        # A second listing could miss a renamed job, which moves to its runner's owner.
+        ids = [found["id"] for found in n3.jobs()]
+        derived.update({job_id.split("~")[0]: job_id for job_id in ids if "~" in job_id})
+        return sorted(re.sub("~[0-9a-f]{16}$", "~", job_id) for job_id in ids)
 
     with ThreadPoolExecutor() as pool:
         waiter = pool.submit(n3.call, "job.run", job=echo("queued", "b", "second"))
@@ -147,12 +179,11 @@ def test_duplicates_of_an_outage_resolve_to_one_job_and_none_is_lost(cluster, ga
         assert waiter.result() == {"success": "second"}
     expected = "differs differs~ moving moving~ queued queued~ running running~ same unstarted".split()
     wait_for(lambda: f"{listed()} to be settled", lambda: listed() == expected)
-    derived = {found["id"].split("~")[0]: found["id"] for found in n3.jobs() if "~" in found["id"]}
     assert sorted([*results("differs"), *results(derived["differs"])]) == ["first", "second"]
     assert results("same") == results("unstarted") == {"first"}
     assert results(derived["running"]) == {"running\n"}
     settled(n1, "job.start", job_id=derived["moving"], now=True)
-    assert n1.call("job.result", job_id=derived["moving"]) == {"success": "first"}
+    assert settled(n1, "job.result", job_id=derived["moving"]) == {"success": "first"}
     events = n3.call("events.list", kinds=["job.moved"])["events"]
     for job_id, new_id in derived.items():
         assert any(event["job"] == job_id and new_id in event["reason"] for event in events)
@@ -177,6 +208,6 @@ def test_a_running_duplicate_keeps_its_artifacts(cluster, gates):
     gates.open("running")
     wait_for("one job to give way", lambda: renamed("running"))
     [kept] = [found for found in n2.jobs(runner="b") if found["id"].startswith("running")]
-    assert kept["status"] == "completed"
+    assert n2.call("job.result", job_id=kept["id"]) == {"success": "running\n"}
     n2.cli("job", "artifacts", kept["id"])
     assert (n2.sandbox.path / "out").read_text() == "kept\n"

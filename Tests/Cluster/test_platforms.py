@@ -60,7 +60,8 @@ def test_volume_of_another_owner(sandbox, program, mode):
     variables = {"HERO_DATA_DIR": str(volume)}
     for user, action in [(AS_NOBODY, "register"), ([], "status")]:
         node = sandbox.spawn("node", [*AS_NOBODY, program, "node", "--api", "127.0.0.1:0"], **variables)
-        wait_for("the socket", (volume / "hero-data/api.sock").exists)
+        probe = [program, "health", "--ready", "--endpoint", f"unix:{volume}/hero-data/api.sock"]
+        wait_for("the node", lambda probe=probe: run(*AS_NOBODY, *probe, **variables).returncode == 0)
         done = run(*user, program, "runner", action, "r", **variables)
         assert done.returncode == 0, done.stderr
         node.terminate()

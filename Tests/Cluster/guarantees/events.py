@@ -5,7 +5,7 @@ from live_nodes import KEY, PATIENCE, wait_for
 
 
 def kill(scene):
-    scene.cluster.kill(scene.owner)
+    scene.kill(scene.owner)
     wait_for("the failure", lambda: members(scene.node)["n1"] == "failed")
 
 
@@ -58,7 +58,7 @@ def full_restart(scene):
 def lost_disk(scene):
     cluster = scene.cluster
     lost = cluster.running if scene.is_shared else [scene.owner]
-    cluster.kill(*lost)
+    scene.kill(*lost)
     cluster.wipe(*lost)
     cluster.start(scene.owner, *[cluster.add() for _ in lost[1:]])
 
@@ -68,7 +68,7 @@ def restore(scene):
     # Firings after a backup are rightly repeated by its restore.
     settled(scene.node, "schedule.pause", name="firings")
     scene.node.cli("store", "export", *([] if scene.is_shared else ["--cluster"]), "-o", backup)
-    old.kill(*old.nodes)
+    scene.kill(*old.nodes)
     scene.cluster = Cluster(scene.sandbox, {}, size=0, config=old.config | {"store": scene.new_store()})
     nodes = [scene.cluster.add(f"restored{number}") for number in (1, 2)]
     nodes[0].cli("store", "import", backup)

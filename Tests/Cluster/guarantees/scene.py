@@ -1,5 +1,7 @@
 """Three nodes with a webhook receiver. The first node owns every runner, and the events happen to it."""
 
+import contextlib
+import fcntl
 import http.server
 import json
 import threading
@@ -23,6 +25,7 @@ class Scene:
     def __init__(self, sandbox, kind, new_store):
         self.sandbox, self.is_shared, self.gates = sandbox, kind == "postgres", Gates(sandbox)
         self.new_store, self.runners = lambda: new_store(kind), []
+        self.overlap_lock = self.gates.path / "overlap.lock"
         self.receiver = sandbox.enter_context(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler))
         self.receiver.is_up, self.receiver.requests = False, []
         threading.Thread(target=self.receiver.serve_forever, args=(0.1,), daemon=True).start()
@@ -46,6 +49,20 @@ class Scene:
 
     def call(self, method, /, **params):
         return settled(self.node, method, **params)
+
+    def kill(self, *nodes):
+        """Kills nodes, the owner among them, and waits until its guard has killed the job that holds `overlap_lock`."""
+
+        def is_released():
+            with contextlib.suppress(BlockingIOError):
+                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                return True
+
+        with self.overlap_lock.open() as lock:
+            # The next owner may be quicker than the guard, so its runs lock a new file.
+            self.overlap_lock.unlink()
+            self.cluster.kill(*nodes)
+            wait_for("the guard to kill the job", is_released)
 
 
 class Feature:

@@ -142,8 +142,7 @@ class Overlap(Feature):
 
     def arrange(self):
         run, clash = (self.job(name, held=name == "run")["payload"] for name in ("run", "clash"))
-        # The wait covers the moment in which the guard of a killed node kills its jobs.
-        payload = f"exec 9>{self.gates.path}/overlap.lock; flock -w 1 9 || {{ {clash}; }}; {run}"
+        payload = f"exec 9>{self.scene.overlap_lock}; flock -n 9 || {{ {clash}; }}; {run}"
         job = {"runner": self.runner, "payload": payload, "caller_id": self.runner}
         self.call("schedule.create", name=self.runner, every_seconds=1, overlap="skip", job=job)
         self.gates.wait_for_start(self.id("run"))
