@@ -13,6 +13,7 @@ import time
 from ..figures import row
 from ..load import job
 from ..node import call
+from ..processor_time import clock
 
 from . import filling, nodes, plans, views
 
@@ -116,8 +117,13 @@ def measure(run, stack, sizes, name, start_statement):
     for node in running.values():
         schedule = {"name": "nightly", "every_seconds": 86400, "job": {"runner": "bench", "payload": "true"}}
         ask(node, "schedule.create", {"secret": node.secret, **schedule})
+        for n in range(8):
+            ask(node, "register_runner", {"secret": node.secret, "name": f"r{n}", "queue": f"r{n}"})
     for words, (method, params) in views.calls(instant(now - DAY_MS)).items():
         compare(run, name, words, lambda size, n: ask(running[size], method, params))
+    if name == "PostgreSQL":
+        for method in ("jobs.overview", "jobs.count", "get_all_runner_status"):
+            compare_uncached(run, name, method, running)
     for executor in ("echo", "true"):
         compare(
             run,
@@ -162,6 +168,26 @@ def compare(run, name, words, call):
         ratios.append(medians[run.size][-1] / medians[SMALL][-1])
     small, big = (statistics.median(medians[size]) for size in (SMALL, run.size))
     row(f"{name}: {words}", ratios, f"2   {small:.2f} and {big:.2f} ms")
+
+
+def compare_uncached(run, name: str, method: str, running: dict) -> None:
+    """Two rows for a call whose cached totals have expired: the node's CPU time, and the time until the response."""
+    cpu, waits = {size: [] for size in running}, {size: [] for size in running}
+    for _ in range(run.rounds):
+        # The longest lifetime is 10 microseconds for each job (Sources/Supervisor/Overview/JobSurvey.swift).
+        time.sleep(0.5 + run.size * 11e-6)
+        for size, node in running.items():
+            ask(node, "job.status", ["f-1"])
+            # Both readings are taken while the node sleeps: the clock of a running process lags.
+            time.sleep(0.002)
+            before = clock(node.pid)
+            waits[size].append(ask(node, method, {}) * 1000)
+            time.sleep(0.002)
+            cpu[size].append((clock(node.pid) - before) * 1000)
+    for words, values, aim in (("node CPU", cpu, "2"), ("response", waits, "-")):
+        ratios = [big / small for small, big in zip(values[SMALL], values[run.size])]
+        small, big = (statistics.median(values[size]) for size in (SMALL, run.size))
+        row(f"{name}: {method} uncached, {words}", ratios, f"{aim}   {small:.2f} and {big:.2f} ms")
 
 
 def start_sqlite(database, size):

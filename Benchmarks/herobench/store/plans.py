@@ -1,5 +1,6 @@
 """How each store finds what a filter asks for, in its own words: the statements are those that `query` makes
-(Sources/SQLiteJobStore/SQLiteJobStore+Reading.swift, Sources/PostgresJobStore/PostgresJobStore+Reading.swift)."""
+(Sources/SQLiteJobStore/SQLiteJobStore+Reading.swift, Sources/PostgresJobStore/PostgresJobStore+Reading.swift).
+With a runner and a caller, the node overrides SQLite's plan for the statuses in which the runner has few jobs."""
 import collections
 import datetime
 import re

@@ -21,6 +21,7 @@ def calls(since: str) -> dict[str, tuple[str, dict[str, Any]]]:
         "jobs.query with commands": ("jobs.query", {"fields": FIELDS, "limit": 50}),
         "jobs.query search": ("jobs.query", {"fields": FIELDS, "limit": 50, "search": "payload"}),
         "jobs.query search, none": ("jobs.query", {"fields": FIELDS, "limit": 50, "search": "nowhere"}),
+        "get_all_runner_status": ("get_all_runner_status", {}),
         "job.get": ("job.get", {"job_id": "f-1"}),
         "schedule.list, 20 runs": ("schedule.list", {"runs": 20}),
         "worker.list": ("worker.list", {}),
