@@ -85,6 +85,19 @@ def test_one_node_sends_each_alert_and_a_peer_takes_over(sandbox, new_store, inb
     assert all(message["mrkdwn"] is False for message in chat)
 
 
+def test_a_miss_from_before_the_start_is_reported(sandbox, new_store, inbox):
+    cluster = Cluster(sandbox, new_store("sqlite"), 1)
+    [n1] = cluster.nodes
+    cluster.runner("r", n1)
+    n1.call("schedule.create", name="s", cron="* * * * * *", job=dict(runner="r", executor="unknown", payload=""))
+    wait_for("a refusal", lambda: n1.call("schedule.get", name="s")["last_run"])
+    n1.call("schedule.pause", name="s")
+    # Its name comes first, so it does not wait for n1.
+    cluster.start(cluster.add("a", {"webhooks": [inbox.hook("new", secret="s" * 32, events=["schedule.missed"])]}))
+    [message] = wait_for("the alert", lambda: inbox.accepted["new"])
+    assert (message["data"]["schedule"], message["data"]["outcome"]) == ("s", "refused")
+
+
 def test_promtool_accepts_the_rules_and_the_dashboard_queries(tmp_path):
     subprocess.run(["promtool", "test", "rules", RULE_TESTS], check=True)
     rules = [{"record": f"q{n}", "expr": query.replace("$__rate_interval", "5m")} for n, query in enumerate(QUERIES)]

@@ -116,6 +116,17 @@ struct AlertDutyTests {
     #expect(history.delivered == [1] && history.peers.allSatisfy { $0.stored == nil })
   }
 
+  @Test func `a message that a stale write has replaced is raised again`() {
+    var history = AlertHistory(seed: TestSeed.value)
+    (history.occurrence, history.isReceiverUp) = (2, false)
+    history.run(rounds: 3)
+    history.peers[0].record = Record(
+      kind: AlertDirectory.kind, name: ExactText("alert"), version: 1000, author: MemberName("gone"), body: [1, 0])
+    history.isReceiverUp = true
+    history.run(rounds: 20)
+    #expect(history.delivered == [2])
+  }
+
   @Test func `each occurrence is sent once, also after one from a wrong clock`() {
     var history = AlertHistory(seed: TestSeed.value)
     for occurrence: Int64 in [1, 200, 2, 3] {
