@@ -15,8 +15,12 @@ CALLER_LIMIT = 2
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
         message = json.loads(self.rfile.read(int(self.headers["content-length"])))
-        status = 204 if self.server.is_up else 500
-        self.server.requests.append((message["data"]["job"], status))
+        if self.path == "/alerts":
+            status = 204 if self.server.takes_alerts else 500
+            self.server.alerts.append((self.headers["webhook-id"], status))
+        else:
+            status = 204 if self.server.is_up else 500
+            self.server.requests.append((message["data"]["job"], status))
         self.send_response_only(status)
         self.end_headers()
 
@@ -28,6 +32,7 @@ class Scene:
         self.overlap_lock = self.gates.path / "overlap.lock"
         self.receiver = sandbox.enter_context(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler))
         self.receiver.is_up, self.receiver.requests = False, []
+        self.receiver.takes_alerts, self.receiver.alerts = False, []
         threading.Thread(target=self.receiver.serve_forever, args=(0.1,), daemon=True).start()
         sandbox.callback(self.receiver.shutdown)
         webhook = {
@@ -37,8 +42,9 @@ class Scene:
             "runner": "webhooks",
             "allow_private": True,
         }
+        alerts = {"name": "alerts", "url": webhook["url"] + "alerts", "runner": "alerts", "events": ["schedule.missed"]}
         jobs = {"drain_seconds": 0, "max_output_bytes": 2 << 20, "max_running_per_caller": CALLER_LIMIT}
-        config = {"webhooks": [webhook], "jobs": jobs, "secrets": {"keys": ["ab" * 32]}}
+        config = {"webhooks": [webhook, webhook | alerts], "jobs": jobs, "secrets": {"keys": ["ab" * 32]}}
         self.cluster = Cluster(sandbox, self.new_store(), config=config)
         self.owner = self.cluster.nodes[0]
 

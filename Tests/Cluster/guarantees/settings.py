@@ -3,6 +3,7 @@
 import itertools
 from datetime import datetime
 
+from harness import sql
 from live_nodes import wait_for
 from logins import Login
 
@@ -93,6 +94,24 @@ class Outcomes(Feature):
 
     def check(self):
         assert self.skipped in self.runs()
+
+
+class Alerts(Feature):
+    title = "Pending alerts"
+
+    def arrange(self):
+        job = {"runner": self.runner, "executor": "unknown", "payload": "", "caller_id": self.runner}
+        self.call("schedule.create", name=self.runner, every_seconds=1, job=job)
+        self.alert, _ = wait_for("a failed delivery", lambda: self.scene.receiver.alerts)[0]
+        # Without the schedule, no node can raise the alert again.
+        self.call("schedule.delete", name=self.runner)
+        if self.scene.is_shared:
+            url = self.scene.cluster.config["store"]["postgres"]["url"]
+            wait_for("the upload", lambda: sql(url, "SELECT 1 FROM hero_records WHERE kind = 34"))
+
+    def check(self):
+        self.scene.receiver.takes_alerts = True
+        wait_for("the delivery", lambda: (self.alert, 204) in self.scene.receiver.alerts)
 
 
 class Applied(Feature):
