@@ -83,7 +83,7 @@ extension SQLiteJobStore {
     // An event's kind stands between tabs in its stored line (`JobEvent.text`).
     if let kinds = filter.kinds {
       add(
-        "(\(kinds.map { _ in "instr(events, ?) > 0" }.joined(separator: " OR ")))",
+        "(FALSE\(String(repeating: " OR instr(events, ?) > 0", count: kinds.count)))",
         kinds.map { .text("\t\($0.rawValue)\t") })
     }
     return (sql, arguments)
