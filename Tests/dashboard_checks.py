@@ -3,12 +3,11 @@
 
     dashboard_checks.py http://HOST:PORT PID KEY [DIRECTORY]
 
-DashboardTests starts it, with two nodes n1 and n2, the runner r at n1, and a webhook at n1 that nobody
-answers, whose process it kills in the end. It needs Debian's python3-selenium and
+DashboardTests starts it, with two nodes n1 and n2, the runner r at n1, and a webhook at n1 that always
+fails. It kills n1 in the end. It needs Debian's python3-selenium and
 chromium-driver. With a directory it leaves pictures there.
 """
 
-import contextlib
 import glob
 import json
 import os
@@ -17,168 +16,34 @@ import re
 import signal
 import sys
 import tempfile
-import time
 import urllib.request
 
-from selenium import webdriver
-from selenium.common.exceptions import ElementClickInterceptedException, NoSuchElementException, StaleElementReferenceException
-from selenium.webdriver.chrome.service import Service
+from browser import Page
 from selenium.webdriver.common.by import By
 from selenium.webdriver.common.keys import Keys
 
 url, pid, key, *rest = sys.argv[1:]
-PATIENCE_SECONDS = 60
-NETWORK_CHANGED = "net::ERR_NETWORK_CHANGED"
-# Records whether the next click reaches the element, and keeps it from all others.
-WATCH_CLICK = """
-const [element] = arguments;
-window.isHit = false;
-window.onNextClick = event => {
-  isHit = element.contains(event.target);
-  if (isHit) return;
-  event.preventDefault();
-  event.stopPropagation();
-};
-addEventListener("click", onNextClick, {capture: true, once: true});
-"""
-END_WATCH = "removeEventListener('click', onNextClick, {capture: true}); return isHit"
+# Each view, with something that it shows only once its data has arrived.
+VIEWS = {
+    "#/": (" slots", "exit status 3", "Webhook crm", "waited up to"), "#/runners": ("other",), "#/jobs": ("etl.load",),
+    "#/job/colours": ("Error 3",), "#/job/broken": ("Payload",), "#/job/soon": ("Payload",), "#/events": ("was queued",),
+    "#/keys": ("No keys yet",), "#/new": ("Payload",), "#/schedules": ("nightly",), "#/newschedule": ("Payload",),
+    "#/workers": (), "#/job/etl.load": ("3 of 3 finished", "Artifacts"),
+}
 
 
-class Element:
-    """An element that is looked up again for each action, because the page may be redrawn at any moment."""
-
-    def __init__(self, page, what, locate):
-        self._page, self._what, self._locate = page, what, locate
-
-    def _act(self, action):
-        # The list keeps an empty result from counting as "not yet".
-        return self._page.until(self._what, lambda: [action(self._locate())])[0]
-
-    @property
-    def text(self):
-        return self._act(lambda element: element.text)
-
-    def click(self):
-        """Clicks until it hits: the driver aims first and presses later, and a page that is filling moves in between."""
-        run = self._page.browser.execute_script
-
-        def hits():
-            element = self._locate()
-            run(WATCH_CLICK, element)
-            with contextlib.suppress(ElementClickInterceptedException, StaleElementReferenceException):
-                element.click()
-            return run(END_WATCH)
-
-        self._page.until(f"a click on {self._what}", hits)
-
-    def choose(self):
-        """Selects an option, which the driver does without the pointer."""
-        self._act(lambda element: element.click())
-
-    def __getattr__(self, method):
-        return lambda *arguments: self._act(lambda element: getattr(element, method)(*arguments))
-
-
-class Page:
-    """One tab. What is looked for may still be on its way."""
-
-    def __init__(self):
-        options = webdriver.ChromeOptions()
-        for word in "--headless=new", "--no-sandbox", "--disable-dev-shm-usage", "--disable-gpu", "--hide-scrollbars":
-            options.add_argument(word)
-        options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
-        self.browser = webdriver.Chrome(service=Service("/usr/bin/chromedriver"), options=options)
-        self.resize(1280, 900)
-
-    def resize(self, width, height, dark=False):
-        size = {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False}
-        self.browser.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", size)
-        scheme = {"name": "prefers-color-scheme", "value": "dark" if dark else "light"}
-        self.browser.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": [scheme]})
-
-    def load(self):
-        """Loads the page again as long as Chromium cancels requests because another test has made or removed a network."""
-
-        def is_whole():
-            self.browser.get(url)
-            messages = self.complaints()
-            if any(NETWORK_CHANGED in message for message in messages):
-                return False
-            assert not messages, messages
-            return True
-
-        self.until("a page that loads", is_whole)
-
-    def go(self, route):
-        self.browser.execute_script("location.hash = arguments[0]", route)
-
-    def until(self, what, condition):
-        deadline = time.monotonic() + PATIENCE_SECONDS
-        while True:
-            try:
-                if result := condition():
-                    return result
-            except (NoSuchElementException, StaleElementReferenceException):
-                pass
-            if time.monotonic() > deadline:
-                raise AssertionError(f"{what} does not come; the page shows:\n{self.text()}\n{self.complaints()}")
-            time.sleep(0.05)
-
-    def text(self):
-        return self.browser.find_element(By.TAG_NAME, "body").text
-
-    def sees(self, *texts):
-        for text in texts:
-            self.until(repr(text), lambda: text in self.text())
-
-    def find(self, xpath):
-        locate = lambda: self.browser.find_element(By.XPATH, xpath)
-        self.until(xpath, locate)
-        return Element(self, xpath, locate)
-
-    @property
-    def focus(self):
-        return Element(self, "the focus", lambda: self.browser.switch_to.active_element)
-
-    def click(self, label, within="//body"):
-        """Presses the button or link of this text, as soon as there is one."""
-        self.find(f"{within}//*[self::button or self::a][normalize-space()='{label}']").click()
-
-    def confirm(self, label):
-        self.click(label, "//dialog")
-        self.until("the end of the question", lambda: not self.browser.find_elements(By.TAG_NAME, "dialog"))
-
-    def picture(self, name, width=1280, height=800, dark=False):
-        if not rest:
-            return
-        self.resize(width, height, dark)
-        time.sleep(0.5)
-        self.browser.save_screenshot(f"{rest[0]}/{name}.png")
-        self.resize(1280, 900)
-
-    def fill(self, **fields):
-        """Writes into the controls of these names, instead of what is there."""
-        for name, text in fields.items():
-            control = self.find(f"//*[self::input or self::textarea][@name='{name}']")
-            control.clear()
-            control.send_keys(text)
-
-    def complaints(self):
-        """The console's errors and warnings since the last call."""
-        return [entry["message"] for entry in self.browser.get_log("browser") if entry["level"] in ("SEVERE", "WARNING")]
-
-    def has_no_errors(self):
-        """Neither scripts nor the policy complain."""
-        messages = [message for message in self.complaints() if NETWORK_CHANGED not in message]
-        assert not messages, messages
+def respond(method, params, at=url, secret=key):
+    body = json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).encode()
+    headers = {"Content-Type": "application/json", "Authorization": f"Bearer {secret}"}
+    with urllib.request.urlopen(urllib.request.Request(at, body, headers)) as answer:
+        return json.load(answer)
 
 
 def call(method, **params):
     """Asks the node without the page."""
-    body = json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).encode()
-    headers = {"Content-Type": "application/json", "Authorization": f"Bearer {key}"}
-    with urllib.request.urlopen(urllib.request.Request(url, body, headers)) as answer:
-        return json.load(answer)["result"]
+    response = respond(method, params)
+    assert "result" in response, response
+    return response["result"]
 
 
 def echo(name):
@@ -192,7 +57,7 @@ def logs_in(page):
     page.find("//input[@name='key']").send_keys("wrong" + Keys.ENTER)
     page.sees("Unauthorized")
     # By the keyboard only: the field has the focus.
-    page.focus.send_keys(key + Keys.ENTER)
+    page.press(key + Keys.ENTER)
     page.sees("Log out", "2 of 2 nodes are alive")
     assert page.browser.execute_script("return sessionStorage.length + document.cookie.length") == 0
     # test_logins.py checks that the proof grants nothing.
@@ -225,7 +90,7 @@ def shows_failures(page):
 
 
 def follows_and_stops(page):
-    creates(page, "long", "for i in $(seq 1000); do echo line $i; sleep 0.1; done")
+    creates(page, "long", "for i in $(seq 9000); do echo line $i; sleep 0.1; done")
     page.sees("running", "live", "line 3\n")
     seen = page.text().count("line ")
     page.until("more output", lambda: page.text().count("line ") > seen)
@@ -246,14 +111,16 @@ def retries(page):
     payload.clear()
     payload.send_keys("echo $GREETING")
     page.click("Add a variable")
-    page.focus.send_keys("GREETING" + Keys.TAB + "all is well")
+    page.press("GREETING" + Keys.TAB + "all is well")
     page.click("Run")
     page.sees("completed", "all is well")
 
 
 def finds_and_saves_output(page):
-    creates(page, "colours", "for i in 1 2 3; do printf '\\033[1;31mError\\033[0m %s\\ttab\\r\\n' $i; done; echo Last error >&2")
-    page.sees("completed", "Last error")
+    creates(page, "colours", "printf '\\033[1;31mError\\033[0m %s\\ttab\\r\\n' 1 2 3; echo Last error >&2")
+    page.sees("completed")
+    # The payload has the same words.
+    page.find("//pre[@aria-label='Output'][contains(., 'Error 3')][contains(., 'Last error')]")
     words = page.find("//input[@aria-label='Find in the output']")
     words.send_keys("error" + Keys.ENTER + Keys.ENTER)
     page.sees("2 of 4")
@@ -279,20 +146,20 @@ def is_accessible(page):
     if not scripts:
         return print("axe is not here")
     axe = pathlib.Path(scripts[0]).read_text()
+    page.browser.execute_script(axe)
 
     def violations():
-        page.browser.execute_script(axe)
+        # axe works over several tasks, and misjudges elements that are replaced in between.
         return page.browser.execute_async_script(
-            "const done = arguments[0]; axe.run().then(({violations}) => done(violations.map("
-            "({help, nodes}) => [help, ...nodes.map(node => node.html)])), error => done(String(error)))")
+            "const done = arguments[0]; axe.run({elementRef: true}).then(({violations}) => done(violations.flatMap("
+            "({help, nodes}) => nodes.filter(node => node.element.isConnected).map(node => [help, node.html]))),"
+            "error => done(String(error)))")
 
     for dark in False, True:
         page.resize(1280, 900, dark)
-        for route in "#/", "#/runners", "#/jobs", "#/job/colours", "#/events", "#/keys", "#/new", "#/schedules", \
-                "#/newschedule", "#/workers", "#/job/etl.load":
+        for route, texts in VIEWS.items():
             page.go(route)
-            page.find("//h1")
-            time.sleep(0.5)
+            page.sees(*texts)
             found = violations()
             assert not found, f"{route}{' in the dark' if dark else ''}: {found}"
     page.resize(1280, 900)
@@ -316,27 +183,13 @@ def works_by_keyboard(page):
     """From the top of the page to the jobs, a chosen job, and its deletion."""
     page.go("#/")
     page.sees("Latest failures")
-
-    def tab_to(name):
-        for _ in range(100):
-            page.focus.send_keys(Keys.TAB)
-            if name in (page.focus.text, page.focus.get_attribute("aria-label")):
-                return
-        raise AssertionError(f"the Tab key does not reach {name}")
-
-    page.browser.execute_script("document.querySelector('.skip').focus()")
-    tab_to("Jobs")
-    page.focus.send_keys(Keys.ENTER)
-    page.sees("long")
-    tab_to("Select long")
-    page.focus.send_keys(Keys.SPACE)
+    page.enter("//nav/a[.='Jobs']")
+    page.tab_to("//input[@aria-label='Select long']")
+    page.press(Keys.SPACE)
     page.sees("1 selected")
-    page.browser.execute_script("document.querySelector('.skip').focus()")
-    tab_to("Delete …")
-    page.focus.send_keys(Keys.ENTER)
+    page.enter("//button[.='Delete …']")
     page.sees("Delete 1 job?")
-    tab_to("Delete")
-    page.focus.send_keys(Keys.ENTER)
+    page.enter("//dialog//button[.='Delete']")
     page.sees("1 job deleted.")
     page.until("the end of the job", lambda: not page.browser.find_elements(By.LINK_TEXT, "long"))
 
@@ -351,6 +204,9 @@ def keeps_a_press(page):
           const change = () => showList(list, [++version], () => "row", item =>
             h("button", {onpointerdown: change, onkeydown: change, onclick: () => window.clicks++}, `version ${item}`));
           window.clicks = 0;
+          // A stall between press and release must not reach the limit of a press.
+          window.realTimeout = setTimeout;
+          window.setTimeout = (action, delay) => delay < 5000 ? realTimeout(action, delay) : 0;
           change();
           document.body.prepend(list);
           done();
@@ -366,6 +222,7 @@ def keeps_a_press(page):
     page.sees("version 3")
     assert clicks() == 2, "the space bar's click is lost"
     # A press whose release never comes.
+    page.browser.execute_script("window.setTimeout = realTimeout")
     page.browser.execute_script("arguments[0].dispatchEvent(new PointerEvent('pointerdown'))", button())
     page.sees("version 4")
     page.browser.execute_script("document.getElementById('pressed').remove()")
@@ -375,7 +232,7 @@ def waits_and_tries_again(page):
     """A job that waits for its time, and then for its next attempt."""
     job = {"id": "later", "runner": "r", "executor": "shell", "payload": "exit 75", "timeout": 0, "env_vars": {},
            "caller_id": "", "context_id": "", "created_at": "", "updated_at": "", "run_at": "2090-01-02T03:04:00Z",
-           "retry_on": [75], "max_attempts": 2, "backoff": {"kind": "constant", "seconds": 600, "jitter": 0}}
+           "retry_on": [75], "max_attempts": 2, "backoff": {"kind": "constant", "seconds": 36000, "jitter": 0}}
     call("jobs.create", job=job)
     page.go("#/job/later")
     page.click("Run again with changes")
@@ -387,9 +244,9 @@ def waits_and_tries_again(page):
     page.sees("Scheduled: starts in", "Priority\n7", "Max attempts\n3", "Retry on\n75", "Not before")
     page.picture("job-waits")
     page.click("Start now")
-    page.sees("Retrying: attempt 2 starts in 10 min")
+    page.sees("Retrying: attempt 2 starts in 10 h")
     page.go("#/jobs?status=queued")
-    page.sees("queued, attempt 2 starts in 10 min")
+    page.sees("queued, attempt 2 starts in 10 h")
     page.picture("jobs")
     page.click("soon")
     page.click("Start now")
@@ -452,9 +309,10 @@ def keeps_schedules(page):
     page.click("Create")
     page.sees("every 1 s")
     assert {each["name"]: each["overlap"] for each in call("schedule.list")} == {"nightly": "queue", "pulse": "allow"}
-    page.until("a firing", lambda: call("schedule.get", name="pulse")["last"])
+    page.until("a firing", lambda: call("jobs.query", caller_id="schedule:pulse")["jobs"])
+    # On a slow machine its jobs would pile up.
+    call("schedule.pause", name="pulse")
     # The list is fresh whenever it is opened.
-    page.go("#/")
     page.go("#/schedules")
     page.sees("echo beat")
     page.picture("schedules")
@@ -465,7 +323,7 @@ def keeps_schedules(page):
     page.confirm("Delete")
     page.sees("pulse deleted.")
     page.until("its end", lambda: [schedule["name"] for schedule in call("schedule.list")] == ["nightly"])
-    page.click("Resume")
+    page.click("Resume", "//tr[contains(., 'nightly')]")
     page.sees("nightly resumed.")
 
 
@@ -481,6 +339,9 @@ def shows_failing_schedules(page):
     page.sees(problem)
     page.picture("failing-schedule")
     call("schedule.delete", name="orphan")
+    # A job that was created before the runner was removed would count in later totals.
+    for job in call("jobs.query", caller_id="schedule:orphan", status="queued")["jobs"]:
+        respond("job.stop", {"job_id": job["id"]})
 
 
 def shows_truncation(page):
@@ -503,14 +364,18 @@ def shows_truncation(page):
 
 def draws_the_last_hour(page):
     """What it shows is what the node counted."""
-    history = call("node.history")
-    completed, failed = sum(history["completed"]), sum(history["failed"])
-    assert completed > 0 and failed > 0
     page.go("#/")
-    summary = f"In the last hour {completed} jobs completed and {failed} failed"
-    page.find(f"//*[@role='img'][starts-with(@aria-label, '{summary}')]")
-    page.sees(f"{completed} completed", f"{failed} failed", "waited up to", "ran up to")
-    page.sees("Webhook crm is failing on n1", "http://127.0.0.1:9")
+
+    def agrees():
+        # Jobs of earlier checks may still be ending.
+        history = call("node.history")
+        completed, failed = sum(history["completed"]), sum(history["failed"])
+        summary = f"In the last hour {completed} jobs completed and {failed} failed"
+        page.browser.find_element(By.XPATH, f"//*[@role='img'][starts-with(@aria-label, '{summary}')]")
+        return completed and failed and f"{completed} completed" in page.text() and f"{failed} failed" in page.text()
+
+    page.until("the node's counts", agrees)
+    page.sees("waited up to", "ran up to", "Webhook crm is failing on n1", call("webhook.list")[0]["server"])
     page.picture("overview")
 
 
@@ -538,11 +403,15 @@ def filters_jobs(page):
 def searches_jobs(page):
     listed = lambda: [link.text for link in page.browser.find_elements(By.CSS_SELECTOR, "tbody a.id")]
     page.go("#/jobs")
-    page.sees(f"failed {call('jobs.count')['counts']['failed']}", "echo $GREETING")
+    page.sees(f"failed {call('jobs.count')['counts']['failed']}")
+    page.go("#/jobs?caller_id=dashboard")
+    page.sees("echo $GREETING")
+    page.go("#/jobs")
     page.fill(search="status 3: no such" + Keys.ENTER)
     page.until("the match", lambda: listed() == ["broken"])
     page.find("//option[@value='24h']").choose()
     page.until("the filters", lambda: page.browser.current_url.endswith("?search=status+3%3A+no+such&last=24h"))
+    page.settle()
     page.go("#/jobs?created_before=2001-01-01T12:00:00Z")
     page.sees("No matching jobs.", "all 0")
     page.browser.back()
@@ -568,6 +437,8 @@ def renders_terminal_output(page):
     page.go("#/job/bar")
     assert page.find("//pre//span[text()='green']").value_of_css_property("color") == "rgba(0, 255, 0, 1)"
     assert page.find("//pre[@aria-label='Output']").text.strip() == "100 % green"
+    call("job.run", job=echo("red") | {"executor": "shell", "payload": "printf '\\033[1;31mno\\033[m rows\\033x' >&2; false"})
+    assert call("job.get", job_id="red")["attempts"][0]["reason"] == "exit status 1: no rows x"
 
 
 def retries_groups(page):
@@ -598,7 +469,8 @@ def retries_groups(page):
         page.confirm("Retry")
         page.sees("completed 3")
         assert call("job.get", job_id="etl.fetch")["attempt"] == 1
-        assert page.find("//td[@data-label='CPU']").text.endswith("s")
+        # The graph and the attempts are polled separately.
+        page.until("its CPU time", lambda: page.find("//td[@data-label='CPU']").text.endswith("s"))
         assert page.find("//td[@data-label='memory']").text.endswith("iB")
         page.browser.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": folder})
         page.find("//button[@aria-label='Download a.html']").click()
@@ -630,7 +502,7 @@ def edits_schedules(page):
 
 def shows_workers_and_totals(page):
     call("register_runner", name="far", queue="far")
-    call("runner.update", name="far", workers="remote")
+    call("runner.update", name="far", workers="remote", lease_seconds=3600)
     call("jobs.submit", jobs=[{"id": name, "runner": "far", "payload": "true"} for name in ("leased", "behind")])
     [work] = call("work.fetch", runner="far", worker="laptop", executors=["shell"])
     page.go("#/workers")
@@ -669,7 +541,7 @@ def moves_runners(page):
     page.sees("r moved to n2.", "moved 1×")
     page.picture("runners")
     page.click("Register a runner …")
-    page.focus.send_keys("other" + Keys.ENTER)
+    page.press("other" + Keys.ENTER)
     page.sees("other registered.")
     page.find("//button[@aria-label='Stop other']").click()
     page.confirm("Stop")
@@ -708,7 +580,7 @@ def shows_what_the_key_allows(page):
         page.go("#/schedules")
         page.sees("nightly" if name == "reader" else "No schedules yet.")
         assert not page.browser.find_elements(By.CSS_SELECTOR, "main button"), page.text()
-        page.go("#/jobs")
+        page.go("#/jobs?caller_id=dashboard")
         page.sees("broken" if name == "reader" else "No matching jobs.")
         assert ("New job" in page.text()) == (name == "one-runner")
         page.go("#/")
@@ -718,14 +590,14 @@ def shows_what_the_key_allows(page):
 
 
 def fits_a_phone(page):
-    page.resize(360, 740)
-    for route in "#/", "#/runners", "#/jobs", "#/job/broken", "#/job/soon", "#/events", "#/keys", "#/new", \
-            "#/schedules", "#/newschedule", "#/workers", "#/job/etl.load":
+    for route, texts in VIEWS.items():
         page.go(route)
-        page.find("//h1")
-        time.sleep(0.3)
-        width = page.browser.execute_script("return document.documentElement.scrollWidth")
-        assert width <= 360, f"{route} is {width} pixels wide"
+        page.sees(*texts)
+        for screen in 1024, 360:
+            page.resize(screen, 740)
+            page.until("the new size", lambda: page.browser.execute_script("return innerWidth") == screen)
+            width = page.browser.execute_script("return document.documentElement.scrollWidth")
+            assert width <= screen, f"{route} is {width} pixels wide on a screen of {screen}"
     page.resize(1280, 900)
 
 
@@ -734,10 +606,15 @@ def outlives_its_node(page):
     page.click("Log out")
     page.find("//input[@name='key']").send_keys(key + Keys.ENTER)
     page.sees("2 of 2 nodes are alive")
-    page.go("#/jobs")
+    page.go("#/jobs?caller_id=dashboard")
     page.sees("broken")
+    [other] = [f"http://{member['api']}" for member in call("cluster.members") if member["name"] == "n2"]
+    token = page.browser.execute_script("return import('/dashboard/login.js').then(login => login.resumeLogin())")
+    page.until("the login at n2", lambda: "result" in respond("key.current", {}, other, token))
     os.kill(int(pid), signal.SIGKILL)
     page.sees("is not responding. Connected to ")
+    runners = lambda: respond("get_all_runner_status", {}, other).get("result", [])
+    page.until("the takeover", lambda: {(runner["node"], runner["state"]) for runner in runners()} == {("n2", "running")})
     creates(page, "afterwards", "echo still here")
     page.sees("completed", "still here")
     page.go("#/")
@@ -750,7 +627,7 @@ def outlives_its_node(page):
     page.browser.get_log("browser")
 
 
-page = Page()
+page = Page(url, *rest)
 try:
     for check in (logs_in, shows_failures, follows_and_stops, retries, shows_each_attempt, finds_and_saves_output,
                   shows_truncation, filters_jobs, acts_on_several, works_by_keyboard, keeps_a_press,

@@ -19,14 +19,16 @@ struct DashboardTests {
   func people() async throws {
     // On a busy machine, a debug node that serves a large log must not be declared failed and lose its runner.
     try await ClusterScene.run(profile: "wan") { scene async throws in
-      let hook = #"{"name": "crm", "url": "http://127.0.0.1:9", "secret": "a secret of tests", "allow_private": true}"#
-      try await scene.start("n1", environment: ["HERO_WEBHOOKS=[\(hook)]"])
       try await scene.start("n2", environment: ["HERO_CLUSTER_LABELS=gpu"])
-      try await scene.agree(["n1", "n2"])
+      let missing = "http://\(try #require(await scene.endpoints["n2"]))/missing"
+      let hook = #"{"name": "crm", "url": "\#(missing)", "secret": "a secret of tests", "allow_private": true}"#
+      try await scene.start("n1", environment: ["HERO_WEBHOOKS=[\(hook)]"])
+      try await scene.connected(["n1", "n2"])
       try await scene.register("r", at: "n1")
       let page = try #require(await scene.endpoints["n1"])
       let outcome = try await Program.run(
-        "/usr/bin/python3", [Self.script, "http://\(page)", "\(await scene.pid("n1"))", scene.secret] + Self.pictures,
+        "/usr/bin/python3",
+        ["-B", Self.script, "http://\(page)", "\(await scene.pid("n1"))", scene.secret] + Self.pictures,
         timeout: .seconds(900))
       let membership = await scene.log("n2").split(separator: "\n").filter { $0.contains("member") }
       #expect(outcome.status == 0, "\(outcome.output)\n\(membership.joined(separator: "\n"))")

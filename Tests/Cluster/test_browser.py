@@ -1,0 +1,187 @@
+"""The dashboard of a `cluster init` node in Chromium: over HTTPS, by keyboard, and while its views are redrawn."""
+
+import base64
+import hashlib
+import os
+import subprocess
+
+import pytest
+from harness import settled
+from live_nodes import Sandbox, wait_for
+from test_join import Machine
+
+Keys = pytest.importorskip("selenium.webdriver").Keys
+pytestmark = pytest.mark.skipif(not os.path.exists("/usr/bin/chromedriver"), reason="there is no chromium-driver")
+
+
+@pytest.fixture(scope="module")
+def node():
+    with Sandbox() as sandbox:
+        node = Machine(sandbox, "n1")
+        node.init()
+        yield node.start()
+
+
+@pytest.fixture(scope="module")
+def page(node):
+    from browser import Page
+
+    public = subprocess.check_output(["openssl", "pkey", "-in", node.data / "node.key", "-pubout", "-outform", "der"])
+    pin = base64.b64encode(hashlib.sha256(public).digest()).decode()
+    page = Page(f"https://{node.address}", flags=[f"--ignore-certificate-errors-spki-list={pin}"])
+    try:
+        log_in(page, node)
+        yield page
+        page.has_no_errors()
+    finally:
+        page.browser.quit()
+
+
+def log_in(page, node):
+    page.load()
+    page.sees("Enter your API key.")
+    page.press((node.data / "admin.secret").read_text().strip(), Keys.ENTER)
+    page.sees("Log out")
+
+
+def submit(node, job_id, payload="true", **fields):
+    [outcome] = settled(node, "jobs.submit", jobs=[{"id": job_id, "runner": "default", "payload": payload, **fields}])
+    assert "error" not in outcome
+
+
+def run(node, job_id, payload="true", **fields):
+    submit(node, job_id, payload, **fields)
+    wait_for(f"the end of {job_id}", lambda: node.call("job.get", job_id=job_id).get("completed_at"))
+
+
+def keeps_focus(page, control, change, result):
+    """The focus stays on `control` while `change` makes the page draw `result`."""
+    page.tab_to(control)
+    change()
+    page.refresh()
+    page.find(result)
+    assert page.has_focus(control)
+
+
+def test_a_login_survives_a_reload_but_no_logout(page, node):
+    [cookie] = page.browser.execute_cdp_cmd("Network.getAllCookies", {})["cookies"]
+    assert cookie["secure"] and cookie["httpOnly"]
+    page.load()
+    page.enter("//button[.='Log out']")
+    page.sees("Enter your API key.")
+    assert page.has_focus("//input[@name='key']")
+    log_in(page, node)
+
+
+def test_job_filters(page, node):
+    page.go("#/jobs?caller_id=filters")
+    failed = "//a[@name='state-failed']"
+    page.enter(failed)
+    page.sees("failed 0")
+    assert page.has_focus(failed)
+    keeps_focus(page, failed, lambda: run(node, "found", "false", caller_id="filters"), f"{failed}[.='failed 1']")
+    page.tab_to("//select[@name='last']")
+    page.press(Keys.DOWN, Keys.DOWN)
+    page.tab_to("//input[@name='search']")
+    page.press("fou", Keys.ENTER, "nd", Keys.ENTER)
+    assert page.browser.current_url.endswith("?status=failed&search=found&caller_id=filters&last=1h")
+
+
+def test_a_failure_that_moves_up_neither_loses_the_focus_nor_scrolls(page, node):
+    run(node, "older", "echo older >&2; false")
+    run(node, "newer", "echo newer >&2; false")
+    page.resize(1280, 200)
+    page.go("#/")
+    link = "//ul[@class='failures']//a[contains(., 'older')]"
+
+    def change():
+        page.browser.execute_script("scrollTo(0, 0)")
+        run(node, "again", "echo older >&2; false")
+
+    keeps_focus(page, link, change, "//ul[@class='failures']/li[strong='2×'][contains(., 'older')]")
+    assert page.browser.execute_script("return scrollY") == 0
+    page.resize(1280, 900)
+
+
+def test_a_pipeline_and_its_artifact(page, node, gates, tmp_path):
+    submit(node, "etl.a", gates.job("a", "default")["payload"] + f"; ! mkdir {tmp_path}/ran", context_id="etl")
+    submit(node, "etl.b", "echo rows >out.csv", context_id="etl", after=["etl.a"], artifacts=["out.csv"])
+    page.go("#/job/etl.a")
+    step = "//*[@class='graph']//a[strong='b']"
+    keeps_focus(page, step, lambda: gates.open("a"), f"{step}[@class='failed']")
+    page.press(Keys.ENTER)
+    page.enter("//button[.='Retry failed …']")
+    page.enter("//dialog//button[.='Retry']")
+    page.sees("completed 2")
+    assert page.has_focus("//*[@class='group']//*[@class='bar']")
+    page.browser.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(tmp_path)})
+    page.enter("//button[@aria-label='Download out.csv']")
+    file = tmp_path / "out.csv"
+    page.until("the file", lambda: file.exists() and file.read_text() == "rows\n")
+    keeps_focus(page, "//dd//a[.='etl.a']", lambda: node.call("job.retry", job_id="etl.b"), "//tbody/tr[th='2']")
+
+
+def test_a_failed_chain_on_a_phone(page, node):
+    run(node, "chain.a", "false", context_id="chain")
+    for before, step in "ab", "bc", "cd":
+        run(node, f"chain.{step}", context_id="chain", after=[f"chain.{before}"])
+    page.resize(360, 740)
+    page.go("#/")
+    page.find("//ul[@class='failures']/li[strong='3×']/a[contains(., 'did not complete')]").click()
+    page.sees("chain.b", "chain.c")
+    page.go("#/job/chain.d")
+    page.find("//*[@class='graph']//a[@aria-current]")
+    edge = "return document.querySelector('.graph [aria-current]').getBoundingClientRect().right"
+    assert page.browser.execute_script(edge) <= 360
+    page.resize(1280, 900)
+
+
+def test_a_schedule_that_gains_runs(page, node):
+    def trigger():
+        node.call("job.result", job_id=node.call("schedule.trigger", name="rare"))
+
+    node.call("schedule.create", name="rare", cron="0 0 29 2 *", job={"runner": "default", "payload": "echo"})
+    page.go("#/schedules")
+    keeps_focus(page, "//a[.='Edit']", trigger, "//*[@class='runs']/a")
+    page.press(Keys.ENTER)
+    page.tab_to("//input[@name='cron']")
+    page.press("never")
+    page.enter("//button[.='Save']")
+    page.find("//*[@class='notice error']")
+    assert page.has_focus("//button[.='Save']")
+    page.fill(cron="5 0 29 2 *" + Keys.ENTER)
+    page.find("//code[.='5 0 29 2 *']")
+    page.enter("//button[.='Pause']")
+    page.find("//button[.='Resume']")
+    assert page.has_focus("//button[.='Resume']")
+    page.enter("//button[.='Delete …']")
+    keeps_focus(page, "//button[.='Cancel']", lambda: node.call("schedule.resume", name="rare"), "//button[.='Pause']")
+    page.press(Keys.ESCAPE)
+    page.until("the focus", lambda: page.has_focus("//button[.='Delete …']"))
+
+
+def test_a_worker_that_finishes_a_job(page, node):
+    node.call("register_runner", name="far", queue="far")
+    node.call("runner.update", name="far", workers="remote", concurrency=2, lease_seconds=3600)
+    leases = []
+    for job_id in "far-1", "far-2":
+        submit(node, job_id, runner="far")
+        leases += wait_for("the job", lambda: node.call("work.fetch", runner="far", worker="laptop"))
+    page.enter("//nav/a[.='Workers']")
+    finish = {"lease": leases[0]["lease"], "success": ""}
+    keeps_focus(page, "//a[.='far-2']", lambda: node.call("work.finish", **finish), "//td[.='far-2']")
+    page.press(Keys.ENTER)
+    page.sees("on worker laptop")
+
+
+def test_returning_to_a_running_attempt_shows_all_its_output(page, node, gates, tmp_path):
+    run(node, "100%", f"mkdir {tmp_path}/ran && echo first && exit; echo second; " + gates.job("b", "")["payload"])
+    node.call("job.retry", job_id="100%")
+    page.go("#/job/100%")
+    page.find("//pre[@aria-label='Output'][contains(., 'second')]")
+    page.tab_to("//label[starts-with(., 'Attempt')]/select")
+    for key, text in (Keys.UP, "first"), (Keys.DOWN, "second"):
+        page.press(key)
+        page.find(f"//pre[@aria-label='Output'][contains(., '{text}')]")
+    gates.open("b")
+    node.call("job.result", job_id="100%")
