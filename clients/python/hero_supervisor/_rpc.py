@@ -78,8 +78,8 @@ def waiting_time(method: str, params: Any) -> Optional[float]:
     """Returns how many seconds a node may hold the call; `None` if that is unlimited or the method is unknown."""
     if method not in REPEATABLE and method not in ONCE:
         return None
-    seconds = params.get("wait_seconds", 0) if isinstance(params, Mapping) else 0
-    return None if method in ("job.run", "job.result") and not seconds else float(seconds)
+    seconds = params.get("wait_seconds") if isinstance(params, Mapping) else None
+    return None if method in ("job.run", "job.result") and seconds is None else float(seconds or 0)
 
 
 def result(answer: _http.Answer, number: int, endpoint: str) -> Any:

@@ -1,6 +1,8 @@
 """What is asked again, where, and what is not."""
 
+import contextlib
 import logging
+import socket
 import threading
 import time
 import unittest
@@ -22,11 +24,30 @@ from hero_supervisor import (
     TimedOut,
     Unavailable,
 )
+from hero_supervisor._async.transport import AsyncTransport
 from hero_supervisor._job_wait import JobWait
+from hero_supervisor._sync.transport import Transport
 
 
 def lost(params: Any) -> Any:
     raise Lost
+
+
+@contextlib.contextmanager
+def silent_endpoint(client):
+    """Yields an endpoint that never responds, and the timeouts that were set for it. They are cut short."""
+    transport = {"blocking": Transport, "asyncio": AsyncTransport}[client]
+    exchange, waits = transport._exchange, []
+
+    def hurried(self, endpoint, body, timeout, deadline):
+        if endpoint.port == port:
+            waits.append(timeout)
+            timeout = 0.01
+        return exchange(self, endpoint, body, timeout, deadline)
+
+    with socket.create_server(("127.0.0.1", 0)) as server, mock.patch.object(transport, "_exchange", hurried):
+        port = server.getsockname()[1]
+        yield f"127.0.0.1:{port}", waits
 
 
 class FailoverTests(unittest.TestCase):
@@ -136,6 +157,33 @@ class WaitTests(unittest.TestCase):
                         with mock.patch(f"hero_supervisor.{module}.calls.LONGEST_WAIT", 1):
                             self.assertEqual(client.run(Job("demo")), "done")
                 end.set()
+
+    def test_a_result_asks_a_silent_node_briefly_and_once(self) -> None:
+        for name, make in CLIENTS.items():
+            refusals = [OwnerUnreachable(-32005, "n1 is silent"), Unavailable(-32009, "the runner moves")]
+
+            def result(params: Any, refusals: list[Any] = refusals) -> Any:
+                if refusals:
+                    raise refusals.pop(0)
+                return {"success": "done"}
+
+            with self.subTest(name), silent_endpoint(name) as (silent, waits), FakeNode({"job.result": result}) as node:
+                with make([silent, node.endpoint], "", patience=60) as client:
+                    with mock.patch("hero_supervisor._job_wait._PAUSE", 0):
+                        self.assertEqual(client.result("j"), "done")
+                self.assertEqual(waits, [1 + 60])
+
+    def test_a_poll_for_a_result_passes_a_silent_node(self) -> None:
+        for name, make in CLIENTS.items():
+            with self.subTest(name), silent_endpoint(name) as (silent, waits):
+                with FakeNode({"job.result": lambda params: {"success": "done"}}) as node:
+                    with make([silent, node.endpoint], "", patience=60) as client:
+                        self.assertEqual(client.result("j", wait_seconds=0), "done")
+                    with make([silent, node.endpoint], "", patience=60) as client:
+                        client.call("job.result", {"job_id": "j", "wait_seconds": 0})
+                with make([silent, silent], "", patience=60) as client, self.assertRaises(TimedOut):
+                    client.result("j", wait_seconds=0)
+                self.assertEqual(waits, [60] * 4)
 
     def test_a_job_that_nobody_has_is_run_again(self) -> None:
         def unknown(params: Any) -> Any:

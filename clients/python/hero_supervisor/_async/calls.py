@@ -10,6 +10,7 @@ from typing import Any, Optional
 
 from .. import _rpc
 from .._job_wait import JobWait
+from ..endpoints import Endpoint
 from ..errors import HeroError, JobFailed
 from .streams import sleep
 from .transport import AsyncTransport, Call, Result, log
@@ -78,19 +79,28 @@ class AsyncCalls:
 
         :param seconds: the timeout; `None` for no limit.
         """
-        wait = JobWait(method, job_id, len(self._transport.endpoints))
+        count = len(self._transport.endpoints)
+        wait = JobWait(method, job_id, count)
         deadline = None if seconds is None else time.monotonic() + seconds
+        # Silence shows only when a poll is overdue, so polls start short if another endpoint could have the result.
+        alternatives = count - 1 if method == "job.result" else 0
+        poll = 1 if alternatives else LONGEST_WAIT
+        silent: dict[Endpoint, float] = {}
         while True:
             start = time.monotonic()
-            rest = LONGEST_WAIT if deadline is None else min(max(math.ceil(deadline - start), 0), LONGEST_WAIT)
+            rest = poll if deadline is None else min(max(math.ceil(deadline - start), 0), poll)
+            poll = min(2 * poll, LONGEST_WAIT)
             asked = {**(params if wait.method == method else {"job_id": job_id}), "wait_seconds": rest}
-            call = Call(wait.method, asked, wait.method == "job.result", rest, raises_on_loss=True)
+            call = Call(wait.method, asked, wait.method == "job.result", rest, raises_on_loss=True, silent=silent)
             try:
                 result = (await self._transport.send(call)).value
                 break
             except HeroError as error:
                 if deadline is not None and time.monotonic() >= deadline:
-                    raise
+                    if not alternatives or not _rpc.is_loss(error):
+                        raise
+                    alternatives -= 1  # The job may have ended in time.
+                    continue
                 pause = wait.after(error, time.monotonic() - start)
             if pause:
                 await sleep(pause)

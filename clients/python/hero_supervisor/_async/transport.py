@@ -11,7 +11,7 @@ from typing import Any, Optional
 
 from .. import _http, _rpc, _sockets
 from ..endpoints import Endpoint
-from ..errors import CannotConnect, ConnectionLost, HeroError, InvalidAnswer, TimedOut, Unavailable
+from ..errors import CannotConnect, ConnectionLost, HeroError, InvalidAnswer, RPCError, TimedOut, Unavailable
 from .streams import Stream
 
 log = logging.getLogger("hero_supervisor")
@@ -21,6 +21,9 @@ _MAX_IDLE_SECONDS = 30.0
 
 #: How many seconds to wait for `100 Continue` before sending a large body anyway.
 _CONTINUE_TIMEOUT = 2.0
+
+#: For how many seconds a wait avoids an endpoint that has timed out, as long as another one responds.
+_AVOID_SECONDS = 60.0
 
 
 @dataclass(frozen=True)
@@ -37,6 +40,8 @@ class Call:
     raises_on_loss: bool = False
     #: Whether `params` lists the parameters of several calls.
     is_batch: bool = False
+    #: Until when to avoid each silent endpoint. The calls of one wait share it, and the transport fills it.
+    silent: Optional[dict[Endpoint, float]] = None
 
 
 @dataclass(frozen=True)
@@ -70,31 +75,35 @@ class AsyncTransport:
     async def send(self, call: Call) -> Result:
         count = len(self.endpoints)
         first = self._preferred
+        untried = [*range(first, count), *range(first)]
         failure: Optional[HeroError] = None
-        for step in range(count):
-            number = (first + step) % count
-            following = (number + 1) % count
+        while True:
+            number = untried.pop(0)
             endpoint = self.endpoints[number]
-            is_last = step + 1 == count
             try:
-                result = await self._ask(endpoint, call, is_last)
+                result = await self._ask(endpoint, call, is_last=not untried)
             except HeroError as error:
                 is_down = _rpc.is_loss(error) or isinstance(error, (CannotConnect, Unavailable))
-                self._preferred = following if is_down else number
+                self._preferred = (number + 1) % count if is_down else number
                 failure = _more_informative(failure, error)
                 is_over = call.deadline is not None and time.monotonic() >= call.deadline
+                was_silent = isinstance(error, TimedOut) or isinstance(error.__cause__, TimeoutError)
+                if was_silent and call.silent is not None:
+                    call.silent[endpoint] = time.monotonic() + _AVOID_SECONDS
                 if call.raises_on_loss and _rpc.is_loss(error):
                     raise
-                if is_last or is_over or not _rpc.can_fail_over(error, call.repeatable):
+                if call.silent and isinstance(error, RPCError):
+                    untried = [n for n in untried if call.silent.get(self.endpoints[n], 0) <= time.monotonic()]
+                    self._preferred = number
+                if not untried or is_over or not _rpc.can_fail_over(error, call.repeatable):
                     raise failure from None
                 if endpoint not in self._failing:
-                    log.warning("%s; failing over to %s", error, self.endpoints[following])
+                    log.warning("%s; failing over to %s", error, self.endpoints[untried[0]])
                 self._failing.add(endpoint)
             else:
                 self._preferred = number
                 self._failing.discard(endpoint)
                 return result
-        raise AssertionError("a client has an endpoint")
 
     async def _ask(self, endpoint: Endpoint, call: Call, is_last: bool) -> Result:
         # The last endpoint gets longer, because nodes wait up to ten seconds for each other. A call that cannot be
