@@ -39,6 +39,7 @@ class Execution:
     """One call of an executor."""
 
     wants_next = False
+    needs_task = True
 
     def __init__(self, executor: Callable[[LeasedJob], object], threads: Threads) -> None:
         self._cancellation = _Cancellation()

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import json
 import os
+import select
 import signal
 import socket
 import subprocess
@@ -53,7 +54,9 @@ class TaskProcess(asyncio.BufferedProtocol):
         self._cpu_seconds = 0.0
         self.is_usable = True
         self.tasks_run = 0
+        self._readable = select.poll()
         for name, pipe in self._pipes.items():
+            self._readable.register(pipe, select.POLLIN)
             os.set_blocking(pipe.fileno(), False)
             self._watch(name)
         threading.Thread(target=self._wait_for_exit, daemon=True).start()
@@ -99,7 +102,7 @@ class TaskProcess(asyncio.BufferedProtocol):
         self._loop.call_later(_GRACE_SECONDS, self._signal, signal.SIGKILL)
 
     def _respond(self, outcome: Outcome) -> None:
-        for name in self._pipes:
+        for name in self._pipes if self._readable.poll(0) else ():
             for _ in range(_PIPE_BYTES // _READ_BYTES):
                 if self._read(name) < _READ_BYTES:
                     break

@@ -103,6 +103,8 @@ class TaskWorker(Worker):
 class _TaskExecution:
     """One call of a task. See `worker._Execution`."""
 
+    needs_task = False
+
     def __init__(self, worker: TaskWorker) -> None:
         self._worker = worker
         #: Held while the task runs, and afterwards if it must be replaced.

@@ -35,6 +35,8 @@ _FETCH_SECONDS = 5
 _MAX_FETCH = 100
 #: The delay between retries, in seconds.
 _PAUSE = 1.0
+#: The time between uploads of a running job's output.
+_UPLOAD_SECONDS = 1.0
 #: The optional job fields that this worker handles. Nodes offer it no job that needs others.
 _FEATURES = ["args", "files", "secrets"]
 
@@ -46,6 +48,8 @@ class _Execution(Protocol):
     is_cancelled: bool
     #: Whether the report should also lease the slot's next job.
     wants_next: bool
+    #: Whether the code can see or cancel the current asyncio task, and so needs one of its own.
+    needs_task: bool
 
     async def run(self, job: LeasedJob) -> Optional[_outcome.Outcome]:
         """Returns the outcome, or `None` if the job should go back to its queue."""
@@ -287,6 +291,8 @@ class _Work:
         self._lease = _Lease(item["lease"], item["lease_seconds"], since)
         self._is_lost = False
         self._is_reporting = False
+        self._renewer: Optional[asyncio.Task[None]] = None
+        self._uploader: Optional[asyncio.Task[None]] = None
 
     async def run(self) -> Optional[tuple[Mapping[str, Any], float]]:
         """Returns the job that was leased with the report, if any, and when it was requested."""
@@ -294,33 +300,44 @@ class _Work:
             await self._renew()  # The fetch took so long that the lease may have expired.
         job = self.job
         has_files = job.stdin or job.inputs or job.artifacts or job.input_from
-        function = asyncio.ensure_future(self._run_in_workspace() if has_files else self._execution.run(job))
-        # Most jobs end before their first renewal, and a timer costs less than a task.
-        renewers: list[asyncio.Task[None]] = []
-        timer = asyncio.get_running_loop().call_later(
-            self._lease.time_to_renewal, lambda: renewers.append(asyncio.ensure_future(self._keep_renewing()))
-        )
+        loop = asyncio.get_running_loop()
+        ended: asyncio.Future[None] = loop.create_future()
+        # Most jobs end before their first upload or renewal, and a timer costs less than tasks.
+        timer = loop.call_later(min(self._lease.time_to_renewal, _UPLOAD_SECONDS), self._start_upkeep, ended)
         try:
-            try:
-                await self._stream_output(function)
-                outcome = function.result()
-            except asyncio.CancelledError:
-                # The program is cancelling every task of its loop, as `asyncio.run` does when it ends.
-                self.interrupt()
-                await asyncio.wait([function])
-                outcome = None if function.cancelled() else function.result()
-                if outcome and "success" not in outcome:
-                    outcome = None
+            running = self._run_in_workspace() if has_files else self._execution.run(job)
+            outcome = await (self._in_task(running) if self._execution.needs_task else running)
+            ended.set_result(None)
+            if self._uploader:
+                with contextlib.suppress(asyncio.CancelledError):  # The outcome must still be reported.
+                    await self._uploader
             self._output.close()
             while await self._send_output():
                 pass
             await self._report(outcome)
         finally:
             timer.cancel()
-            for renewer in renewers:
-                await _cancel(renewer)
+            for task in self._renewer, self._uploader:
+                if task:
+                    await _cancel(task)
             await self._execution.close()
         return self._following
+
+    def _start_upkeep(self, ended: asyncio.Future[None]) -> None:
+        self._renewer = asyncio.ensure_future(self._keep_renewing())
+        self._uploader = asyncio.ensure_future(self._stream_output(ended))
+
+    async def _in_task(self, running: Awaitable[Optional[_outcome.Outcome]]) -> Optional[_outcome.Outcome]:
+        function = asyncio.ensure_future(running)
+        try:
+            await asyncio.wait([function])
+            return function.result()
+        except asyncio.CancelledError:
+            # The program is cancelling every task of its loop, as `asyncio.run` does when it ends.
+            self.interrupt()
+            await asyncio.wait([function])
+            outcome = None if function.cancelled() else function.result()
+            return outcome if outcome and "success" in outcome else None
 
     async def _run_in_workspace(self) -> Optional[_outcome.Outcome]:
         workspace, outcome = None, None
@@ -361,12 +378,12 @@ class _Work:
             await asyncio.sleep(max(self._lease.time_to_renewal, 0))
             await self._renew()
 
-    async def _stream_output(self, function: asyncio.Future[Any]) -> None:
-        """Uploads output every second until the function has ended."""
-        while not function.done():
-            await asyncio.wait([function], timeout=1)
+    async def _stream_output(self, ended: asyncio.Future[None]) -> None:
+        """Uploads output regularly until the function has ended."""
+        while not ended.done():
             while await self._send_output() and self._output.has_backlog:
                 pass
+            await asyncio.wait([ended], timeout=_UPLOAD_SECONDS)
 
     async def _send_output(self) -> bool:
         """Uploads the next chunk of output. Returns whether there was one to upload."""
