@@ -23,7 +23,7 @@ class Ended(Exception):
     """The connection ended before the answer did."""
 
 
-@dataclass(frozen=True)
+@dataclass
 class Answer:
     status: int
     body: bytes
@@ -43,18 +43,12 @@ def request_head(endpoint: Endpoint, key: Optional[str], length: int) -> bytes:
 
     :param length: the size of the body in bytes.
     """
-    head = [
-        f"POST {endpoint.path} HTTP/1.1",
-        f"Host: {endpoint.authority}",
-        "Content-Type: application/json",
-        f"Content-Length: {length}",
-        "Accept: application/json",
-    ]
-    if key:
-        head.append(f"Authorization: Bearer {key}")
-    if expects_continue(length):
-        head.append("Expect: 100-continue")
-    return "\r\n".join([*head, "", ""]).encode()
+    authorization = f"Authorization: Bearer {key}\r\n" if key else ""
+    expectation = "Expect: 100-continue\r\n" if expects_continue(length) else ""
+    return (
+        f"POST {endpoint.path} HTTP/1.1\r\nHost: {endpoint.authority}\r\nContent-Type: application/json\r\n"
+        f"Content-Length: {length}\r\nAccept: application/json\r\n{authorization}{expectation}\r\n"
+    ).encode()
 
 
 def expects_continue(length: int) -> bool:
@@ -98,8 +92,8 @@ class AnswerParser:
                 raise Malformed("not HTTP/1.x")
             status = int(rest[:3])
             fields: dict[str, str] = {}
-            while line := (yield from self._line()):
-                name, _, value = line.decode("latin-1").partition(":")
+            for line in (yield from self._fields()):
+                name, _, value = line.partition(":")
                 name, value = name.lower(), value.strip()
                 # The same field again continues the list (RFC 9110, section 5.3).
                 fields[name] = f"{fields[name]}, {value}" if name in fields else value
@@ -113,9 +107,21 @@ class AnswerParser:
             body = yield from self._exactly(_number(fields["content-length"].encode(), 10))
         else:
             body, keeps_alive = (yield from self._rest()), False
-        names = [name.strip() for name in fields.get("hero-unreachable", "").split(",")]
+        names = fields.get("hero-unreachable")
+        unreachable = tuple(unquote(name.strip()) for name in names.split(",") if name.strip()) if names else ()
         # Unexpected bytes after the response make the connection unsafe to reuse.
-        return Answer(status, body, keeps_alive and not self._buffer, tuple(unquote(name) for name in names if name))
+        return Answer(status, body, keeps_alive and not self._buffer, unreachable)
+
+    def _fields(self) -> Generator[None, bytes, list[str]]:
+        block, end, _ = self._buffer.partition(b"\r\n\r\n")
+        lines = block.decode("latin-1").split("\n")
+        if end and "" not in lines and "\r" not in lines:  # They usually arrive together.
+            del self._buffer[: len(block) + len(end)]
+            return lines
+        lines = []
+        while line := (yield from self._line()):
+            lines.append(line.decode("latin-1"))
+        return lines
 
     def _line(self) -> _Read:
         while (end := self._buffer.find(b"\n")) < 0:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import itertools
 import json
-from collections.abc import Mapping
 from typing import Any, Optional
 
 from . import _http
@@ -49,6 +48,7 @@ ONCE_AND_WAITING = frozenset(
 )
 
 _ids = itertools.count(1)
+_encode = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
 
 
 def request(method: str, params: Any) -> tuple[int, bytes]:
@@ -57,7 +57,7 @@ def request(method: str, params: Any) -> tuple[int, bytes]:
     call = {"jsonrpc": "2.0", "id": number, "method": method}
     if params is not None:
         call["params"] = params
-    return number, json.dumps(call, ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode()
+    return number, _encode(call).encode()
 
 
 def batch_request(method: str, calls: list[Any]) -> bytes:
@@ -78,7 +78,7 @@ def waiting_time(method: str, params: Any) -> Optional[float]:
     """Returns how many seconds a node may hold the call; `None` if that is unlimited or the method is unknown."""
     if method not in REPEATABLE and method not in ONCE:
         return None
-    seconds = params.get("wait_seconds") if isinstance(params, Mapping) else None
+    seconds = params.get("wait_seconds") if isinstance(params, dict) else None
     return None if method in ("job.run", "job.result") and seconds is None else float(seconds or 0)
 
 
@@ -88,13 +88,13 @@ def result(answer: _http.Answer, number: int, endpoint: str) -> Any:
         body = json.loads(answer.body)
     except ValueError:
         body = None
-    if not isinstance(body, Mapping):
+    if not isinstance(body, dict):
         if answer.status != 200:
             line = answer.body[:200].decode("ascii", "replace").partition("\n")[0]
             raise HTTPError(endpoint, answer.status, line if line.isprintable() else "")
         raise InvalidAnswer(f"invalid response from {endpoint}: not a JSON object")
     error = body.get("error")
-    if isinstance(error, Mapping) and isinstance(error.get("code"), int):
+    if isinstance(error, dict) and isinstance(error.get("code"), int):
         raise rpc_error(error["code"], str(error.get("message", "no error message")), error.get("data"))
     if answer.status != 200:
         raise HTTPError(endpoint, answer.status, "")

@@ -147,5 +147,5 @@ def main() -> None:
     channel.sendall(json.dumps(meter.stop()).encode() + b"\n")
     for line in channel.makefile("rb"):
         meter.start()
-        outcome = _run(app, json.loads(line), loop)
+        outcome = _run(app, json.loads(line.decode()), loop)
         channel.sendall(json.dumps({**outcome, **meter.stop()}).encode() + b"\n")

@@ -90,7 +90,7 @@ class TaskProcess(asyncio.BufferedProtocol):
     def buffer_updated(self, nbytes: int) -> None:
         self._received += self._buffer[:nbytes]
         if self._received.endswith(b"\n") and self.is_usable:
-            outcome = json.loads(self._received)
+            outcome = json.loads(self._received.decode())
             self._received.clear()
             self._cpu_seconds = outcome.pop("total_cpu_seconds")
             self._respond(outcome)

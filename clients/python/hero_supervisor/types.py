@@ -120,8 +120,7 @@ class Job(_JobBase):
 
     def to_json(self) -> dict[str, Any]:
         """Returns the ten required fields, plus the optional ones that are set."""
-        data = {column.name: getattr(self, column.name) for column in fields(Job)}
-        given = {name: _plain(value) for name, value in data.items() if value is not None}
+        given = {name: _plain(value) for name in _readers(Job) if (value := getattr(self, name)) is not None}
         for name in "args", "inputs", "artifacts", "input_from", "secret_env":
             if not given.get(name):
                 given.pop(name, None)  # An empty field needs no support from the node.
@@ -130,6 +129,8 @@ class Job(_JobBase):
 
 def _plain(value: Any) -> Any:
     """Converts a value to a type that JSON can encode."""
+    if isinstance(value, str):
+        return value
     return list(value) if isinstance(value, (tuple, set, frozenset)) else write_time(value)
 
 

@@ -26,7 +26,7 @@ _CONTINUE_TIMEOUT = 2.0
 _AVOID_SECONDS = 60.0
 
 
-@dataclass(frozen=True)
+@dataclass
 class Call:
     method: str
     params: Any
@@ -44,7 +44,7 @@ class Call:
     silent: Optional[dict[Endpoint, float]] = None
 
 
-@dataclass(frozen=True)
+@dataclass
 class Result:
     value: Any
     #: The members that did not contribute to the result.
@@ -94,7 +94,7 @@ class AsyncTransport:
                     raise
                 if call.silent and isinstance(error, RPCError):
                     untried = [n for n in untried if call.silent.get(self.endpoints[n], 0) <= time.monotonic()]
-                    self._preferred = number
+                    self._preferred = untried[0] if is_down and untried else number
                 if not untried or is_over or not _rpc.can_fail_over(error, call.repeatable):
                     raise failure from None
                 if endpoint not in self._failing:
