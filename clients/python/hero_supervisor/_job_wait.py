@@ -23,14 +23,14 @@ _MAX_ROUNDS = 10
 class JobWait:
     """Decides the next request after each failure. It performs no network I/O."""
 
-    def __init__(self, method: str, job_id: str, endpoints: int) -> None:
+    def __init__(self, method: str, job_id: str, endpoints: int, was_submitted: bool = False) -> None:
         #: What to ask next, `job.run` or `job.result`.
         self.method = method
         self._job = job_id
         self._endpoints = endpoints
         self._creates = method == "job.run"
         #: Whether a node may have accepted the job. From then on, unavailability is retried instead of raised.
-        self._may_have_begun = False
+        self._may_have_begun = was_submitted
         #: Whether a node has reported the job. If it disappears later, it was deleted and must not run again.
         self._was_seen = False
         #: Why `job.run` was refused; raised if the job turns out not to exist.

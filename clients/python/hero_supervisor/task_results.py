@@ -35,7 +35,8 @@ class TaskResult(Generic[R]):
         :raise JobFailed: if it raised an exception, timed out or was stopped.
         :raise NotFinished: after `timeout` seconds. The task continues.
         """
-        return cast(R, json.loads(self._client.result(self.id, wait_seconds=timeout)))
+        text = self._client._calls.wait_for_job("job.result", {"job_id": self.id}, self.id, timeout, was_submitted=True)
+        return cast(R, json.loads(text))
 
     def status(self) -> str:
         return self._client.status(self.id).status

@@ -21,6 +21,7 @@ from hero_supervisor import (
     NotFinished,
     NotFound,
     OwnerUnreachable,
+    TaskResult,
     TimedOut,
     Unavailable,
 )
@@ -184,6 +185,12 @@ class WaitTests(unittest.TestCase):
                 with make([silent, silent], "", patience=60) as client, self.assertRaises(TimedOut):
                     client.result("j", wait_seconds=0)
                 self.assertEqual(waits, [60] * 4)
+
+    def test_a_task_is_waited_for_if_the_outage_began_first(self) -> None:
+        result = mock.Mock(side_effect=[Unavailable(-32009, "starting"), OwnerUnreachable(-32005, ""), {"success": "3"}])
+        with FakeNode({"job.result": result}) as node, CLIENTS["blocking"](node.endpoint, "", patience=60) as client:
+            with mock.patch("hero_supervisor._job_wait._PAUSE", 0):
+                self.assertEqual(TaskResult(client, "j").result(), 3)
 
     def test_a_job_that_nobody_has_is_run_again(self) -> None:
         def unknown(params: Any) -> Any:

@@ -74,13 +74,16 @@ class AsyncCalls:
                 has_warned = True
             await sleep(1)
 
-    async def wait_for_job(self, method: str, params: Mapping[str, Any], job_id: str, seconds: Optional[float]) -> str:
+    async def wait_for_job(
+        self, method: str, params: Mapping[str, Any], job_id: str, seconds: Optional[float], was_submitted: bool = False
+    ) -> str:
         """Calls `job.run` or `job.result`. If a node is lost, keeps waiting for the job by its ID.
 
         :param seconds: the timeout; `None` for no limit.
+        :param was_submitted: whether to wait through an outage that has already begun.
         """
         count = len(self._transport.endpoints)
-        wait = JobWait(method, job_id, count)
+        wait = JobWait(method, job_id, count, was_submitted)
         deadline = None if seconds is None else time.monotonic() + seconds
         # Silence shows only when a poll is overdue, so polls start short if another endpoint could have the result.
         alternatives = count - 1 if method == "job.result" else 0
