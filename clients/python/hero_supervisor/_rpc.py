@@ -65,13 +65,13 @@ def batch_request(method: str, calls: list[Any]) -> bytes:
     return json.dumps(batch).encode()
 
 
-def batch_results(answer: _http.Answer, count: int, endpoint: str) -> list[Any]:
-    """Returns the results in the order of the calls, with `None` for each that failed."""
+def batch_results(answer: _http.Answer, endpoint: str) -> dict[int, Any]:
+    """Returns the results of the calls that succeeded, by their position."""
     try:
-        results = {response["id"]: response.get("result") for response in json.loads(answer.body)}
+        responses = {response["id"]: response for response in json.loads(answer.body)}
     except (ValueError, TypeError, KeyError):
         raise InvalidAnswer(f"{endpoint} did not accept a batch") from None
-    return [results.get(index) for index in range(count)]
+    return {index: response["result"] for index, response in responses.items() if "result" in response}
 
 
 def waiting_time(method: str, params: Any) -> Optional[float]:

@@ -101,4 +101,4 @@ class TaskGroup(Generic[R]):
             results = self._client._calls.batch("job.result", params)
         except HeroError:
             return {}
-        return {call.id: found["success"] for call, found in zip(window, results) if found and "success" in found}
+        return {window[index].id: found["success"] for index, found in results.items() if "success" in found}

@@ -19,6 +19,7 @@ from ._execution import Execution
 from ._isolation import STOP_SIGNALS, Threads, detached_forks, run_loop
 from ._masking import Mask, SecretVariables
 from ._output import DEFAULT_LIMIT, Output
+from ._reports import Reports
 from ._workspace import Workspace
 from .errors import HeroError, HTTPError, InvalidParams, NotFound, OwnerUnreachable, RPCError, Unavailable, WrongState
 from .types import LeasedJob
@@ -35,6 +36,8 @@ _FETCH_SECONDS = 5
 _MAX_FETCH = 100
 #: The delay between retries, in seconds.
 _PAUSE = 1.0
+#: A job that arrived within this time may be about to end, so other reports wait briefly for its report.
+_RECENT_SECONDS = 0.01
 #: The time between uploads of a running job's output.
 _UPLOAD_SECONDS = 1.0
 #: The optional job fields that this worker handles. Nodes offer it no job that needs others.
@@ -105,6 +108,7 @@ class Worker:
         self._client = AsyncClient(endpoint, key, **options)
         self._executors: dict[str, Executor] = {}
         self._jobs: dict[asyncio.Task[None], _Work] = {}
+        self._reports = Reports(self._client, self._count_recent_jobs)
         self._is_stopping = False
         self._is_cancelling = False
 
@@ -203,10 +207,15 @@ class Worker:
             work = self._jobs[this] = self._work(*following, threads)
 
     def _work(self, item: Mapping[str, Any], since: float, threads: Threads) -> _Work:
-        work = _Work(self._client, item, since, self._execution(item["job"]["executor"], threads), self._next_request)
+        execution = self._execution(item["job"]["executor"], threads)
+        work = _Work(self._client, item, since, execution, self._next_request, self._reports)
         if self._is_stopping or self._is_cancelling:
             work.interrupt()
         return work
+
+    def _count_recent_jobs(self) -> int:
+        since = time.monotonic() - _RECENT_SECONDS
+        return sum(work.received > since for work in self._jobs.values())
 
     def _execution(self, executor: str, threads: Threads) -> _Execution:
         return Execution(self._executors[executor], threads)
@@ -274,7 +283,10 @@ class _Work:
         since: float,
         execution: _Execution,
         next_request: Callable[[], Mapping[str, Any]],
+        reports: Reports,
     ) -> None:
+        self.received = time.monotonic()
+        self._reports = reports
         secrets = item.get("secrets", {})
         self._output = Output(item.get("max_output_bytes", DEFAULT_LIMIT), Mask(secrets.values()))
         #: Nodes that send their cap also count the bytes of a chunk that they do not store.
@@ -437,8 +449,16 @@ class _Work:
                 await self._report(smaller)
 
     async def _finish(self, outcome: _outcome.Outcome) -> None:
-        extras = {**_outcome.usage(outcome), **(self._next_request() if self._execution.wants_next else {})}
+        usage = _outcome.usage(outcome)
+        extras = {**usage, **(self._next_request() if self._execution.wants_next and not self._following else {})}
         since = time.monotonic()
+        if not self._is_lost:
+            params = {"lease": self._lease.text, **outcome, **extras}
+            is_recorded, leased = await self._reports.finish(params, self.job.payload)
+            if leased:
+                self._following, extras = (leased[0], since), usage
+            if is_recorded:
+                return
         try:
             leased = await self._call("work.finish", {**outcome, **extras})
             if "next" in extras and leased:

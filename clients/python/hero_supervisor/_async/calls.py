@@ -56,9 +56,9 @@ class AsyncCalls:
             log.warning("the response to %s is incomplete; unreachable nodes: %s", method, ", ".join(result.unreachable))
         return result
 
-    async def batch(self, method: str, calls: list[Any]) -> list[Any]:
-        """Makes calls that do not wait in one request. The result of one that fails is `None`."""
-        return list((await self._transport.send(Call(method, calls, method in _rpc.REPEATABLE, is_batch=True))).value)
+    async def batch(self, method: str, calls: list[Any]) -> dict[int, Any]:
+        """Makes calls that do not wait in one request. Returns the results of those that succeed, by position."""
+        return dict((await self._transport.send(Call(method, calls, method in _rpc.REPEATABLE, is_batch=True))).value)
 
     async def follow(self, method: str, params: Mapping[str, Any]) -> Any:
         """Makes one long poll, retrying indefinitely while nodes are unavailable."""

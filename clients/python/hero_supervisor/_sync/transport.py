@@ -116,7 +116,7 @@ class Transport:
         if call.is_batch:
             body = _rpc.batch_request(call.method, call.params)
             answer = self._exchange(endpoint, body, idle_timeout, call.deadline)
-            return Result(_rpc.batch_results(answer, len(call.params), str(endpoint)), answer.unreachable)
+            return Result(_rpc.batch_results(answer, str(endpoint)), answer.unreachable)
         number, body = _rpc.request(call.method, call.params)
         answer = self._exchange(endpoint, body, idle_timeout, call.deadline)
         return Result(_rpc.result(answer, number, str(endpoint)), answer.unreachable)

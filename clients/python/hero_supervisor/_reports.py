@@ -1,0 +1,71 @@
+"""Reports tasks that end together in one request, so that they share a commit."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Mapping
+from typing import Any, Callable, Optional
+
+from ._async.client import AsyncClient
+from .errors import HeroError
+
+#: The longest that a report waits for others.
+_LINGER_SECONDS = 0.002
+#: In a larger pool, the other processes run tasks while a batch is committed.
+_MAX_REPORTS = 8
+#: Larger tasks are reported singly, to keep requests and responses within the node's limits.
+_MAX_CHARACTERS = 4096
+
+#: Whether the node has recorded an outcome, and the next job for its process, if any.
+_Receipt = tuple[bool, list[Any]]
+_Report = tuple[Mapping[str, Any], "asyncio.Future[_Receipt]"]
+
+
+class Reports:
+    """Batches `work.finish` calls. Like single calls, a batch leases at most one job for each process that it frees."""
+
+    def __init__(self, client: AsyncClient, expected: Callable[[], int]) -> None:
+        """:param expected: returns how many reports a batch should wait for."""
+        self._client, self._expected = client, expected
+        self._waiting: list[_Report] = []
+        self._timer: Optional[asyncio.TimerHandle] = None
+        self._senders: set[asyncio.Task[None]] = set()
+
+    async def finish(self, params: Mapping[str, Any], payload: str) -> _Receipt:
+        """If the outcome is not recorded, the caller makes the idempotent call itself, and handles its errors."""
+        if "next" not in params or "success" not in params or len(payload) + len(params["success"]) > _MAX_CHARACTERS:
+            return False, []
+        loop = asyncio.get_running_loop()
+        receipt: asyncio.Future[_Receipt] = loop.create_future()
+        self._waiting.append((params, receipt))
+        if len(self._waiting) >= min(self._expected(), _MAX_REPORTS):
+            await self._send(self._take())
+        elif not self._timer:
+            self._timer = loop.call_later(_LINGER_SECONDS, self._stop_waiting)
+        return await receipt
+
+    def _take(self) -> list[_Report]:
+        if self._timer:
+            self._timer.cancel()
+        reports, self._waiting, self._timer = self._waiting, [], None
+        return reports
+
+    def _stop_waiting(self) -> None:
+        sender = asyncio.ensure_future(self._send(self._take()))
+        self._senders.add(sender)
+        sender.add_done_callback(self._senders.discard)
+
+    async def _send(self, reports: list[_Report]) -> None:
+        results: dict[int, Any] = {}
+        try:
+            if len(reports) > 1:
+                calls = [dict(params) for params, _ in reports]
+                requests = [call.pop("next") for call in calls]
+                calls[-1]["next"] = {**requests[-1], "max": len(calls)}
+                with contextlib.suppress(HeroError):
+                    results = await self._client._calls.batch("work.finish", calls)
+        finally:
+            jobs = results.get(len(reports) - 1) or []
+            for index, (_, receipt) in enumerate(reports):
+                receipt.set_result((index in results, jobs[index : index + 1]))

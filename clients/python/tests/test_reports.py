@@ -1,0 +1,49 @@
+"""Batched reports, against a real node."""
+
+import asyncio
+import unittest
+
+from cluster import Cluster
+
+from hero_supervisor import AsyncClient, Job
+from hero_supervisor._reports import Reports
+
+
+class ReportTests(unittest.IsolatedAsyncioTestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = Cluster(1, api={"max_batch": 2})
+        cls.addClassCleanup(cls.cluster.stop)
+
+    async def asyncSetUp(self):
+        self.client = AsyncClient(self.cluster.endpoints, self.cluster.key, patience=60)
+        self.addAsyncCleanup(self.client.close)
+        runner = self._testMethodName
+        await self.client.register_runner(runner)
+        await self.client.update_runner(runner, workers="remote", concurrency=10)
+        self.jobs = [Job(runner, str(number), "task") for number in range(6)]
+        await self.client.submit_many(self.jobs)
+        self.request = {"runner": runner, "worker": "w", "executors": ["task"]}
+        fetch = {**self.request, "max": 1, "wait_seconds": 30}
+        self.leases = [(await self.client.call("work.fetch", fetch))[0]["lease"] for _ in range(3)]
+
+    async def report(self, count, expected):
+        reports = Reports(self.client, lambda: expected)
+        calls = [{"lease": lease, "success": lease, "next": self.request} for lease in self.leases[:count]]
+        receipts = await asyncio.gather(*(reports.finish(call, "") for call in calls))
+        return [(is_recorded, [item["job"]["payload"] for item in leased]) for is_recorded, leased in receipts]
+
+    async def test_each_report_leases_one_job_in_order(self):
+        self.assertEqual(await self.report(2, expected=2), [(True, ["3"]), (True, ["4"])])
+        self.assertEqual([await self.client.result(job.id) for job in self.jobs[:2]], self.leases[:2])
+        self.assertEqual((await self.client.status(self.jobs[5].id)).status, "queued")
+
+    async def test_a_long_task_holds_nothing_back(self):
+        self.assertEqual(await self.report(2, expected=3), [(True, ["3"]), (True, ["4"])])
+
+    async def test_an_ended_lease_affects_only_its_report(self):
+        await self.client.call("work.finish", {"lease": self.leases[0], "error": "ended"})
+        self.assertEqual(await self.report(2, expected=2), [(False, ["3"]), (True, ["4"])])
+
+    async def test_a_rejected_batch_is_left_to_single_calls(self):
+        self.assertEqual(await self.report(3, expected=3), [(False, [])] * 3)
