@@ -84,13 +84,29 @@ extension SupervisorAPI {
     ]
   }
 
-  /// Encodes leased jobs for their worker. One whose secrets are unavailable fails instead.
+  /// Encodes leased jobs for their worker, and requeues those that the response has no room for. A job fails if its
+  /// secrets are unavailable or no response could hold it.
   private func deliver(_ jobs: [LeasedJob]) async -> JSON {
     var items: [JSON] = []
-    for job in jobs {
-      do throws(SecretUnavailable) { items.append(try encode(job)) } catch {
-        // If this fails too, the lease expires.
+    // The rest is for the envelope, and for the reports of the same batch.
+    var room = maximumResponseBytes - maximumResponseBytes / 8
+    // If a call to the registry fails here, the lease expires.
+    for (index, job) in jobs.enumerated() {
+      let item: JSON
+      do throws(SecretUnavailable) { item = try encode(job) } catch {
         try? await registry.abort(job.lease, error.reason)
+        continue
+      }
+      let bytes = item.text.utf8.count
+      if bytes > maximumResponseBytes {
+        let limit = "api.max_response_bytes (\(maximumResponseBytes))"
+        try? await registry.abort(job.lease, "cannot send the job to a worker: its \(bytes) bytes exceed \(limit)")
+      } else if bytes <= room || items.isEmpty {
+        room -= bytes
+        items.append(item)
+      } else {
+        for job in jobs[index...] { try? await registry.giveBack(job.lease) }
+        break
       }
     }
     return .array(items)
