@@ -159,11 +159,16 @@ def test_background_commands_of_a_crontab_finish(node):
 @yearly (sleep 1 &)
 SHELL=/bin/bash
 @yearly sleep 0.2 && echo late & true
+@yearly echo 'late&(&)' | cut -d'&' -f1
+@yearly (sleep 1 & true)
+@yearly sleep 1 & exec true
+@yearly sh -c 'sleep 1 &'
 """)
     done = node.cli("schedule", "import-crontab", "table", "--name", "bg", "--time-zone", "UTC", check=False)
-    assert "line 3: a job kills the background processes" in done.stderr
+    refused = [number for number in range(10) if f"line {number}: a job kills the background" in done.stderr]
+    assert refused == [3, 7, 8, 9]
     apply(node, done.stdout)
-    for name in ["bg-sleep", "bg-sleep-2"]:
+    for name in ["bg-sleep", "bg-sleep-2", "bg-echo"]:
         assert node.call("job.result", job_id=node.call("schedule.trigger", name=name)) == {"success": "late\n"}
 
 

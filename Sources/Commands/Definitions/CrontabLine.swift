@@ -75,14 +75,17 @@ enum CrontabLine {
   }
 
   /// Cron lets background processes run on, but a job kills them when its shell exits. For dash, `command &>FILE` starts
-  /// one too. Waiting does no harm if the `&` is quoted, so the line need not be parsed.
+  /// one too. The trap that waits for them does not reach into another shell, and does not survive `exec`.
   private static func awaitingBackground(_ line: String, shell: String) throws(Unconvertible) -> String {
-    let rest = ["&&", ">&", "<&", "|&"].reduce(line) { $0.replacing($1, with: "") }
+    let rest = ["&&", ">&", "<&", "|&"].reduce(line) { $0.replacing($1, with: " ") }
     guard rest.contains("&") else { return line }
+    let refusal = Unconvertible(reason: "a job kills the background processes that it leaves; remove the &")
+    if rest.contains(/sh +-\w*c +['"].*& *['"]/) { throw refusal }
+    let unquoted = rest.replacing(/\\.|'[^']*'|"(?:\\.|[^"\\])*"/, with: "x")
+    guard unquoted.contains("&") else { return line }
     let isBourne = ["sh", "ash", "dash", "bash", "ksh", "zsh"].contains(shell.split(separator: "/").last ?? "")
-    let compact = rest.filter { !$0.isWhitespace }
-    guard isBourne, !["&)", "&'", "&\"", "&disown"].contains(where: { compact.contains($0) }) else {
-      throw Unconvertible(reason: "a job kills the background processes that it leaves; remove the &")
+    guard isBourne, !unquoted.contains(/&(?!>|.*\bwait\b)(?:[^(]*\)|(?:.*;)? *(?:exec|disown)\b)/) else {
+      throw refusal
     }
     return "trap wait EXIT; " + line
   }
