@@ -89,7 +89,8 @@ extension SupervisorAPI {
   private func deliver(_ jobs: [LeasedJob]) async -> JSON {
     var items: [JSON] = []
     // The rest is for the envelope, and for the reports of the same batch.
-    var room = maximumResponseBytes - maximumResponseBytes / 8
+    let capacity = maximumResponseBytes - min(1024, maximumResponseBytes / 8)
+    var room = capacity
     // If a call to the registry fails here, the lease expires.
     for (index, job) in jobs.enumerated() {
       let item: JSON
@@ -98,11 +99,11 @@ extension SupervisorAPI {
         continue
       }
       let bytes = item.text.utf8.count
-      if bytes > maximumResponseBytes {
+      if bytes > capacity {
         let limit = "api.max_response_bytes (\(maximumResponseBytes))"
-        try? await registry.abort(job.lease, "cannot send the job to a worker: its \(bytes) bytes exceed \(limit)")
-      } else if bytes <= room || items.isEmpty {
-        room -= bytes
+        try? await registry.abort(job.lease, "cannot send the job to a worker: \(bytes) bytes do not fit \(limit)")
+      } else if bytes <= room {
+        room -= bytes + 1
         items.append(item)
       } else {
         for job in jobs[index...] { try? await registry.giveBack(job.lease) }

@@ -22,6 +22,8 @@ extension RunnerRegistry {
       } catch .runnerNotFound(request.runner) where isKnown(request.runner) && ContinuousClock.now < deadline {
         // The runner changed owner while the worker waited.
         guard await view.change(within: .milliseconds(100)) else { throw .runnerNotFound(request.runner) }
+      } catch {
+        throw router.forClient(error)
       }
     }
   }
