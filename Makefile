@@ -70,20 +70,22 @@ format:  ## Format the sources
 	@scripts/deps black
 	$(BLACK) $(PYTHON_SOURCES)
 
+BENCH = $(if $(AGAINST),--against $(AGAINST)) $(if $(ROUNDS),--rounds $(ROUNDS))
+
 bench: deps  ## Benchmark one node (about 12 minutes; AGAINST=binary compares two builds)
-	@Benchmarks/run $(if $(AGAINST),--against $(AGAINST))
+	@Benchmarks/run $(BENCH)
 
 bench-cluster: deps  ## Benchmark forwarding, idle cost and failover (about 11 minutes)
-	@Benchmarks/cluster $(if $(AGAINST),--against $(AGAINST))
+	@Benchmarks/cluster $(BENCH)
 
 bench-store: deps  ## Benchmark the stores and other job queues (about 25 minutes)
-	@Benchmarks/store $(if $(AGAINST),--against $(AGAINST))
+	@Benchmarks/store $(BENCH)
 
 bench-all: deps  ## Run all benchmarks and save results in .build/benchmarks (about 45 minutes)
 	@failed=; \
-	Benchmarks/run --record calls lag profile || failed="$$failed run"; \
-	Benchmarks/cluster --record || failed="$$failed cluster"; \
-	Benchmarks/store --record || failed="$$failed store"; \
+	Benchmarks/run --record $(BENCH) calls lag profile || failed="$$failed run"; \
+	Benchmarks/cluster --record $(BENCH) || failed="$$failed cluster"; \
+	Benchmarks/store --record $(BENCH) || failed="$$failed store"; \
 	[ -z "$$failed" ] || { echo "failed benchmarks:$$failed" >&2; exit 1; }
 
 python:  ## Build the Python client's wheel in .build/python
