@@ -163,10 +163,12 @@ SHELL=/bin/bash
 @yearly (sleep 1 & true)
 @yearly sleep 1 & exec true
 @yearly sh -c 'sleep 1 &'
+@yearly flock lock -c 'sleep 1 &'
+@yearly su -c 'sleep 1 &' nobody
 """)
     done = node.cli("schedule", "import-crontab", "table", "--name", "bg", "--time-zone", "UTC", check=False)
-    refused = [number for number in range(10) if f"line {number}: a job kills the background" in done.stderr]
-    assert refused == [3, 7, 8, 9]
+    refused = [number for number in range(12) if f"line {number}: a job kills the background" in done.stderr]
+    assert refused == [3, 7, 8, 9, 10, 11]
     apply(node, done.stdout)
     for name in ["bg-sleep", "bg-sleep-2", "bg-echo"]:
         assert node.call("job.result", job_id=node.call("schedule.trigger", name=name)) == {"success": "late\n"}

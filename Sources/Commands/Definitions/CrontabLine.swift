@@ -80,7 +80,7 @@ enum CrontabLine {
     let rest = ["&&", ">&", "<&", "|&"].reduce(line) { $0.replacing($1, with: " ") }
     guard rest.contains("&") else { return line }
     let refusal = Unconvertible(reason: "a job kills the background processes that it leaves; remove the &")
-    if rest.contains(/sh +-\w*c +['"].*& *['"]/) { throw refusal }
+    if rest.contains(/(?:(?:sh|su|runuser|flock) .*-\w*c|eval) +['"].*& *['"]/) { throw refusal }
     let unquoted = rest.replacing(/\\.|'[^']*'|"(?:\\.|[^"\\])*"/, with: "x")
     guard unquoted.contains("&") else { return line }
     let isBourne = ["sh", "ash", "dash", "bash", "ksh", "zsh"].contains(shell.split(separator: "/").last ?? "")
