@@ -141,7 +141,7 @@ actor HTTPConnection: ServedConnection {
 
   private func noteHangUp() {
     hasHungUp = true
-    transport.hangUp.resolve(())
+    transport.hangUp.note()
     if writer.isHandling { transport.armHalfCloseTimeout() }
   }
 

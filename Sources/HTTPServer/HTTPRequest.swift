@@ -22,8 +22,8 @@ public final class HTTPRequest: Sendable {
   /// The budget share in which the handler reserves memory before building its response. The server releases it once
   /// the response is sent. `nil` outside a server.
   public let capacity: BudgetShare?
-  /// Resolves when the client closes or half-closes its connection; `nil` outside a server.
-  package let hangUp: Promise<Void>?
+  /// Reports when the client closes or half-closes its connection; `nil` outside a server.
+  package let hangUp: HangUp?
 
   /// Creates a request; `client` defaults to `peer`.
   public convenience init(
@@ -37,7 +37,7 @@ public final class HTTPRequest: Sendable {
 
   init(
     method: HTTPMethod, target: String, headers: HTTPHeaders, body: [UInt8], peer: HTTPPeer, client: HTTPPeer?,
-    origin: RequestOrigin, capacity: BudgetShare?, hangUp: Promise<Void>?
+    origin: RequestOrigin, capacity: BudgetShare?, hangUp: HangUp?
   ) {
     self.hangUp = hangUp
     self.method = method

@@ -3,8 +3,7 @@ import EventLoop
 /// A client's stream with its timeouts and counters: what HTTP and WebSocket connections have in common.
 final class Transport {
   let stream: any DuplexStream
-  /// Resolves when the client closes or half-closes the connection.
-  let hangUp: Promise<Void>
+  let hangUp: HangUp
   var counters = ConnectionCounters()
   private let setup: ConnectionSetup
   private var deadlines = ConnectionDeadlines()
@@ -13,7 +12,7 @@ final class Transport {
   init(_ stream: any DuplexStream, setup: ConnectionSetup) {
     self.stream = stream
     self.setup = setup
-    hangUp = Promise(on: setup.loop)
+    hangUp = HangUp(on: setup.loop)
   }
 
   func write(_ bytes: [UInt8]) {

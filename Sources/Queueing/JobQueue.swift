@@ -292,11 +292,13 @@ public actor JobQueue {
 
   // MARK: Remote workers
 
-  /// Waits for jobs that a remote worker can lease.
+  /// Waits for jobs that a remote worker can lease, unless it hangs up.
   /// - Returns: the jobs dequeued for it, or none on timeout; `nil` if the runner is gone or the queue is closed.
-  package func fetch(_ request: WorkRequest) async -> [Backlog.Ticket]? {
+  package func fetch(_ request: WorkRequest, until hangUp: HangUp?) async
+    -> (tickets: [Backlog.Ticket], hasWaited: Bool)?
+  {
     let deadline = ContinuousClock.now + .milliseconds(request.waitMilliseconds)
-    let signal = ChangeSignal(on: loop)
+    let signal = hangUp?.changes ?? ChangeSignal(on: loop)
     lastFetchNumber += 1
     let number = lastFetchNumber
     fetches[number] = Fetch(
@@ -307,14 +309,16 @@ public actor JobQueue {
         number: number, runner: request.runner, executors: request.executors, capacity: request.limit,
         features: request.features))
     pump()
+    var hasWaited = false
     while fetches[number]!.tickets.isEmpty, !isClosed, runners[request.runner] != nil, !Task.isCancelled {
       let rest = ContinuousClock.now.duration(to: deadline)
-      guard rest > .zero else { break }
+      guard rest > .zero, hangUp?.hasHappened != true else { break }
+      hasWaited = true
       await signal.wait(after: signal.count, atMost: rest)
     }
     backlog.removeFetcher(number)
     let tickets = fetches.removeValue(forKey: number)!.tickets
-    return tickets.isEmpty && (isClosed || runners[request.runner] == nil) ? nil : tickets
+    return tickets.isEmpty && (isClosed || runners[request.runner] == nil) ? nil : (tickets, hasWaited)
   }
 
   /// Returns an upper bound on the jobs that a runner could start now.

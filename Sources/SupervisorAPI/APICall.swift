@@ -21,8 +21,8 @@ public final class APICall: Sendable {
   let subscriptions: Subscriptions.Opener?
   /// The request's trace context, inherited by the jobs that it creates.
   let trace: TraceContext?
-  /// Resolves when an HTTP client closes or half-closes its connection. A closed WebSocket cancels its calls instead.
-  let hangUp: Promise<Void>?
+  /// Reports when an HTTP client closes or half-closes its connection. A closed WebSocket cancels its calls instead.
+  let hangUp: HangUp?
 
   private struct Notes {
     var unreachable: Set<NodeName> = []

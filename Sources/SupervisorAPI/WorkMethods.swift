@@ -12,21 +12,22 @@ extension SupervisorAPI {
 
   var workMethods: [String: Method<APICall>] {
     [
-      "work.fetch": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
+      "work.fetch": Method<APICall>(parameters: ["params"], tooBigHint: "fetch fewer jobs") {
+        (params, call, bytes) async throws(JSONRPCError) in
         let grant = try authenticator.require(
           .working, params, call,
           fields: ["secret", "runner", "worker", "executors", "features", "max", "wait_seconds"])
         let request = try params.workRequest()
         try grant.require(request.runner)
         let jobs = try await mapErrors { () async throws(SupervisorError) in
-          try await fetch(request, until: call.hangUp)
+          try await registry.fetch(request, until: call.hangUp)
         }
         // The key may have been revoked or have expired during the long poll. If so, return the jobs to their queue.
         do throws(JSONRPCError) { try authenticator.recheck(params, call) } catch {
           for job in jobs { try? await registry.giveBack(job.lease) }
           throw error
         }
-        return await deliver(jobs)
+        await deliver(jobs, into: &bytes)
       },
       "work.renew": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.require(.working, params, call, fields: ["secret", "leases"])
@@ -49,7 +50,8 @@ extension SupervisorAPI {
         }
         return .bool(isKept)
       },
-      "work.finish": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
+      "work.finish": Method<APICall>(parameters: ["params"], tooBigHint: "fetch fewer jobs") {
+        (params, call, bytes) async throws(JSONRPCError) in
         let grant = try authenticator.require(
           .working, params, call,
           fields: [
@@ -62,15 +64,15 @@ extension SupervisorAPI {
           try next.refuseOthers(than: ["runner", "worker", "executors", "features", "max"])
           let request = try next.workRequest()
           try grant.require(request.runner)
-          return await deliver(
-            try await mapErrors { () async throws(SupervisorError) in
-              try await registry.finish(lease, outcome, usage: usage, fetching: request)
-            })
+          let jobs = try await mapErrors { () async throws(SupervisorError) in
+            try await registry.finish(lease, outcome, usage: usage, fetching: request)
+          }
+          return await deliver(jobs, into: &bytes)
         }
         try await mapErrors { () async throws(SupervisorError) in
           try await registry.finish(lease, outcome, usage: usage)
         }
-        return .null
+        JSON.null.write(into: &bytes)
       },
       "work.release": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.require(.working, params, call, fields: ["secret", "lease", "started"])
@@ -86,11 +88,11 @@ extension SupervisorAPI {
 
   /// Encodes leased jobs for their worker, and requeues those that the response has no room for. A job fails if its
   /// secrets are unavailable or no response could hold it.
-  private func deliver(_ jobs: [LeasedJob]) async -> JSON {
-    var items: [JSON] = []
+  private func deliver(_ jobs: [LeasedJob], into bytes: inout [UInt8]) async {
     // The rest is for the envelope, and for the reports of the same batch.
     let capacity = maximumResponseBytes - min(1024, maximumResponseBytes / 8)
-    var room = capacity
+    bytes.append(UInt8(ascii: "["))
+    let start = bytes.count
     // If a call to the registry fails here, the lease expires.
     for (index, job) in jobs.enumerated() {
       let item: JSON
@@ -98,19 +100,21 @@ extension SupervisorAPI {
         try? await registry.abort(job.lease, error.reason)
         continue
       }
-      let bytes = item.text.utf8.count
-      if bytes > capacity {
-        let limit = "api.max_response_bytes (\(maximumResponseBytes))"
-        try? await registry.abort(job.lease, "cannot send the job to a worker: \(bytes) bytes do not fit \(limit)")
-      } else if bytes <= room {
-        room -= bytes + 1
-        items.append(item)
-      } else {
+      let previousEnd = bytes.count
+      if previousEnd > start { bytes.append(UInt8(ascii: ",")) }
+      let itemStart = bytes.count
+      item.write(into: &bytes)
+      if bytes.count - start <= capacity { continue }
+      let size = bytes.count - itemStart
+      bytes.removeSubrange(previousEnd...)
+      guard size > capacity else {
         for job in jobs[index...] { try? await registry.giveBack(job.lease) }
         break
       }
+      let limit = "api.max_response_bytes (\(maximumResponseBytes))"
+      try? await registry.abort(job.lease, "cannot send the job to a worker: \(size) bytes do not fit \(limit)")
     }
-    return .array(items)
+    bytes.append(UInt8(ascii: "]"))
   }
 
   private func encode(_ job: LeasedJob) throws(SecretUnavailable) -> JSON {
@@ -124,31 +128,6 @@ extension SupervisorAPI {
       item["secrets"] = .object(JSONObject(members: values.map { ($0.key.rawValue, .string($0.value)) }))
     }
     return .object(item)
-  }
-
-  /// Leases jobs, but stops waiting for them when the client hangs up. TCP does not tell whether such a client still
-  /// reads, and a job leased to one that does not would lose an attempt.
-  private func fetch(_ request: WorkRequest, until hangUp: Promise<Void>?) async throws(SupervisorError) -> [LeasedJob]
-  {
-    guard let hangUp, request.waitMilliseconds > 0 else { return try await registry.fetch(request) }
-    // A client that half-closes after each request must still get the jobs that are ready.
-    var immediate = request
-    immediate.waitMilliseconds = 0
-    let ready = try await registry.fetch(immediate)
-    guard ready.isEmpty else { return ready }
-    let fetched = await withTaskGroup(of: Result<[LeasedJob], SupervisorError>?.self) { [registry] group in
-      group.addTask { await Result.of { () async throws(SupervisorError) in try await registry.fetch(request) } }
-      group.addTask {
-        _ = await hangUp.valueUnlessCancelled()
-        return nil
-      }
-      let first = await group.next()
-      group.cancelAll()
-      if case let result?? = first { return result }
-      if case .success(let jobs)?? = await group.next() { for job in jobs { try? await registry.giveBack(job.lease) } }
-      return Result<[LeasedJob], SupervisorError>.success([])
-    }
-    return try fetched.get()
   }
 
   static func lease(_ value: JSON, _ field: String, _ grant: Grant) throws(JSONRPCError) -> WorkLease {

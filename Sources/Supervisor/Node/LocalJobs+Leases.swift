@@ -3,14 +3,19 @@ import EventLoop
 // Calls of peers and remote workers about jobs of this node (`WorkLease.swift`).
 
 extension LocalJobs {
-  func fetch(_ request: WorkRequest) async throws(SupervisorError) -> [LeasedJob] {
+  func fetch(_ request: WorkRequest, until hangUp: HangUp? = nil) async throws(SupervisorError) -> [LeasedJob] {
     try services.lifecycle.refuseIfStopping()
     do throws(SupervisorError) {
       let runner = try await local.runner(request.runner)
       let isServed = runner.workers == .remote || runner.workers == .both
       if isServed { workerContacts.beginFetch(request, at: .now) }
-      defer { if isServed { workerContacts.endFetch(request, hasHungUp: Task.isCancelled, at: .now) } }
-      return try await runner.fetch(request)
+      var jobs: [LeasedJob] = []
+      defer {
+        let hasHungUp = Task.isCancelled || jobs.isEmpty && hangUp?.hasHappened == true
+        if isServed { workerContacts.endFetch(request, hasHungUp: hasHungUp, at: .now) }
+      }
+      jobs = try await runner.fetch(request, until: hangUp)
+      return jobs
     } catch .runnerNotFound(let name) {
       // The node may have begun to stop while the fetch was waiting.
       try services.lifecycle.refuseIfStopping()

@@ -1,4 +1,5 @@
 import Cluster
+import EventLoop
 
 // Routes remote workers' calls: a fetch goes to the runner's owner, calls about a lease to the node that holds the job.
 
@@ -25,6 +26,43 @@ extension RunnerRegistry {
       } catch {
         throw router.forClient(error)
       }
+    }
+  }
+
+  /// Like `fetch`, but stops waiting when the client hangs up. TCP does not tell whether such a client still reads, and
+  /// a job leased to one that does not would lose an attempt. It still gets the jobs that are ready, since some clients
+  /// half-close after each request.
+  package func fetch(_ request: WorkRequest, until hangUp: HangUp?) async throws(SupervisorError) -> [LeasedJob] {
+    guard let hangUp, request.waitMilliseconds > 0 else { return try await fetch(request) }
+    try context.lifecycle.requireOpen()
+    let start = ContinuousClock.now
+    var asked = request
+    if try router.owner(of: request.runner) == router.node {
+      do { return try await localJobs.fetch(request, until: hangUp) } catch {
+        guard Router.mayBeElsewhere(error, request.runner) else { throw error }
+      }
+    } else {
+      asked.waitMilliseconds = 0
+      let ready = try await fetch(asked)
+      guard ready.isEmpty else { return ready }
+    }
+    asked.waitMilliseconds = max(0, request.waitMilliseconds - Int(start.duration(to: .now) / .milliseconds(1)))
+    return try await fetch(asked, cancelledBy: hangUp).get()
+  }
+
+  /// A hang-up reaches another node as the cancellation of the call.
+  private func fetch(_ request: WorkRequest, cancelledBy hangUp: HangUp) async -> Result<[LeasedJob], SupervisorError> {
+    await withTaskGroup(of: Result<[LeasedJob], SupervisorError>?.self) { group in
+      group.addTask { await Result.of { () async throws(SupervisorError) in try await self.fetch(request) } }
+      group.addTask {
+        await hangUp.waitUnlessCancelled()
+        return nil
+      }
+      let first = await group.next()
+      group.cancelAll()
+      if case let result?? = first { return result }
+      if case .success(let jobs)?? = await group.next() { for job in jobs { try? await giveBack(job.lease) } }
+      return .success([])
     }
   }
 

@@ -6,29 +6,30 @@ import Logging
 
 extension Runner {
   /// Leases jobs to a remote worker and records them as started. Returns an empty array on timeout.
-  func fetch(_ request: WorkRequest) async throws(SupervisorError) -> [LeasedJob] {
+  func fetch(_ request: WorkRequest, until hangUp: HangUp? = nil) async throws(SupervisorError) -> [LeasedJob] {
     guard workers == .remote || workers == .both else {
       throw .runnerState(name, state, "remote workers are not enabled; set \"workers\" to \"remote\" or \"both\"")
     }
-    return try await lease(request, to: nil)
+    return try await lease(request, to: nil, until: hangUp)
   }
 
   /// - Parameter holder: the node that asks; `nil` for a remote worker.
-  func lease(_ request: WorkRequest, to holder: NodeRun?) async throws(SupervisorError) -> [LeasedJob] {
+  func lease(_ request: WorkRequest, to holder: NodeRun?, until hangUp: HangUp? = nil) async throws(SupervisorError)
+    -> [LeasedJob]
+  {
     var wanted = request
     if holder != nil { wanted.features = .all }
-    guard let tickets = await queue.fetch(wanted) else { throw .runnerNotFound(name) }
+    guard let (tickets, hasWaited) = await queue.fetch(wanted, until: hangUp) else { throw .runnerNotFound(name) }
     let granted =
       tickets.count == 1
       ? [await grant(tickets[0], to: request.worker, holder)]
       : await tickets.concurrentMap(on: loop) { await self.grant($0, to: request.worker, holder) }
     let leased = granted.compactMap(\.self)
-    guard !Task.isCancelled else {
-      // The caller will never receive the response, so release the jobs.
-      for job in leased { _ = await running[job.lease.job]?.lease?.close(job.lease, by: .released) }
-      throw .store(.cancelled)
-    }
-    return leased
+    guard Task.isCancelled || hasWaited && hangUp?.hasHappened == true else { return leased }
+    // The caller may never receive the response, so release the jobs.
+    for job in leased { _ = await running[job.lease.job]?.lease?.close(job.lease, by: .released) }
+    if Task.isCancelled { throw .store(.cancelled) }
+    return []
   }
 
   /// Returns `nil` if the job's start could not be recorded, or it was stopped meanwhile.
