@@ -12,7 +12,7 @@ extension JobColumns {
 
   /// One array for each of `JobAttachments.columnNames`. They are empty if no job needs them; `unnest` pads with NULL.
   static func attachments(of jobs: [Job]) -> [Parameter] {
-    if jobs.allSatisfy(\.features.isEmpty) { return noAttachments }
+    if jobs.allSatisfy({ $0.features.isEmpty }) { return noAttachments }
     let rows = jobs.map(\.attachmentColumns)
     return JobAttachments.columnNames.indices.map { index in .texts(rows.map { $0?[index] }) }
   }

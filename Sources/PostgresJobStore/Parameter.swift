@@ -64,13 +64,16 @@ struct Parameter: Sendable {
     var bytes: [UInt8] = []
     for word in [1, values.contains { $0 == nil } ? 1 : 0] as [Int32] { bytes += bigEndian(word) }
     bytes += bigEndian(element) + bigEndian(Int32(values.count)) + bigEndian(Int32(1))
+    bytes.reserveCapacity(bytes.count + 12 * values.count)
+    func appendLength(_ length: Int32) { withUnsafeBytes(of: length.bigEndian) { bytes.append(contentsOf: $0) } }
     for value in values {
       guard let value else {
-        bytes += bigEndian(Int32(-1))
+        appendLength(-1)
         continue
       }
       let encoded = encode(value)
-      bytes += bigEndian(Int32(encoded.count)) + encoded
+      appendLength(Int32(encoded.count))
+      bytes += encoded
     }
     return Parameter(type: type, bytes: bytes)
   }

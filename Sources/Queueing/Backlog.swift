@@ -63,7 +63,7 @@ package struct Backlog: Sendable {
   func hasFetcher(of runner: RunnerName) -> Bool { fetchers.contains(runner: runner) }
 
   /// Whether all backlogs are loaded, and an open runner has a slot that no job running elsewhere occupies.
-  private var mayStart: Bool { starts != .none && slots.unloaded.isEmpty && slots.free > 0 }
+  private var mayStart: Bool { starts != .none && slots.allowStart }
 
   // MARK: Runners
 
@@ -196,7 +196,8 @@ package struct Backlog: Sendable {
   /// Dequeues the first job that a runner with a free slot may execute; that runner holds it from now on.
   mutating func next(at now: ContinuousClock.Instant) -> Start? {
     if waiting.ready.isEmpty { waiting.ready.resetNeedsPage() }
-    guard !waiting.ready.isEmpty, mayStart else { return nil }
+    // Reading `mayStart` here would copy the whole backlog.
+    guard !waiting.ready.isEmpty, starts != .none, slots.allowStart else { return nil }
     waiting.readmit(at: now) { slots.hasDemand(for: $0, fetchers, at: now) }
     guard let start = takeFirst(at: now) else { return nil }
     let (ticket, runner) = (start.ticket, start.runner)

@@ -69,10 +69,9 @@ package struct LeaseHold: Hashable, Sendable {
   ///   - fraction: random, from 0 up to 1, for the jitter of the backoff before a retry.
   ///   - now: the current time on the store's clock.
   package func step(
-    for record: JobRecord, _ settings: RunnerSettings, output: JobOutput? = nil, fraction: Double, at now: Timestamp
-  )
-    -> JobTransition?
-  {
+    for record: JobRecord, _ settings: RunnerSettings, output: JobOutput? = nil, fraction: @autoclosure () -> Double,
+    at now: Timestamp
+  ) -> JobTransition? {
     guard let ending, ending != .detached else { return nil }
     if let stopReason { return .finish(.failed, .error(stopReason), output, at: now) }
     var end = enforcingTimeout(ending, seconds: record.job.timeoutSeconds)
@@ -80,7 +79,7 @@ package struct LeaseHold: Hashable, Sendable {
     if case .interrupted = end, lease.holder == nil, settings.allowsRestart(of: record.job) { end = .released }
     return end.step(
       for: record, settings, output: output, loss: "its \(role) \(lease.worker) was lost while it ran",
-      fraction: fraction, at: now)
+      fraction: fraction(), at: now)
   }
 
   /// Says for the log why the attempt did not succeed. A worker's error text will not do, as it may contain job output.

@@ -17,6 +17,7 @@ struct QueueSlots: Sendable {
   /// The unused slots of the runners that take jobs, less all jobs that run elsewhere, since any runner of the queue may
   /// be executing such a job.
   private(set) var free = 0
+  var allowStart: Bool { unloaded.isEmpty && free > 0 }
 
   /// What one runner contributes to the totals.
   private struct Share {

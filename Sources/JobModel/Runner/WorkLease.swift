@@ -90,9 +90,9 @@ public struct WorkLease: Hashable, Sendable {
 
   /// Parses `text`; returns `nil` if it is malformed.
   public init?(text: String) {
-    let parts = text.utf8.split(separator: UInt8(ascii: ":"), maxSplits: 2, omittingEmptySubsequences: false)
-    guard parts.count == 3, let number = UInt64(String(Substring(parts[0])), radix: 16),
-      let count = Int(String(Substring(parts[1]))), count > 0, count < parts[2].count,
+    let parts = Array(text.utf8).split(separator: UInt8(ascii: ":"), maxSplits: 2, omittingEmptySubsequences: false)
+    guard parts.count == 3, let number = UInt64(String(decoding: parts[0], as: UTF8.self), radix: 16),
+      let count = Int(String(decoding: parts[1], as: UTF8.self)), count > 0, count < parts[2].count,
       let runner = String(validating: parts[2].prefix(count), as: UTF8.self).flatMap({ try? RunnerName($0) }),
       let job = String(validating: parts[2].dropFirst(count), as: UTF8.self).flatMap({ try? JobID($0) })
     else { return nil }

@@ -39,10 +39,11 @@ struct WorkerContacts {
       let oldestFirst = contacts.sorted { ($0.value.openFetches, $0.value.at) < ($1.value.openFetches, $1.value.at) }
       for (old, _) in oldestFirst.prefix(Self.capacity / 10) { contacts[old] = nil }
     }
-    var contact = contacts[id] ?? Contact(at: now)
-    contact.at = now
-    change(&contact)
-    contacts[id] = contact
+    func touch(_ contact: inout Contact) {
+      contact.at = now
+      change(&contact)
+    }
+    touch(&contacts[id, default: Contact(at: now)])
   }
 
   /// - Parameter running: the jobs that each worker holds.

@@ -23,6 +23,10 @@ actor EmbeddedRouting: NodeActor, JobRouting {
   nonisolated var storeHasAllJobs: Bool { !router.isClustered }
 
   func create(_ job: Job) async throws(SupervisorError) {
+    guard router.isClustered else {
+      _ = try router.owner(of: job.runner)
+      return try await jobs.create(job)
+    }
     try await router.askOwner(of: job.runner) { try await router.create(job, at: $0) }
     cacheLocation(of: job)
   }

@@ -110,7 +110,10 @@ extension Runner {
   /// Stores a new job, unless another one holds its unique key.
   @inline(__always)
   private func createUnlessDuplicate(_ record: JobRecord) async throws(SupervisorError) -> JobCreation {
-    try await uniqueKeys.unlessDuplicate(record.job) { () async throws(SupervisorError) in
+    if record.job.options?.unique == nil, BatchTurn.current == nil {
+      return try await mappingFencedError(await store.create(record, output: nil))
+    }
+    return try await uniqueKeys.unlessDuplicate(record.job) { () async throws(SupervisorError) in
       try await mappingFencedError(await store.create(record, output: nil))
     }
   }
