@@ -9,14 +9,15 @@ import time
 
 from .. import processes
 from ..figures import Figures, row
-from ..load import in_turn
+from ..load import SLICES, Load, in_turn
 from ..node import Node, free_port, wait_for
-from ..processor_time import clock
+from ..processor_time import Stopwatch, clock
 from .capacity import SLOTS, jobs_per_second, own_queue
 from .hero import Cluster
 from .hosts import Hosts
 
 SCRIPT = "echo done"
+FIGURE = "shell jobs in four slots"
 RATIOS = [
     ("local", "xargs", "0.65"),
     ("local", "Gearman", "1.5"),
@@ -61,7 +62,9 @@ def start_worker(binary: str, node: Node, stack: contextlib.ExitStack) -> None:
     stack.callback(worker.terminate)
 
 
-def measure(options: argparse.Namespace, hosts: Hosts, stack: contextlib.ExitStack, home: str, _: Figures) -> None:
+def measure(
+    options: argparse.Namespace, hosts: Hosts, stack: contextlib.ExitStack, home: str, figures: Figures
+) -> None:
     def standalone(binary: str, workers: str) -> Node:
         runner = {"name": "bench", "concurrency": SLOTS, "workers": workers}
         return stack.enter_context(Node.standalone(binary, [runner]))
@@ -79,11 +82,26 @@ def measure(options: argparse.Namespace, hosts: Hosts, stack: contextlib.ExitSta
 
     count, rates, owner_times = 300 if options.quick else 3000, collections.defaultdict(list), []
     for turn in range(options.rounds):
-        for name in in_turn(contenders, turn):
-            before = clock(owners["peer"].pid)
-            rates[name].append(contenders[name](count))
-            if name == "peer":
-                owner_times.append((clock(owners["peer"].pid) - before) / count * 1e6)
+        seconds = dict.fromkeys(contenders, 0.0)
+        watches = {name: Stopwatch(owners[name].pid) for name in ("local", "earlier") if name in owners}
+        owner_time = 0.0
+        for part in range(SLICES):
+            for name in in_turn(contenders, turn + part):
+                if name in watches:
+                    watches[name].start()
+                before = clock(owners["peer"].pid)
+                seconds[name] += count / SLICES / contenders[name](count // SLICES)
+                if name == "peer":
+                    owner_time += clock(owners["peer"].pid) - before
+                if name in watches:
+                    watches[name].stop()
+        owner_times.append(owner_time / count * 1e6)
+        for name, total in seconds.items():
+            rates[name].append(count / total)
+        for name, watch in watches.items():
+            load = Load(rates[name][-1], None, None, watch.per_call(count, is_coarse=True))
+            figures.add(FIGURE, "node" if name == "local" else name, load)
+    figures.show(FIGURE)
     for name, values in rates.items():
         row(f"jobs per second: {name}", values, "-")
     for first, second, target in RATIOS:
