@@ -1,6 +1,7 @@
 """`apply` and `schedule import-crontab`."""
 
 import json
+import re
 
 import pytest
 from harness import Cluster, error_code
@@ -123,6 +124,20 @@ def test_scopes(node):
     assert [node.respond("config.apply", prune, key)["error"]["code"] for key in keys] == [-32001] * 3
 
 
+def schedule_names(converted):
+    return re.findall(r"- name: (.*)", converted.partition("schedules:")[2])
+
+
+def test_an_imported_name_stays_with_its_command(node):
+    def names(*directories):
+        (node.sandbox.path / "table").write_text("".join(f"@daily cd /{name} && ./sync\n" for name in directories))
+        return schedule_names(node.cli("schedule", "import-crontab", "table", "--time-zone", "UTC").stdout)
+
+    before = names("a", "b", "c", "c")
+    assert len(set(before)) == 4 and all(name.startswith("crontab-sync-") for name in before)
+    assert names("b", "c") == before[1:3]
+
+
 def test_a_crontab_keeps_its_meaning(node):
     (node.sandbox.path / "table").write_text(r"""# comment
 HOME=/usr
@@ -144,9 +159,10 @@ MAILTO=ops
     assert [line.split(": ")[1] for line in done.stderr.splitlines()[:-1]] == [f"line {n}" for n in range(8, 12)]
     assert "applied 3 changes" in apply(node, done.stdout).stdout
     assert node.call("runner.get", name="crontab")["default_timeout_seconds"] == 0
+    first, second = schedule_names(done.stdout)
     for name, zone, output in [
-        ("crontab-echo", "Europe/Berlin", "/usr[ $HOME no ] 5%\n"),
-        ("crontab-cat", "Asia/Tokyo", "it's\n9%\nbash\n"),
+        (first, "Europe/Berlin", "/usr[ $HOME no ] 5%\n"),
+        (second, "Asia/Tokyo", "it's\n9%\nbash\n"),
     ]:
         stored = node.call("schedule.get", name=name)
         assert (stored["time_zone"], stored["overlap"], stored["catch_up"]) == (zone, "allow", "none")
@@ -165,12 +181,17 @@ SHELL=/bin/bash
 @yearly sh -c 'sleep 1 &'
 @yearly flock lock -c 'sleep 1 &'
 @yearly su -c 'sleep 1 &' nobody
+@yearly /bin/sh -c 'sleep 1 & true'
+@yearly sh -c "sleep 1 &>/dev/null"
+@yearly sh -c 'echo late & wait'
+@yearly bash -c 'echo "a&b" &>/dev/null; echo late'
 """)
     done = node.cli("schedule", "import-crontab", "table", "--name", "bg", "--time-zone", "UTC", check=False)
-    refused = [number for number in range(12) if f"line {number}: a job kills the background" in done.stderr]
-    assert refused == [3, 7, 8, 9, 10, 11]
+    refused = [number for number in range(16) if f"line {number}: a job kills the background" in done.stderr]
+    assert refused == [3, 7, 8, 9, 10, 11, 12, 13]
     apply(node, done.stdout)
-    for name in ["bg-sleep", "bg-sleep-2", "bg-echo"]:
+    assert len(schedule_names(done.stdout)) == 5
+    for name in schedule_names(done.stdout):
         assert node.call("job.result", job_id=node.call("schedule.trigger", name=name)) == {"success": "late\n"}
 
 

@@ -1,6 +1,8 @@
+import ExactText
 import JSONRPC
 import Supervisor
 import SupervisorAPI
+import TLS
 import Terminal
 
 /// Converts a crontab, line by line, to a file for `apply`.
@@ -76,11 +78,14 @@ struct CrontabConversion {
     output += Self.lines(schedule).enumerated().map { ($0 == 0 ? "  - " : "    ") + $1 }
   }
 
-  /// Names a schedule after its program, which changes less often than its line number.
+  /// Names a schedule after its command. A name that depended on other lines could pass a pause and a history to
+  /// another command at the next import.
   private mutating func newName(for command: Substring) -> String {
-    let program = command.prefix { !$0.isWhitespace && $0 != "%" }.split(separator: "/").last ?? ""
+    let program =
+      command.trimmingPrefix(/cd +[^ ;&]+ *(?:&&|;) */).prefix { !$0.isWhitespace && $0 != "%" }.split(separator: "/")
+      .last ?? ""
     let word = program.filter(Self.isWordCharacter).prefix(40)
-    let stem = "\(name)-\(word.isEmpty ? "job" : word)"
+    let stem = "\(name)-\(word.isEmpty ? "job" : word)-\(SHA256.digest(Array(command.utf8)).hexadecimal.prefix(6))"
     var (candidate, count) = (stem, 1)
     while !names.insert(candidate).inserted {
       count += 1

@@ -81,16 +81,19 @@ enum CrontabLine {
     guard rest.contains("&") else { return line }
     let refusal = Unconvertible(reason: "a job kills the background processes that it leaves; remove the &")
     if rest.contains(/(?:(?:sh|su|runuser|flock) .*-\w*c|eval) +['"].*& *['"]/) { throw refusal }
-    let unquoted = rest.replacing(/\\.|'[^']*'|"(?:\\.|[^"\\])*"/, with: "x")
+    let quotation = /\\.|'[^']*'|"(?:\\.|[^"\\])*"/
+    let nested = /(?:^|[ \/;(|])(?:(?:a|ba|da|k|z)?sh|su|runuser|flock) [^'"]*-\w*c +('[^']*'|"(?:\\.|[^"\\])*")/
+    for match in rest.matches(of: nested) {
+      var inner = match.1.dropFirst().dropLast().replacing("\\\"", with: "\"").replacing(quotation, with: "x")
+      if match.0.contains(/(?:ba|z)sh\s/) { inner.replace("&>", with: ">") }
+      if inner.contains(/&(?!.*\bwait\b)/) { throw refusal }
+    }
+    let unquoted = rest.replacing(quotation, with: "x")
     guard unquoted.contains("&") else { return line }
     let isBourne = ["sh", "ash", "dash", "bash", "ksh", "zsh"].contains(shell.split(separator: "/").last ?? "")
     guard isBourne, !unquoted.contains(/&(?!>|.*\bwait\b)(?:[^(]*\)|(?:.*;)? *(?:exec|disown)\b)/) else {
       throw refusal
     }
     return "trap wait EXIT; " + line
-  }
-
-  private static func shellWord(_ text: String) -> String {
-    "'" + text.unicodeScalars.map { $0 == "'" ? "'\\''" : String($0) }.joined() + "'"
   }
 }
