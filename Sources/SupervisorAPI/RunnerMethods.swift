@@ -91,7 +91,10 @@ extension SupervisorAPI {
   func removeRunner(_ name: RunnerName) async throws(SupervisorError) {
     do throws(SupervisorError) { try await registry.remove(name) } catch {
       if registry.wasRemoved(name) { await removeSecrets(of: name) }
-      throw error
+      // A runner that was dropped from the configuration file has left its secrets behind.
+      guard error == .runnerNotFound(name), !registry.isKnown(name), !secrets.list(of: name).isEmpty,
+        await registry.unreadiness == nil
+      else { throw error }
     }
     await removeSecrets(of: name)
     await forgetOverrides(of: name)

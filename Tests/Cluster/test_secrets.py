@@ -162,3 +162,15 @@ def test_refusals(sandbox):
         assert error["code"] == -32602 and "987654" not in json.dumps(error)
     assert error_code(node, "secret.set", **valid | {"runner": "typo"}) == -32002
     assert error_code(node, "secret.list", runner="typo") == -32002
+
+
+def test_removing_a_formerly_configured_runner_deletes_its_secrets(sandbox, store):
+    node = Node(sandbox, BINARY, "n1", {"store": store, "runners": [{"name": "r"}]}).start()
+    set_secret(node, b"first")
+    node.stop()
+    node.config.write_text(json.dumps(json.loads(node.config.read_text()) | {"runners": []}))
+    node.start()
+    assert len(node.call("secret.list")) == 1
+    node.call("remove_runner", actor_id="r")
+    assert node.call("secret.list") == []
+    assert error_code(node, "remove_runner", actor_id="r") == -32002
