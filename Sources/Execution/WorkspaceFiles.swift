@@ -79,16 +79,26 @@ struct WorkspaceFiles: Sendable {
     if let process = attempt.process { report.unstored = await process.unstoredPieces }
   }
 
-  /// Returns the paths that do not exist.
+  /// Returns the paths that do not exist. If a path cannot be collected, uploads the others before it throws.
   private func upload() async throws -> [String] {
     let limits = try await insisting { try await service.limits() }
-    let (scan, missing) = try await loop.blocking {
+    let (scan, missing, failures) = try await loop.blocking {
       var scan = FileScan(limits: limits)
       let workspace = FileScan.Root(root, named: "the workspace", owner: account?.uid)
-      let missing = try job.attachments.artifacts.filter { try !scan.add(artifact: $0, in: workspace) }
-      return (scan, missing)
+      var (missing, failures): ([String], [FileError]) = ([], [])
+      for path in job.attachments.artifacts {
+        let before = scan
+        do throws(FileError) {
+          if try !scan.add(artifact: path, in: workspace) { missing.append(path) }
+        } catch {
+          scan = before
+          failures.append(FileError("\(error); left out \"\(path)\""))
+        }
+      }
+      return (scan, missing, failures)
     }
     _ = try await scan.upload(to: self, on: loop)
+    guard failures.isEmpty else { throw FileError(failures.map(\.description).joined(separator: "\n")) }
     return missing
   }
 

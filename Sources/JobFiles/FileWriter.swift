@@ -15,13 +15,14 @@ package final class FileWriter: @unchecked Sendable {
 
   deinit { if let partial { unlinkat(partial.parent.descriptor, partial.name, 0) } }
 
-  /// Writes nothing if something is in the way of any file.
+  /// Writes nothing if something is in the way of any file. A file that already has the right content is not in the way.
   /// - Parameter fetch: returns the contents of chunks.
   package func write(
-    _ files: [FileEntry], on loop: EventLoop, progress: FileProgress = { _, _ in },
+    _ all: [FileEntry], on loop: EventLoop, progress: FileProgress = { _, _ in },
     fetch: ([String]) async throws -> [[UInt8]]
   ) async throws {
-    try await loop.blocking { [self] in
+    let files = try await loop.blocking { [self] in
+      let files = overwrites ? all : all.filter { (try? isPresent($0)) != true }
       for file in files { try checkWay(of: file) }
       for file in files where file.size == 0 {
         if file.kind == .directory {
@@ -30,6 +31,7 @@ package final class FileWriter: @unchecked Sendable {
           try append([], to: file, at: 0)
         }
       }
+      return files
     }
     let total = files.totalBytes
     var done = 0
@@ -44,6 +46,26 @@ package final class FileWriter: @unchecked Sendable {
       done += batch.reduce(0) { $0 + $1.size }
       progress(done, total)
     }
+  }
+
+  private func isPresent(_ entry: FileEntry) throws(FileError) -> Bool {
+    try RelativePath.check(entry.path)
+    guard entry.kind != .directory, let parent = try directory(of: entry, creates: false),
+      let found = Self.regularFile(for: entry, in: parent), found.status.st_size == entry.size,
+      entry.kind == .file || found.status.st_mode & S_IXUSR != 0
+    else { return false }
+    defer { withExtendedLifetime(found) {} }
+    let file = try OpenFile(found.handle, flags: O_RDONLY)
+    for place in [entry].places where Chunk.name(of: try file.read(place.size, at: place.offset)) != place.name {
+      return false
+    }
+    return true
+  }
+
+  private static func regularFile(for entry: FileEntry, in parent: OpenFile) -> OpenFile? {
+    let name = RelativePath.components(entry.path).last!
+    let file = try? OpenFile(name, in: parent, flags: OpenFile.locating | O_NOFOLLOW)
+    return file.flatMap { $0.status.st_mode & S_IFMT == S_IFREG ? $0 : nil }
   }
 
   private func checkWay(of file: FileEntry) throws(FileError) {
@@ -76,7 +98,9 @@ package final class FileWriter: @unchecked Sendable {
   /// Prefers a file without a name, of which a killed process leaves nothing behind.
   private func begin(_ entry: FileEntry, in parent: OpenFile) throws(FileError) {
     let name = OpenFile.temporaryName()
-    let mode: mode_t = entry.kind == .executable ? 0o777 : 0o666
+    var mode: mode_t = entry.kind == .executable ? 0o777 : 0o666
+    // Overwriting a private file must not expose it.
+    if overwrites, let former = Self.regularFile(for: entry, in: parent) { mode &= former.status.st_mode | S_IRWXU }
     if entry.chunks.count > 1,
       let file = try? OpenFile(".", in: parent, flags: O_WRONLY | OpenFile.unnamed, mode: mode, label: entry.path),
       access(file.handle, F_OK) == 0

@@ -84,13 +84,15 @@ def test_a_download_overwrites_only_with_force_and_follows_no_link(node):
     done = node.cli("job", "run", "-r", "local", *flags, "mkdir d; echo new >d/r; exit 3", check=False)
     assert "exit status 3" in done.stderr and (home / "d/r").read_text() == "new\n"
     (home / "d/r").write_text("mine")
+    (home / "d/r").chmod(0o600)
     assert "already exists" in node.cli("job", "artifacts", "report", check=False).stderr
     (home / "linked").mkdir()
     (home / "linked/d").symlink_to(home / "d")
     assert "through the link" in node.cli("job", "artifacts", "report", "-o", "linked", "--force", check=False).stderr
     assert (home / "d/r").read_text() == "mine"
     assert node.cli("job", "artifacts", "report", "--force").stdout == "d/r\n"
-    assert (home / "d/r").read_text() == "new\n"
+    assert (home / "d/r").read_text() == "new\n" and (home / "d/r").stat().st_mode & 0o777 == 0o600
+    assert node.cli("job", "artifacts", "report").stdout == "d/r\n"
     assert "leaves the input" in node.cli("job", "run", "-r", "local", "--input", "linked", "true", check=False).stderr
 
 
@@ -197,3 +199,15 @@ def test_contents_are_kept_once_and_go_with_their_last_job(sandbox, store):
     assert node.http("GET", "/artifacts?job=second&path=b") == (200, "shared")
     node.call("job.delete", job_id="second")
     wait_for("the shared content to go", lambda: chunks() == 0)
+
+
+def test_the_return_value_of_a_task_flows_on(cluster, node):
+    cluster.runner("tasks", cluster.nodes[0], workers="remote")
+    node.call("jobs.submit", jobs=[job("task", "tasks", executor="task")])
+    [leased] = node.call("work.fetch", runner="tasks", worker="w", wait_seconds=60)
+    value = str(list(range(100_000)))
+    node.call("work.output", lease=leased["lease"], stdout="log\n")
+    node.call("work.finish", lease=leased["lease"], success=value)
+    for runner in "local", "worker":
+        reader = job(f"after-task-{runner}", runner, "cat a/stdout a/result", input_from={"a": "task"})
+        assert node.call("job.run", job=reader) == {"success": f"log\n{value}"}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import copy
 import hashlib
 import os
 import uuid
@@ -51,6 +52,11 @@ class Manifest:
         self._bytes = 0
         self._origins: dict[str, Path] = {}
         self._chunks: dict[str, tuple[Union[Path, bytes], int, int]] = {}
+
+    def copy(self) -> Manifest:
+        other = copy.copy(self)
+        other.entries, other._origins, other._chunks = dict(self.entries), dict(self._origins), dict(self._chunks)
+        return other
 
     def add(self, path: Path, name: str, root: Path, ancestors: tuple[str, ...] = ()) -> None:
         """Adds a file or directory under `name`. Links are followed if they stay inside `root`, a resolved path."""
@@ -126,6 +132,16 @@ def require_declared(entries: Iterable[Entry], declared: Sequence[str]) -> None:
             raise FileError(f"{entry['path']!r} is not a declared artifact")
 
 
+def is_present(entry: Entry, path: Path) -> bool:
+    """Whether `path` is a regular file with the entry's content."""
+    if path.is_symlink() or not path.is_file() or path.stat().st_size != entry.get("size"):
+        return False
+    if entry.get("executable") and not path.stat().st_mode & 0o100:
+        return False
+    chunks = enumerate(chunks_of([entry]))
+    return all(hashlib.sha256(_read(path, n * CHUNK_BYTES, size)).hexdigest() == name for n, (name, size) in chunks)
+
+
 def destinations(entries: Iterable[Entry], directory: Path, force: bool) -> list[Path]:
     """Checks every entry before the first is written, and returns their paths."""
     root, paths = os.path.realpath(directory), []
@@ -136,7 +152,7 @@ def destinations(entries: Iterable[Entry], directory: Path, force: bool) -> list
             raise FileError(f"{entry['path']!r} leaves {directory}")
         if os.path.lexists(path) and path.is_dir() != is_directory:
             raise FileError(f"{path} is {'not ' if is_directory else ''}a directory")
-        if os.path.lexists(path) and not is_directory and not force:
+        if os.path.lexists(path) and not is_directory and not force and not is_present(entry, path):
             raise FileError(f"{path} already exists; pass force=True to overwrite it")
         paths.append(path)
     return paths
@@ -147,8 +163,11 @@ def writing(path: Path, is_executable: bool) -> Iterator[BinaryIO]:
     """Opens a file that gets its name only when it is complete."""
     path.parent.mkdir(parents=True, exist_ok=True)
     partial = path.with_name(f".hero-{uuid.uuid4().hex}")
+    mode = 0o777 if is_executable else 0o666
+    if path.is_file():  # Overwriting a private file must not expose it.
+        mode &= path.stat().st_mode | 0o700
     try:
-        with open(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o777 if is_executable else 0o666), "wb") as f:
+        with open(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as f:
             yield f
         partial.replace(path)
     finally:

@@ -34,18 +34,24 @@ class Workspace:
         return dataclasses.replace(job, workspace=self._path, stdin=stdin)
 
     async def collect(self, call: Caller, limits: Mapping[str, Any]) -> None:
-        """Uploads the artifacts that exist, and then raises an error if any is missing."""
+        """Uploads the artifacts that can be collected, and then raises an error about the others."""
         manifest = Manifest(limits)
+        problems: list[str] = []
         missing: Optional[str] = None
         for name in self._job.artifacts or ():
-            if (self._path / name).exists():
-                await asyncio.to_thread(manifest.add, self._path / name, name, self._path)
-            else:
+            if not (self._path / name).exists():
                 missing = missing or name
+                continue
+            before = manifest.copy()
+            try:
+                await asyncio.to_thread(manifest.add, self._path / name, name, self._path)
+            except (FileError, OSError) as error:
+                manifest = before
+                problems.append(f'{error}; left out "{name}"')
         if manifest.entries:
             await upload(call, {}, manifest)
-        if missing:
-            raise FileError(f'artifact "{missing}" does not exist')
+        if problems or missing:
+            raise FileError("\n".join(problems) or f'artifact "{missing}" does not exist')
 
     async def remove(self) -> None:
         await asyncio.to_thread(self._directory.cleanup)

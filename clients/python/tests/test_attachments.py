@@ -1,5 +1,6 @@
 """Masking, local file checks, and the confirmation that nodes support a job's fields."""
 
+import hashlib
 import pathlib
 import random
 import tempfile
@@ -7,7 +8,7 @@ import unittest
 
 from hero_supervisor import FileError, Job, MethodNotFound, Unsupported, _files
 from hero_supervisor._masking import Mask, MaskedStream
-from hero_supervisor._sync.files import Submissions
+from hero_supervisor._sync.files import Submissions, download
 
 
 class MaskingTests(unittest.TestCase):
@@ -42,6 +43,19 @@ class FileTests(unittest.TestCase):
         self.assertRaisesRegex(FileError, "force", _files.destinations, [{"path": "d/a"}], self.root, False)
         self.assertEqual(_files.destinations([{"path": "d/a"}], self.root, True), [self.root / "d/a"])
         self.assertRaises(FileError, _files.require_declared, [{"path": "out2"}], ["out"])
+
+    def test_an_identical_file_is_not_in_the_way(self):
+        entry = {"path": "d/a", "size": 3, "chunks": [hashlib.sha256(b"abc").hexdigest()]}
+        self.assertEqual(download(self.fail, {}, [entry], self.root), [self.root / "d/a"])
+        self.assertFalse(_files.is_present({**entry, "executable": True}, self.root / "d/a"))
+        (self.root / "d/a").write_text("abd")
+        self.assertRaisesRegex(FileError, "force", download, self.fail, {}, [entry], self.root)
+
+    def test_an_overwritten_file_stays_private(self):
+        (self.root / "d/a").chmod(0o600)
+        with _files.writing(self.root / "d/a", False) as file:
+            file.write(b"new")
+        self.assertEqual((self.root / "d/a").stat().st_mode & 0o777, 0o600)
 
     def test_uploads_check_limits_and_links(self):
         cases = ("d", 5, 2, "max_file_bytes"), ("d", 6, 1, "max_files"), (".", 6, 2, "leaves"), ("x", 6, 2, "not exist")

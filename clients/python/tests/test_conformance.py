@@ -183,8 +183,9 @@ class Cases:
         job = self.submit("(workspace / 'a').touch()", artifacts=["a", "b"])
         self.assert_outcome(job, "failed", error='artifact "b" does not exist')
         self.assertEqual([file["path"] for file in self.client.artifacts(job)], ["a"])
-        job = self.submit("(workspace / 'a').symlink_to(directory)", artifacts=["a"])
-        self.assertIn("link", self.assert_outcome(job, "failed").result["error"])
+        job = self.submit("(workspace / 'a').symlink_to(directory); (workspace / 'b').touch()", artifacts=["a", "b"])
+        self.assertRegex(self.assert_outcome(job, "failed").result["error"], 'link.*left out "a"')
+        self.assertEqual([file["path"] for file in self.client.artifacts(job)], ["b"])
 
     def test_secrets_are_delivered_and_masked(self):
         self.client.set_secret(self.runner, "db", "hunter22")

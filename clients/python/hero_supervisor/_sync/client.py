@@ -320,7 +320,8 @@ class Client:
     def download_artifacts(self, job_id: str, directory: LocalPath = ".", *, force: bool = False) -> list[Path]:
         """Downloads the artifacts of a job that has ended, and returns their paths.
 
-        :raise FileError: before anything is written, if a path leaves the directory, or exists and `force` is not set.
+        :raise FileError: before anything is written, if a path leaves the directory, or has other content and `force`
+            is not set.
         """
         listing = self.call("job.artifacts", {"job_id": job_id})
         _files.require_declared(listing["files"], listing["declared"])

@@ -45,9 +45,11 @@ def download(
     call: Caller, source: Mapping[str, str], entries: Sequence[_files.Entry], directory: Path, force: bool = False
 ) -> list[Path]:
     paths = offload(_files.destinations, entries, directory, force)
-    calls = _files.in_calls(_files.chunks_of(entries))
+    # Without `force`, a file that exists has the right content.
+    needed = [(entry, path) for entry, path in zip(entries, paths) if force or not path.exists()]
+    calls = _files.in_calls(_files.chunks_of(entry for entry, _ in needed))
     received: deque[str] = deque()
-    for entry, path in zip(entries, paths):
+    for entry, path in needed:
         if entry.get("directory"):
             path.mkdir(parents=True, exist_ok=True)
             continue
