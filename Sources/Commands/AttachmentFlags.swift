@@ -41,7 +41,8 @@ struct InputFlags: ParsableArguments {
   var stdin: String?
   @Option(
     help: ArgumentHelp(
-      "Wait for a job, and provide NAME/stdout and NAME/artifacts/; may be repeated.", valueName: "name=job"))
+      "Wait for a job, and provide NAME/stdout, NAME/artifacts/ and a task's NAME/result; may be repeated.",
+      valueName: "name=job"))
   var inputFrom: [String] = []
 
   var isEmpty: Bool { input.isEmpty && stdin == nil && inputFrom.isEmpty }

@@ -241,7 +241,7 @@ private func callFiles(_ node: NodeSupervisor, _ peer: PeerCallTests.Recorder) a
   (attachments.arguments, attachments.inputs, attachments.inputRunners) = (["", "a b"], set.id, [runner])
   let state = JobFileState(
     node: NodeName(trusted: "n"), runner: runner, status: .running, attempt: 2, lease: 3, attachments: attachments,
-    artifacts: "s")
+    artifacts: "s", returnedBytes: 4)
   try await node.putChunks([WireBytes([1])], for: runner)
   try await peer.returning(["c"]) { try await node.commitFiles(set) }
   try await node.attachFiles(set.id, to: job, attempt: 2)
@@ -249,6 +249,7 @@ private func callFiles(_ node: NodeSupervisor, _ peer: PeerCallTests.Recorder) a
   try await peer.returning(Optional(set)) { try await node.gatherFiles(set.id, of: runner) }
   try await peer.returning([WireBytes([1])]) { try await node.chunks(["c"], ofSet: set.id) }
   try await peer.returning(state) { try await node.fileState(job, of: .all) }
+  try await peer.returning(WireBytes([1])) { try await node.returnValue(job, of: .all, attempt: 2, from: 3) }
 }
 
 private func callClusterWork(_ node: NodeSupervisor, _ peer: PeerCallTests.Recorder) async throws {

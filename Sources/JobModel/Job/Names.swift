@@ -73,6 +73,8 @@ extension ExecutorName {
   public static let echo = ExecutorName(trusted: "echo")
   /// The built-in executor that runs the payload with the interpreter of its `#!` line, or with `/bin/sh`.
   public static let shell = ExecutorName(trusted: "shell")
+  /// The executor of Python tasks, whose result is a JSON value and not their output.
+  package static let task = ExecutorName(trusted: "task")
   /// The built-in executor that runs the payload with `python3`.
   public static let python = ExecutorName(trusted: "python")
 }

@@ -11,6 +11,15 @@ package struct JobFileState: Sendable {
   package let attachments: JobAttachments
   /// The id of the set with the artifacts, once the job has ended.
   let artifacts: String?
+  /// The size of `JobRecord.returnValue`.
+  let returnedBytes: Int?
+}
+
+extension JobRecord {
+  /// The result of a completed task, which is not part of its output.
+  var returnValue: String.UTF8View? {
+    if job.executor == .task, case .success(let text)? = result { text.utf8 } else { nil }
+  }
 }
 
 extension JobFileState: WireValue {
@@ -22,12 +31,13 @@ extension JobFileState: WireValue {
     writer.add(lease)
     writer.add(attachments.columns)
     writer.add(artifacts)
+    writer.add(returnedBytes)
   }
 
   package init(from reader: inout WireReader) throws(MalformedWire) {
     self.init(
       node: try reader.value(), runner: try reader.value(), status: try reader.value(), attempt: try reader.value(),
-      lease: try reader.value(), attachments: JobAttachments(columns: try reader.value()), artifacts: try reader.value()
-    )
+      lease: try reader.value(), attachments: JobAttachments(columns: try reader.value()),
+      artifacts: try reader.value(), returnedBytes: try reader.value())
   }
 }

@@ -83,7 +83,8 @@ struct LocalFiles: NodeComponent {
     return JobFileState(
       node: node, runner: job.runner, status: record.status, attempt: attempt, lease: record.lease?.number,
       attachments: job.attachments,
-      artifacts: hasArtifacts ? try await using { try await $0.artifacts(of: job.id, attempt: attempt) } : nil)
+      artifacts: hasArtifacts ? try await using { try await $0.artifacts(of: job.id, attempt: attempt) } : nil,
+      returnedBytes: record.returnValue?.count)
   }
 
   func sweepPeriodically() async {

@@ -4,7 +4,8 @@ import JobFiles
 
 /// Serves an attempt's files, to this node or to a worker. Every call checks the lease and the submitter's access.
 ///
-/// The sources are `stdin`, `inputs`, `NAME/artifacts` and `NAME/stdout`. Chunks of the last are named `ATTEMPT:OFFSET`.
+/// The sources are `stdin`, `inputs`, `NAME/artifacts`, `NAME/stdout` and `NAME/result`. Chunks of the last two are
+/// named `ATTEMPT:OFFSET`.
 struct RoutedAttemptFiles: AttemptFiles {
   let files: ClusterFiles
   let job: JobID
@@ -26,9 +27,11 @@ struct RoutedAttemptFiles: AttemptFiles {
     if let id = own.attachments.inputs { try add("inputs", await files.entries(ofSet: id, own)) }
     for name in own.attachments.inputFrom.keys.sorted() {
       let (id, source) = try await source(name, of: own)
-      let size = try await stdout(of: id, source, from: .max / 2, limit: 1).offset
-      let chunks = stride(from: 0, to: size, by: Chunk.bytes).map { "\(source.attempt):\($0)" }
-      try add("\(name)/stdout", [FileEntry(path: "\(name)/stdout", size: size, chunks: chunks)])
+      let outputSize = try await stdout(of: id, source, from: .max / 2, limit: 1).offset
+      for case (let path, let size?) in [("\(name)/stdout", outputSize), ("\(name)/result", source.returnedBytes)] {
+        let chunks = stride(from: 0, to: size, by: Chunk.bytes).map { "\(source.attempt):\($0)" }
+        try add(path, [FileEntry(path: path, size: size, chunks: chunks)])
+      }
       var artifacts = try await files.artifacts(of: source)
       for index in artifacts.indices { artifacts[index].path = "\(name)/artifacts/\(artifacts[index].path)" }
       try add(
@@ -46,8 +49,17 @@ struct RoutedAttemptFiles: AttemptFiles {
     let (id, source) = try await source(ExactText(parts[0]), of: own)
     if parts.dropFirst() == ["artifacts"] { return try await files.artifactChunks(names, of: source) }
     let numbers = names.flatMap { $0.split(separator: ":") }.compactMap { UInt32($0) }.map { Int($0) }
-    guard parts.dropFirst() == ["stdout"], numbers.count == 2 else { throw FileError("the job has no such chunks") }
+    let isResult = parts.dropFirst() == ["result"]
+    guard isResult || parts.dropFirst() == ["stdout"], numbers.count == 2 else {
+      throw FileError("the job has no such chunks")
+    }
     guard numbers[0] == source.attempt else { throw FileError("job \"\(id)\" was retried while its output was read") }
+    if isResult {
+      let chunk = try await files.router.ask(source.node, "job \(id)") {
+        try await $0.returnValue(id, of: JobScope(runners: [source.runner]), attempt: source.attempt, from: numbers[1])
+      }
+      return [chunk.bytes]
+    }
     var bytes: [UInt8] = []
     while bytes.count < Chunk.bytes {
       let part = try await stdout(of: id, source, from: numbers[1] + bytes.count, limit: Chunk.bytes - bytes.count)

@@ -1,6 +1,7 @@
 import Cluster
 import Distributed
 import Gossip
+import JobFiles
 
 /// The RPC interface of a node, called by peers and by the node itself. It only delegates.
 ///
@@ -87,6 +88,18 @@ public distributed actor NodeSupervisor {
     let record = try await jobs.record(id)
     try scope.check(record.job)
     return try await jobs.files.state(of: record)
+  }
+
+  /// Returns one chunk of a task's result. Unlike `result`, it never waits.
+  distributed func returnValue(_ id: JobID, of scope: JobScope, attempt: Int, from offset: Int) async throws
+    -> WireBytes
+  {
+    let record = try await jobs.record(id)
+    try scope.check(record.job)
+    guard record.attempt == attempt, let value = record.returnValue, offset >= 0 else {
+      throw SupervisorError.files("job \"\(id)\" has no result of attempt \(attempt)")
+    }
+    return WireBytes(Array(value.dropFirst(offset).prefix(Chunk.bytes)))
   }
 
   // MARK: Runners

@@ -161,6 +161,9 @@ enum PeerCalls {
     query("gatherFiles(_:of:)", "files.gather") { try await $0.gatherFiles($1.value(), of: $1.value()) },
     query("chunks(_:ofSet:)", "files.get") { try await $0.chunks($1.value(), ofSet: $1.value()) },
     query("fileState(_:of:)", "files.state") { try await $0.fileState($1.value(), of: $1.value()) },
+    query("returnValue(_:of:attempt:from:)", "files.result") {
+      try await $0.returnValue($1.value(), of: $1.value(), attempt: $1.value(), from: $1.value())
+    },
     query("currentRun()", "node.run") { node, _ in try await node.currentRun() },
     query("configuredRunners()", "runners.configured") { node, _ in try await node.configuredRunners() },
     query("slotUsage()", "node.slots") { node, _ in try await node.slotUsage() },

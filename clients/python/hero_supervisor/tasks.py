@@ -119,6 +119,10 @@ class Task(Generic[P, R, D]):
     def __repr__(self) -> str:
         return f"<Task {self.name}>"
 
+    def __reduce__(self) -> str:
+        """Lets `multiprocessing` pass the task by name, as it would the function."""
+        return self.function.__qualname__
+
     def options(self, **options: Any) -> Task[P, R, D]:
         """Returns the task with other fields of `Job`: `add.options(priority=10).submit(1, 2)`."""
         return Task(self.app, self.function, self.name, {**self._options, **options})

@@ -113,7 +113,7 @@ class Job(_JobBase):
     inputs: Union[Sequence[LocalPath], FileSet, None] = field(default=None, metadata={"read": FileSet})
     #: Paths in the workspace to collect at the end, for `Client.download_artifacts`.
     artifacts: Optional[Sequence[str]] = None
-    #: `{NAME: JOB_ID}` waits for that job, and provides `NAME/stdout` and `NAME/artifacts/`.
+    #: `{NAME: JOB_ID}` waits for that job, and provides `NAME/stdout`, `NAME/artifacts/` and a task's `NAME/result`.
     input_from: Optional[Mapping[str, str]] = None
     #: `{VARIABLE: SECRET}` sets a variable to one of the runner's secrets.
     secret_env: Optional[Mapping[str, str]] = None

@@ -3,6 +3,7 @@
 import inspect
 import os
 import pathlib
+import pickle
 import signal
 import subprocess
 import sys
@@ -49,6 +50,12 @@ class TaskTests(unittest.TestCase):
         self.assertEqual((add(1, 2), add.__name__, add.__doc__, add.name), (3, "add", "Adds.", "task_app.add"))
         self.assertEqual(str(inspect.signature(add)), "(a: int, b: int) -> int")
         self.assertEqual(typing.get_type_hints(add), {"a": int, "b": int, "return": int})
+        self.assertIs(pickle.loads(pickle.dumps(add)), add)
+
+    def test_a_return_value_flows_on(self):
+        source = execute.submit("print('log'); returned = [7]")
+        reader = execute.options(input_from={"a": source.id}).submit("returned = open('a/result').read()")
+        self.assertEqual(reader.result(60), "[7]")
 
     def test_submit(self):
         call = add.submit(1, b=2)
