@@ -29,20 +29,37 @@ struct JobArtifacts: AsyncParsableCommand {
   func run() async throws {
     let node = try NodeConnection.open(client)
     var rows: [JSON] = []
-    for (id, name) in try await jobs(node) {
-      if list {
-        rows +=
-          try await node.call("job.artifacts", ["job_id": .string(id)])["files"]?.elements.map {
-            ["job_id": .string(id), "path": $0["path"] ?? .null, "size": $0["size"] ?? .null]
-          } ?? []
-        continue
-      }
-      for path in try await node.downloadArtifacts(of: id, declared: nil, to: output, inside: name, force: force) {
-        let saved = output == "." ? path : "\(output)/\(path)"
-        rows.append(["job_id": .string(id), "path": .string(saved)])
-        if !client.json { StandardStreams.out(name: saved) }
+    let selected = try await jobs(node)
+    var failures = 0
+    for (id, name) in selected {
+      do throws(CommandFailure) { rows += try await files(of: id, inside: name, node) } catch {
+        // Without any node, each further job would wait for the same timeout.
+        if selected.count == 1 || error.status == .unreachable && error.code == nil { throw error }
+        StandardStreams.error(error.rendered)
+        failures += 1
       }
     }
+    if failures < selected.count { show(rows) }
+    if failures > 0 {
+      throw CommandFailure.failed("the artifacts of \(failures) of \(counted(selected.count, "job")) are missing")
+    }
+  }
+
+  /// Lists or downloads one job's artifacts.
+  private func files(of id: String, inside name: String?, _ node: NodeConnection) async throws(CommandFailure) -> [JSON]
+  {
+    if list {
+      return try await node.call("job.artifacts", ["job_id": .string(id)])["files"]?.elements.map {
+        ["job_id": .string(id), "path": $0["path"] ?? .null, "size": $0["size"] ?? .null]
+      } ?? []
+    }
+    let paths = try await node.downloadArtifacts(of: id, declared: nil, to: output, inside: name, force: force)
+      .map { output == "." ? $0 : "\(output)/\($0)" }
+    if !client.json { for path in paths { StandardStreams.out(name: path) } }
+    return paths.map { ["job_id": .string(id), "path": .string($0)] }
+  }
+
+  private func show(_ rows: [JSON]) {
     if client.json { return StandardStreams.out(json: .array(rows)) }
     if rows.isEmpty { return StandardStreams.error("no artifacts\n") }
     guard list else { return }
@@ -63,8 +80,11 @@ struct JobArtifacts: AsyncParsableCommand {
       try await found.fetch(["context_id": .string(ids[0]), "fields": []], from: node)
       if let text = found.missing.text() { throw CommandFailure(message: text, status: .unreachable) }
       if found.jobs.isEmpty { throw error }
-      let members = found.jobs.reversed().compactMap { $0["id"]?.stringValue }
-      let prefix = members.allSatisfy { $0.hasPrefix("\(ids[0]).") } ? "\(ids[0])." : ""
+      let members = found.jobs.reversed().map { $0[cell: "id"] }
+      // With `--context-id`, the ids of a group do not begin with its context.
+      let stems = [ids[0][...], members[0].prefix(upTo: members[0].lastIndex(of: ".") ?? members[0].endIndex)]
+      let prefix =
+        stems.map { "\($0)." }.first { stem in members.allSatisfy { $0.hasPrefix(stem) && $0 != stem } } ?? ""
       return members.map { ($0, Self.directoryName(String($0.trimmingPrefix(prefix)))) }
     }
   }

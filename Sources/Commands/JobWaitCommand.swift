@@ -47,7 +47,9 @@ struct JobWaitCommand: AsyncParsableCommand {
       func startNextWait() {
         guard let id = rest.popFirst() else { return }
         group.addTask {
-          let status = try await Self.finalStatus(of: id, node)
+          let status = try await node.expectingJob(id, hint: "pass it alone") {
+            try await Self.finalStatus(of: id, node)
+          }
           return (id, status)
         }
       }

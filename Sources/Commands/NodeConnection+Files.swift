@@ -45,11 +45,13 @@ extension NodeConnection {
     } catch let error as ClientError {
       throw failure(error, calling: "job.artifacts")
     } catch {
+      let target = name.map { directory == "." ? $0 : "\(directory)/\($0)" } ?? directory
+      let command = "hero-supervisor job artifacts \(shellWord(id))"
+      let overwrite =
+        "to overwrite files, run `\(command)\(target == "." ? "" : " --output \(shellWord(target))") --force`"
       throw .failed(
         "cannot save the artifacts of job \(id)\(directory == "." ? "" : " in \(directory)"): \(error)",
-        hints: [
-          "run `hero-supervisor job artifacts \(id)` with --output DIR\(force ? "" : ", or with --force to overwrite files")"
-        ])
+        hints: ["to save them elsewhere, run `\(command) --output DIR`"] + (force ? [] : [overwrite]))
     }
   }
 

@@ -3,6 +3,7 @@
 import json
 import os
 import pty
+import re
 import select
 import signal
 import subprocess
@@ -175,3 +176,43 @@ def test_unchecked_ids_are_reported(sandbox, new_store):
     cluster.kill(other)
     for arguments in [[], ["--detach"], ["--array", "1-2"]]:
         assert run(owner, *arguments, "true").stderr.count("n2 cannot be reached; job ids") == 1
+
+
+def test_a_download_continues_after_a_member_and_its_hint_works(node):
+    files = [node.sandbox.path / f"{index}/saved" for index in (1, 2, 3)]
+    run(node, "--array", "1-3", "--context-id", "saved", "--artifact", "saved", "echo $HERO_INDEX >saved")
+    files[1].write_text("x\n")
+    files[0].unlink()
+    files[2].unlink()
+    done = node.cli("job", "artifacts", "saved", check=False)
+    assert done.returncode == 1 and [file.read_text() for file in files] == ["1\n", "x\n", "3\n"]
+    node.cli(*re.search("`hero-supervisor (.* --force)`", done.stderr)[1].split())
+    assert files[1].read_text() == "2\n"
+    assert sorted(node.cli("job", "artifacts", "saved").stdout.split()) == ["1/saved", "2/saved", "3/saved"]
+
+
+def test_an_array_can_be_extended_but_not_edited(node):
+    def repeat(items):
+        (node.sandbox.path / "edited").write_text("\n".join(items))
+        return run(node, "--id", "edited", "--each-line", "edited", "printf $HERO_ITEM", check=False)
+
+    assert repeat("ab").stdout == "ab"
+    assert "choose a new one" in repeat("zab").stderr
+    assert repeat("abc").stdout == "abc"
+    assert "pass it alone" in node.cli("job", "wait", "edited", "edited.1", check=False).stderr
+
+
+def test_a_named_array_may_exceed_the_limit_on_waiting_jobs(sandbox, store):
+    cluster = Cluster(sandbox, store, size=1, config={"jobs": {"max_waiting_per_caller": 3}})
+    cluster.runner("r", cluster.nodes[0])
+    assert run(cluster.nodes[0], "--id", "many", "--array", "1-4", "printf $HERO_INDEX").stdout == "1234"
+
+
+def test_each_return_value_of_a_task_is_a_line(node):
+    node.call("register_runner", name="tasks", queue="tasks", workers="remote")
+    arguments = ["-r", "tasks", "--executor", "task", "--id", "values", "--array", "1-2", "{}"]
+    node.cli("job", "submit", *arguments)
+    for _ in range(2):
+        [leased] = node.call("work.fetch", runner="tasks", worker="w", wait_seconds=60)
+        node.call("work.finish", lease=leased["lease"], success="7")
+    assert node.cli("job", "run", *arguments).stdout == "7\n7\n"

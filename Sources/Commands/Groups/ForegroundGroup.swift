@@ -52,7 +52,8 @@ final class ForegroundGroup: Sendable {
         let part = Array(ends[first...].prefix(Self.maximumConcurrent))
         let outputs = await part.concurrentMap { [group, printsJSON] end in
           let id = group.members[end.index].id
-          var output = MemberOutput(id: id, status: end.status)
+          let isTask = group.members[end.index].template["executor"] == .string(ExecutorName.task.rawValue)
+          var output = MemberOutput(id: id, status: end.status, isTask: isTask)
           await output.fetch(result: results[id], withLogs: !printsJSON, from: group.node)
           return output
         }

@@ -45,7 +45,8 @@ struct GroupOptions: ParsableArguments {
     guard steps != nil || items != nil else { return nil }
     let prefix = fields.id ?? "\(steps == nil ? "array" : "pipeline")-\([UInt8].random(count: 8).hexadecimal)"
     var group = JobGroup(
-      node: try NodeConnection.open(client), prefix: prefix, context: fields.flags.contextID ?? prefix)
+      node: try NodeConnection.open(client), prefix: prefix, context: fields.flags.contextID ?? prefix,
+      mayExist: fields.id != nil)
     var template = try fields.job()
     let sample = steps?.firstStep(without: template.offsets.map(\.field)) ?? items?.first.map { "\($0.0)" }
     if fields.id != nil, let sample, let notice = await template.adoptTimes(of: group.id(of: sample), on: group.node) {

@@ -17,6 +17,8 @@ struct JobGroup: Sendable {
   /// What the ids begin with.
   let prefix: String
   let context: String
+  /// Whether the user chose the prefix, so that an earlier command may have submitted some of the ids.
+  let mayExist: Bool
   /// The file that defines the steps; `nil` for an array.
   var pipelineFile: String?
   private(set) var members: [Member] = []
@@ -52,7 +54,9 @@ struct JobGroup: Sendable {
       }
     } catch {
       var failure = error
-      if accepted > 0 {
+      let isChanged = mayExist && pipelineFile == nil && failure.code == ErrorCode.conflict
+      if isChanged { failure.hints = ["--id \(prefix) was used for other jobs; choose a new one"] }
+      if accepted > 0, !isChanged {
         failure.hints += [
           "\(accepted) of \(members.count) jobs were submitted; `hero-supervisor job stop --context \(context)` stops them",
           "to submit the rest, repeat the command with --id \(prefix)",
@@ -80,11 +84,20 @@ struct JobGroup: Sendable {
   /// - Returns: the outcomes of the jobs that were refused.
   private func send(_ jobs: [JSON]) async throws(CommandFailure) -> [JSON] {
     var tries = 0
+    // If an array was edited, its items have other indices. Adding only the new indices would run some items twice.
+    var isAtomic = pipelineFile != nil || mayExist
     while true {
       tries += 1
-      let result = try await node.call("jobs.submit", ["jobs": .array(jobs), "atomic": .bool(pipelineFile != nil)])
+      let result = try await node.call("jobs.submit", ["jobs": .array(jobs), "atomic": .bool(isAtomic)])
       guard result.elements.count == jobs.count else { throw .unexpected("jobs.submit", result) }
       let refusals = result.elements.filter { $0["error"] != nil }
+      if isAtomic, pipelineFile == nil,
+        refusals.first?["error"]?[cell: "message"].contains("(jobs.max_waiting_") == true
+      {
+        // A limit on waiting jobs may admit only a part of the batch.
+        (isAtomic, tries) = (false, 0)
+        continue
+      }
       guard tries < Self.maximumTries, let cause = Self.cause(among: refusals).map(failure), cause.isTransient else {
         return refusals
       }
@@ -122,10 +135,12 @@ extension CommandFailure {
 
 extension NodeConnection {
   /// Runs a command that takes one job, and explains its failure if `id` is the context of an array or a pipeline.
-  func expectingJob<Value>(_ id: String, _ command: () async throws -> Value) async throws -> Value {
+  func expectingJob<Value>(_ id: String, hint: String? = nil, _ command: () async throws -> Value) async throws -> Value
+  {
     do { return try await command() } catch var failure as CommandFailure where failure.code == ErrorCode.notFound {
       if await isGroup([id], after: failure) {
-        failure.hints = ["it is an array or a pipeline; `hero-supervisor job list --context \(id)` shows its jobs"]
+        let advice = hint ?? "`hero-supervisor job list --context \(id)` shows its jobs"
+        failure.hints = ["it is an array or a pipeline; \(advice)"]
       }
       throw failure
     }

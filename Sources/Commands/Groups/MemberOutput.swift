@@ -12,8 +12,9 @@ struct MemberOutput: Sendable {
   private var stderr: [UInt8] = []
   private var error: String?
   private var isTruncated = false
+  private let isTask: Bool
 
-  init(id: String, status: String) { (self.id, self.status) = (id, status) }
+  init(id: String, status: String, isTask: Bool) { (self.id, self.status, self.isTask) = (id, status, isTask) }
 
   /// - Parameter result: the job's result, if it is already known.
   mutating func fetch(result: JSON?, withLogs: Bool, from node: NodeConnection) async {
@@ -61,7 +62,9 @@ struct MemberOutput: Sendable {
   }
 
   func print(to console: JobConsole) {
-    console.write(stdout, of: JobLogStream(job: id, name: "stdout"))
+    // A task's JSON value has no line ending to separate it from the next one.
+    let ending = isTask && error == nil ? [UInt8(ascii: "\n")] : []
+    console.write(stdout + ending, of: JobLogStream(job: id, name: "stdout"))
     console.write(stderr, of: JobLogStream(job: id, name: "stderr"))
     guard let error else { return }
     console.notice(
