@@ -41,7 +41,7 @@ struct JobArtifacts: AsyncParsableCommand {
     }
     if failures < selected.count { show(rows) }
     if failures > 0 {
-      throw CommandFailure.failed("the artifacts of \(failures) of \(counted(selected.count, "job")) are missing")
+      throw CommandFailure.failed("cannot get the artifacts of \(failures) of \(counted(selected.count, "job"))")
     }
   }
 
