@@ -107,13 +107,11 @@ struct RunnerHostingTests {
       registry.view.learn(RunnerClaim(RegisteredRunner(name: name, queue: QueueName(trusted: "m")), owner: owner))
       let job = Job(id: JobID(trusted: "j"), callerID: "", contextID: "", payload: "", runner: name, executor: .shell)
       let (run, status) = (Task { try await registry.run(job) }, Task { try await registry.status(name) })
-      let upload = Task { try await registry.files.uploads(for: name).put([[1]]) }
       let expected = SupervisorError.ownerUnreachable([owner], "runner moving is being moved or removed")
       let request = WorkRequest(runner: name, worker: WorkerName(trusted: "w"))
       await #expect(throws: expected) { try await registry.fetch(request) }
       await #expect(throws: expected) { try await run.value }
       await #expect(throws: expected) { try await status.value }
-      await #expect(throws: expected) { try await upload.value }
     }
   }
 

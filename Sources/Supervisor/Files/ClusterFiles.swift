@@ -54,9 +54,7 @@ package final class ClusterFiles: Sendable {
     of runner: RunnerName, within limit: Duration? = ClusterSystem.defaultLimit,
     _ body: @Sendable (NodeSupervisor) async throws -> Value
   ) async throws(SupervisorError) -> Value {
-    guard routing.storeHasAllJobs else {
-      do { return try await router.askOwner(of: runner, within: limit, body) } catch { throw router.forClient(error) }
-    }
+    guard routing.storeHasAllJobs else { return try await router.askOwner(of: runner, within: limit, body) }
     _ = try router.owner(of: runner)
     return try await router.ask(router.node, "files", body)
   }
