@@ -202,6 +202,13 @@ def test_an_array_can_be_extended_but_not_edited(node):
     assert "pass it alone" in node.cli("job", "wait", "edited", "edited.1", check=False).stderr
 
 
+def test_a_conflict_in_a_later_batch_reports_the_submitted_jobs(node):
+    run(node, "--id", "overlap", "--array", "4", "true")
+    # Three of these payloads fill a batch.
+    errors = run(node, "--id", "overlap", "--array", "1-4", "#" * 100_000, check=False).stderr
+    assert "3 of 4 jobs were submitted" in errors and "choose a new one" in errors and "repeat" not in errors
+
+
 def test_a_named_array_may_exceed_the_limit_on_waiting_jobs(sandbox, store):
     cluster = Cluster(sandbox, store, size=1, config={"jobs": {"max_waiting_per_caller": 3}})
     cluster.runner("r", cluster.nodes[0])

@@ -56,11 +56,11 @@ struct JobGroup: Sendable {
       var failure = error
       let isChanged = mayExist && pipelineFile == nil && failure.code == ErrorCode.conflict
       if isChanged { failure.hints = ["--id \(prefix) was used for other jobs; choose a new one"] }
-      if accepted > 0, !isChanged {
-        failure.hints += [
-          "\(accepted) of \(members.count) jobs were submitted; `hero-supervisor job stop --context \(context)` stops them",
-          "to submit the rest, repeat the command with --id \(prefix)",
-        ]
+      if accepted > 0 {
+        failure.hints.append(
+          "\(accepted) of \(members.count) jobs were submitted; `hero-supervisor job stop --context \(context)` stops them"
+        )
+        if !isChanged { failure.hints.append("to submit the rest, repeat the command with --id \(prefix)") }
       }
       throw failure
     }
