@@ -159,10 +159,9 @@ MAILTO=ops
     assert [line.split(": ")[1] for line in done.stderr.splitlines()[:-1]] == [f"line {n}" for n in range(8, 12)]
     assert "applied 3 changes" in apply(node, done.stdout).stdout
     assert node.call("runner.get", name="crontab")["default_timeout_seconds"] == 0
-    first, second = schedule_names(done.stdout)
     for name, zone, output in [
-        (first, "Europe/Berlin", "/usr[ $HOME no ] 5%\n"),
-        (second, "Asia/Tokyo", "it's\n9%\nbash\n"),
+        ("crontab-echo-2c25c3", "Europe/Berlin", "/usr[ $HOME no ] 5%\n"),
+        ("crontab-cat-9342ea", "Asia/Tokyo", "it's\n9%\nbash\n"),
     ]:
         stored = node.call("schedule.get", name=name)
         assert (stored["time_zone"], stored["overlap"], stored["catch_up"]) == (zone, "allow", "none")
@@ -190,8 +189,9 @@ SHELL=/bin/bash
     refused = [number for number in range(16) if f"line {number}: a job kills the background" in done.stderr]
     assert refused == [3, 7, 8, 9, 10, 11, 12, 13]
     apply(node, done.stdout)
-    assert len(schedule_names(done.stdout)) == 5
-    for name in schedule_names(done.stdout):
+    names = ["bg-sleep-e05c4c", "bg-sleep-1f4e47", "bg-echo-4d44aa", "bg-sh-9dcb0a", "bg-bash-94d204"]
+    assert schedule_names(done.stdout) == names
+    for name in names:
         assert node.call("job.result", job_id=node.call("schedule.trigger", name=name)) == {"success": "late\n"}
 
 
