@@ -85,20 +85,20 @@ struct WorkspaceFiles: Sendable {
     let (scan, missing, failures) = try await loop.blocking {
       var scan = FileScan(limits: limits)
       let workspace = FileScan.Root(root, named: "the workspace", owner: account?.uid)
-      var (missing, failures): ([String], [FileError]) = ([], [])
+      var (missing, failures): ([String], [String]) = ([], [])
       for path in job.attachments.artifacts {
         let before = scan
         do throws(FileError) {
           if try !scan.add(artifact: path, in: workspace) { missing.append(path) }
         } catch {
           scan = before
-          failures.append(FileError("\(error); left out \"\(path)\""))
+          failures.append("\(error); left out \"\(path)\"")
         }
       }
       return (scan, missing, failures)
     }
     _ = try await scan.upload(to: self, on: loop)
-    guard failures.isEmpty else { throw FileError(failures.map(\.description).joined(separator: "\n")) }
+    guard failures.isEmpty else { throw FileError(failures.joined(separator: "\n")) }
     return missing
   }
 

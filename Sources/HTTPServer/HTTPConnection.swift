@@ -34,7 +34,7 @@ actor HTTPConnection: ServedConnection {
 
   private var state = State.open
   /// Whether the peer has closed its sending half, which it may do in any state. Some of its input may be unread.
-  private var hasHungUp = false
+  private var hasHungUp: Bool { transport.hangUp.hasHappened }
   /// Whether the peer has hung up and all of its input is read.
   private var peerEnded = false
   private var isFlushScheduled = false
@@ -140,7 +140,6 @@ actor HTTPConnection: ServedConnection {
   }
 
   private func noteHangUp() {
-    hasHungUp = true
     transport.hangUp.note()
     if writer.isHandling { transport.armHalfCloseTimeout() }
   }

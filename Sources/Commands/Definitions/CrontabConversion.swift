@@ -84,7 +84,7 @@ struct CrontabConversion {
     let program =
       command.trimmingPrefix(/cd +[^ ;&]+ *(?:&&|;) */).prefix { !$0.isWhitespace && $0 != "%" }.split(separator: "/")
       .last ?? ""
-    let word = program.filter(Self.isWordCharacter).prefix(40)
+    let word = program.filter(isWordCharacter).prefix(40)
     let stem = "\(name)-\(word.isEmpty ? "job" : word)-\(SHA256.digest(Array(command.utf8)).hexadecimal.prefix(6))"
     var (candidate, count) = (stem, 1)
     while !names.insert(candidate).inserted {
@@ -99,10 +99,6 @@ struct CrontabConversion {
       if let text = value.stringValue { return ["\(scalar(key)): \(scalar(text))"] }
       return ["\(key):"] + lines(value).map { "  " + $0 }
     }
-  }
-
-  private static func isWordCharacter(_ character: Character) -> Bool {
-    character.isASCII && (character.isLetter || character.isNumber || "_-./".contains(character))
   }
 
   private static func scalar(_ text: String) -> String {

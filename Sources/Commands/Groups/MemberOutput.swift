@@ -63,8 +63,8 @@ struct MemberOutput: Sendable {
 
   func print(to console: JobConsole) {
     // A task's JSON value has no line ending to separate it from the next one.
-    let ending = isTask && error == nil ? [UInt8(ascii: "\n")] : []
-    console.write(stdout + ending, of: JobLogStream(job: id, name: "stdout"))
+    let output = isTask && error == nil ? stdout + [UInt8(ascii: "\n")] : stdout
+    console.write(output, of: JobLogStream(job: id, name: "stdout"))
     console.write(stderr, of: JobLogStream(job: id, name: "stderr"))
     guard let error else { return }
     console.notice(
