@@ -40,7 +40,7 @@ struct JobLogCopy: Sendable {
     if let attempt, attempts.last < attempt {
       throw CommandFailure.failed(
         "job \(job) has had no attempt \(attempt) so far",
-        hints: ["`hero-supervisor job show \(job)` shows its attempts"])
+        hints: ["`hero-supervisor job show \(shellWord(job))` shows its attempts"])
     }
     return (attempts.last, missing)
   }

@@ -44,7 +44,7 @@ struct JobShow: AsyncParsableCommand {
     if job["truncated"] == .bool(true) { rows.append(("truncated", "the output exceeded jobs.max_output_bytes")) }
     let outputBytes = job["result"]?["success"]?.stringValue?.utf8.count ?? 0
     if omitted.contains("result") || outputBytes > maximumWidth {
-      rows.append(("logs", "hero-supervisor job logs \(job[cell: "id"])"))
+      rows.append(("logs", "hero-supervisor job logs \(shellWord(job[cell: "id"]))"))
     }
     let table = Table(["FIELD", "VALUE"], rows: rows.map { [$0, $1] })
     let attempts = job["attempts"]?.elements ?? []

@@ -11,6 +11,8 @@ extension CompletionKind {
   static var nodeName: CompletionKind { words(of: "cluster.members") { $0.elements.compactMap { $0["name"]?.cell } } }
   /// The names of the keys.
   static var keyName: CompletionKind { words(of: "key.list", [:]) { $0.elements.compactMap { $0["name"]?.cell } } }
+  /// The names of the schedules.
+  static var scheduleName: CompletionKind { words(of: "schedule.list") { $0.elements.compactMap { $0["name"]?.cell } } }
   /// The ids of the latest jobs.
   static var jobID: CompletionKind {
     // The id is always returned; asking for one short field only keeps the response small.
@@ -20,7 +22,7 @@ extension CompletionKind {
   }
   /// The executors that every node has, and those of the latest jobs: no method lists the configured ones.
   static var executorName: CompletionKind {
-    .custom { words, _, _ in
+    .names { words in
       let page = await NodeCompletions.ask("jobs.query", ["limit": 100, "fields": ["executor"]], as: words)
       let used = (page?["jobs"]?.elements ?? []).compactMap { $0["executor"]?.cell }
       return Set(["shell", "python", "echo"] + used).sorted()
@@ -31,7 +33,7 @@ extension CompletionKind {
   private static func words(
     of method: String, _ params: JSON = [], _ read: @escaping @Sendable (JSON) -> [String]
   ) -> CompletionKind {
-    .custom { words, _, _ in await NodeCompletions.ask(method, params, as: words).map(read) ?? [] }
+    .names { words in await NodeCompletions.ask(method, params, as: words).map(read) ?? [] }
   }
 }
 

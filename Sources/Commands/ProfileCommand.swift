@@ -191,6 +191,8 @@ struct ProfileRemove: ParsableCommand {
 extension CompletionKind {
   /// The names of the profiles.
   static var profileName: CompletionKind {
-    .custom { _, _, _ in (try? ClientProfiles(environment: processEnvironment()))?.profiles.keys.sorted() ?? [] }
+    .custom { _, _, _ in
+      CompletionText.lines((try? ClientProfiles(environment: processEnvironment()))?.profiles.keys.sorted() ?? [])
+    }
   }
 }
