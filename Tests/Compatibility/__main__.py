@@ -1,4 +1,5 @@
 import argparse
+import functools
 import gzip
 import importlib
 import json
@@ -6,15 +7,19 @@ import os
 import subprocess
 import sys
 import traceback
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from live_nodes import BINARY, ROOT, STORES
 
-from . import behaviour, declarations, stored_data, swift_names
+from . import behaviour, cluster_setup, declarations, stored_data, swift_names
 from .facts import breaks
 
 HERE = Path(__file__).resolve().parent
 BUILD = Path(os.environ.get("HERO_BUILD") or BINARY.parent).resolve()
+RELEASES = sorted((HERE / "releases").iterdir())
+# These parts read no fixture, so one description of the build serves all releases.
+SHARED = ("api", "flags", "behaviour", "python", "swift")
 
 
 def flags():
@@ -39,6 +44,7 @@ def collectors(source, fixtures):
         "postgres": lambda: stored_data.reopened(BINARY, fixtures, "postgres"),
         "import-sqlite": lambda: stored_data.imported(BINARY, fixtures, "sqlite"),
         "import-postgres": lambda: stored_data.imported(BINARY, fixtures, "postgres"),
+        "init": lambda: cluster_setup.collect(BINARY, fixtures),
     }
 
 
@@ -46,6 +52,8 @@ def record(fixtures, source, parts):
     for part in parts:
         if part in STORES and not (fixtures / f"{part}.tar.xz").exists():
             stored_data.record(BINARY, fixtures, part)
+        if part == "init" and not (fixtures / "init.tar.xz").exists():
+            cluster_setup.record(BINARY, fixtures)
         facts = sorted(set(collectors(source, fixtures)[part]()))
         (fixtures / f"{part}.txt.gz").write_bytes(gzip.compress("\n".join([*facts, ""]).encode(), mtime=0))
         print(f"{part}: recorded {len(facts)} facts", flush=True)
@@ -55,21 +63,37 @@ def lines(path):
     return [line for line in path.read_text().splitlines() if line and not line.startswith("#")]
 
 
+def recorded_facts(fixtures, part):
+    return gzip.decompress((fixtures / f"{part}.txt.gz").read_bytes()).decode().splitlines()
+
+
+@functools.cache
+def current_facts(fixtures, part):
+    return frozenset(collectors(ROOT, fixtures)[part]())
+
+
 def check(fixtures, part):
     corrections = dict(line.split(" => ") for line in lines(HERE / "corrections.txt"))
-    text = gzip.decompress((fixtures / f"{part}.txt.gz").read_bytes()).decode()
-    recorded = {corrections.get(fact, fact) for fact in text.splitlines()}
+    recorded = {corrections.get(f"{fixtures.name}: {fact}", fact) for fact in recorded_facts(fixtures, part)}
     try:
-        current = set(collectors(ROOT, fixtures)[part]())
+        current, problems = current_facts(None if part in SHARED else fixtures, part), []
         if part == "swift":
             recorded.update(lines(HERE / "deprecated-swift.txt"))
+            released = {fact for release in RELEASES for fact in recorded_facts(release, part)}
+            problems = swift_names.new_cases(recorded, current - released)
             current |= swift_names.still_callable(recorded, current)
-        problems = breaks(recorded, current)
+        problems += breaks(recorded, current)
     except Exception:
         problems = traceback.format_exc().splitlines()
     verdict = "FAILED" if problems else "ok"
-    print(f"{verdict}: {part}, {len(recorded)} facts of {fixtures.name}", *problems, sep="\n  ", flush=True)
+    heading = f"{verdict}: {part}, {len(recorded)} facts of {fixtures.name}"
+    print("\n  ".join([heading, *problems]) + "\n", end="", flush=True)
     return not problems
+
+
+def check_releases(part):
+    releases = [release for release in RELEASES if part != "init" or not stored_data.is_first_format(release)]
+    return all([check(release, part) for release in releases])
 
 
 def main():
@@ -86,8 +110,10 @@ def main():
         parser.error(f"unknown part {min(unknown)} (parts: {', '.join(names)})")
     if arguments.command == "record":
         return record(HERE / "releases" / arguments.release, arguments.source, arguments.parts)
-    results = [check(release, part) for release in sorted((HERE / "releases").iterdir()) for part in arguments.parts]
-    return not all(results)
+    if any("postgres" in part for part in arguments.parts):
+        subprocess.run([ROOT / "scripts/postgres", "install"], check=True)
+    with ThreadPoolExecutor(3) as pool:
+        return not all(list(pool.map(check_releases, arguments.parts)))
 
 
 sys.exit(main())

@@ -10,7 +10,7 @@ import ssl
 
 from live_nodes import Node, Sandbox, job, wait_for
 
-from . import declarations
+from . import attachments, declarations
 from .facts import shape, values
 
 # Each runs with --json, in this order.
@@ -94,6 +94,33 @@ runner move spare n2
 cluster drain n2
 cluster drain n2 --undo
 runner remove spare
+apply -f hero.yaml --dry-run
+apply -f hero.yaml
+apply -f steps.yaml
+rpc secret.set '{"runner": "applied", "name": "password", "value": "correct-horse"}'
+secret list
+job run --runner applied --id files --input tree --arg a --secret-env S=password --artifact out 'cp tree/tool out'
+job run --runner applied --id no-secret --secret-env S=missing true
+job run --runner applied --id no-artifact --artifact missing true
+job show files
+job artifacts files --list
+job artifacts files --output saved
+secret delete password --runner applied
+job run --runner applied --array 1-2 true
+job submit --runner applied --id array --array 1-2 false
+job wait array
+job run --pipeline steps.yaml
+job list --all --summary --search reason
+job count
+job overview
+runner workers
+cluster top
+cluster rebalance --dry-run
+store export --cluster --output cluster.jsonl
+store resume
+health
+version
+profile list
 """
 ERRORS = {
     "unknown method": ("no.such.method", {}),
@@ -148,6 +175,10 @@ def collect(binary):
     with Sandbox() as sandbox:
         node, peer = members(sandbox, binary)
         yield from commands(node, CERTIFICATE_COMMANDS)
+        attachments.write_inputs(sandbox.path)
+        for member in (node, peer):
+            member.variables |= {"HERO_SECRETS_KEYS": attachments.SECRETS_KEY, "XDG_CONFIG_HOME": str(sandbox.path)}
+        node.cli("profile", "add", "other", "--endpoint", node.address)
         node.start()
         peer.variables |= {"HERO_API_TLS_CERTIFICATE": "ca/n2.pem", "HERO_API_TLS_KEY": "ca/n2.key"}
         peer.variables["HERO_LOG_AUDIT_FILE"] = "audit.log"
@@ -160,9 +191,9 @@ def collect(binary):
             error = node.respond(method, params).get("error", {})
             yield f"{name}: error {error.get('code')}"
             yield from shape(f"{name}: data", error.get("data"))
-        for name in ("failed", "killed", "slow", "dependent", "expired", "stopped"):
+        for name in ("failed", "killed", "slow", "dependent", "expired", "stopped", "no-secret", "no-artifact"):
             yield from values(f"job {name}", node.respond("job.result", [name]).get("result"))
-        for path in ("/", "/health", "/ready", "/metrics", "/openrpc.json", "/ws", "/missing"):
+        for path in ("/", "/health", "/ready", "/metrics", "/openrpc.json", "/ws", "/artifacts", "/missing"):
             yield f"GET {path} returns {node.http('GET', path)[0]}"
         notification = json.dumps({"jsonrpc": "2.0", "method": "list_runners"})
         yield f"a notification to /rpc returns {node.http('POST', '/rpc', notification)}"

@@ -6,11 +6,11 @@ import http.server
 import json
 import re
 import subprocess
-import tarfile
 import threading
 
 from live_nodes import ENVIRONMENT, Node, Sandbox, job, wait_for
 
+from . import archives, attachments
 from .behaviour import WEBHOOK_SECRET, metrics
 from .facts import shape, values
 
@@ -70,6 +70,7 @@ def node_with_webhook(sandbox, binary, kind, status):
     config = {
         "store": store,
         "cluster": {"listen": f"127.0.0.1:{sandbox.port()}"},
+        "secrets": {"keys": [attachments.SECRETS_KEY]},
         "retention": {"days": 0},
         "jobs": {"max_output_bytes": 4096, "priority_aging": 0},
         "webhooks": [webhook | {"allow_private": True, "events": ["job.timeout"]}],
@@ -107,6 +108,7 @@ def fill(node):
     node.call("job.delete", job_id="deleted")
     lease = node.call("work.fetch", runner="remote", worker="laptop", wait_seconds=60)[0]["lease"]
     node.call("work.output", lease=lease, number=0, stdout="half way\n")
+    attachments.fill(node)
     limits = {"scopes": ["user", "worker"], "runners": ["main"], "caller_id": "shop", "expires_at": FUTURE}
     keys = {name: node.call("key.create", name=name, **limits)["key"] for name in ("valid", "revoked")}
     node.call("key.revoke", name="revoked")
@@ -126,14 +128,16 @@ def record(binary, fixtures, kind):
             # Older versions of psql do not know these commands.
             dump = re.sub(rb"(?m)^\\(un)?restrict .*\n", b"", dump)
             (fixtures / "postgres.sql.gz").write_bytes(gzip.compress(dump, mtime=0))
-        with tarfile.open(fixtures / f"{kind}.tar.xz", "w:xz") as archive:
-            for path in [sandbox.path / "issued.json", *sorted(node.data.iterdir())]:
-                if path.is_file():
-                    archive.add(path, path.relative_to(sandbox.path))
+        archives.pack(fixtures / f"{kind}.tar.xz", node, sandbox.path / "issued.json")
         if not url:
             node.cli("store", "export", "--output", "export.jsonl")
             export = (sandbox.path / "export.jsonl").read_bytes()
             (fixtures / "export.jsonl.gz").write_bytes(gzip.compress(export, mtime=0))
+
+
+def is_first_format(fixtures):
+    """Whether the release is 0.1.0, which has no attachments and exports only jobs and runners."""
+    return fixtures.name == "3b32deae"
 
 
 def output(node, name, attempt):
@@ -161,6 +165,15 @@ def jobs(node, has_history):
         yield f"runner {name} of {status['queue']} is {status['state']}"
 
 
+def definitions(node):
+    for name in RUNNERS:
+        yield from values(f"runner {name}", node.call("runner.get", name=name))
+    for name in SCHEDULES:
+        changing = ["next"] if name == "fired" else ["next", "last", "last_run", "runs"]
+        yield from values(f"schedule {name}", node.call("schedule.get", name=name), [*changing, "warnings"])
+    yield from values("keys", node.call("key.list"))
+
+
 def continued(node):
     """Lets the unfinished jobs run."""
     for key, states in {"a b": ["queued"], "once": ["completed"]}.items():
@@ -180,10 +193,7 @@ def continued(node):
 def reopened(binary, fixtures, kind):
     with Sandbox() as sandbox:
         node, url, received = node_with_webhook(sandbox, binary, kind, status=200)
-        node.data.mkdir(0o700)
-        subprocess.run(
-            ["tar", "-x", "--no-same-owner", "-f", fixtures / f"{kind}.tar.xz"], cwd=sandbox.path, check=True
-        )
+        archives.unpack(fixtures / f"{kind}.tar.xz", node)
         issued = json.loads((sandbox.path / "issued.json").read_text())
         if url:
             dump = gzip.decompress((fixtures / "postgres.sql.gz").read_bytes())
@@ -194,12 +204,7 @@ def reopened(binary, fixtures, kind):
         events = node.call("events.list", after=issued["cursor"], limit=1000)["events"]
         # These two jobs may have continued since the node started.
         yield from values("events", [event for event in events if event["job"] not in ("interrupted", "backing-off")])
-        for name in RUNNERS:
-            yield from values(f"runner {name}", node.call("runner.get", name=name))
-        for name in SCHEDULES:
-            changing = ["next"] if name == "fired" else ["next", "last"]
-            yield from values(f"schedule {name}", node.call("schedule.get", name=name), changing)
-        yield from values("keys", node.call("key.list"))
+        yield from definitions(node)
         for name, key in issued["keys"].items():
             yield from values(f"key {name}", node.respond("key.current", {}, key), ["message", "data"])
         yield from values("pending webhook", wait_for("the pending webhook", lambda: received)[0])
@@ -208,17 +213,25 @@ def reopened(binary, fixtures, kind):
         wait_for("the lease to be resumed", lambda: "result" in node.respond("work.finish", finish))
         yield from values("job leased ends: result", node.call("job.result", job_id="leased"))
         yield from continued(node)
+        if not is_first_format(fixtures):
+            yield from attachments.collect(node)
         yield from shape("cluster.status", node.call("cluster.status"))
         yield from (fact for fact in metrics(node.http("GET", "/metrics")[1]) if " is a " in fact)
 
 
 def imported(binary, fixtures, kind):
     with Sandbox() as sandbox:
-        node, _, _ = node_with_webhook(sandbox, binary, kind, status=200)
+        node, _, received = node_with_webhook(sandbox, binary, kind, status=200)
         (sandbox.path / "export.jsonl").write_bytes(gzip.decompress((fixtures / "export.jsonl.gz").read_bytes()))
         node.cli("store", "import", "export.jsonl")
-        # An export has no runner settings, and without this one the node would run the waiting jobs itself.
-        runners = [{"name": "paused", "queue": "paused-queue", **RUNNERS["paused"]}]
-        node.variables["HERO_RUNNERS"] = json.dumps(runners)
-        yield from jobs(node.start(), has_history=False)
+        if is_first_format(fixtures):
+            # The export has no runner settings, and without this one the node would run the waiting jobs itself.
+            runners = [{"name": "paused", "queue": "paused-queue", **RUNNERS["paused"]}]
+            node.variables["HERO_RUNNERS"] = json.dumps(runners)
+            yield from jobs(node.start(), has_history=False)
+        else:
+            yield from jobs(node.start(), has_history=True)
+            yield from definitions(node)
+            yield from values("pending webhook", wait_for("the pending webhook", lambda: received)[0])
+            yield from attachments.collect(node)
         yield from continued(node)

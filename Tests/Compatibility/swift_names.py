@@ -101,3 +101,10 @@ def still_callable(recorded, current):
     for fact in current:
         overloads[fact.partition("(")[0]].append(fact)
     return {old for old in recorded - current if any(extends(new, old) for new in overloads[old.partition("(")[0]])}
+
+
+def new_cases(recorded, added):
+    """Returns the added cases of recorded enums. Each breaks the exhaustive `switch` statements of other packages."""
+    enums = {match[1] for fact in recorded if (match := re.match(r"(\w+ \S+): (@\S+ )*enum ", fact))}
+    cases = (re.match(r"(\w+ \S+)\.\S+: (@\S+ )*case .*", fact) for fact in added)
+    return sorted(f"new enum case: {case[0]}" for case in cases if case and case[1] in enums)
