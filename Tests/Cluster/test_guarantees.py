@@ -1,5 +1,6 @@
-"""Checks every cell of the tables in docs/guarantees.md. Each event gets one cluster with all features in use."""
+"""Checks every feature and event of docs/guarantees.md. Each event gets one cluster with all features in use."""
 
+import itertools
 import traceback
 from concurrent.futures import ThreadPoolExecutor
 
@@ -15,16 +16,35 @@ FEATURES = {
     for value in vars(module).values()
     if isinstance(value, type) and issubclass(value, Feature) and value.title
 }
+KINDS = {"SQLite": ["sqlite"], "PostgreSQL": ["postgres"], "Both": ["sqlite", "postgres"]}
 CHECKS = {"Holds": "check", "Waits": "check_waiting", "Lost": "check_lost", "Reset": "check_reset"}
 
 
+def section(heading):
+    return (ROOT / "docs/guarantees.md").read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
+
+
+def table(heading):
+    lines = [line for line in section(heading).splitlines() if line.startswith("|")]
+    return [[cell.strip() for cell in line.strip("|").split("|")] for line in lines[2:]]
+
+
 def promises(kind):
-    """Returns the manual's table for a store, as {feature: {event: cell}}."""
-    heading = {"sqlite": "SQLite", "postgres": "PostgreSQL"}[kind]
-    section = (ROOT / "docs/guarantees.md").read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
-    lines = [line.strip("|").split("|") for line in section.splitlines() if line.startswith("|")]
-    (_, *events), _, *rows = [[cell.strip(" *") for cell in line] for line in lines]
-    return {title: dict(zip(events, cells, strict=True)) for title, *cells in rows}
+    """Expands the manual's rule and its exceptions for a store, as {feature: {event: cell}}."""
+    groups = {}
+    for group in section("Features").split("\n### ")[1:]:
+        name, *lines = group.splitlines()
+        groups[name] = [line.removeprefix("- ") for line in lines if line.startswith("- ")]
+    rule = {event: "Holds" for event, _ in table("Events")}
+    cells = {title: dict(rule) for titles in groups.values() for title in titles}
+    for store, names, events, result in table("Exceptions"):
+        if kind not in KINDS[store]:
+            continue
+        titles = [title for name in names.split("; ") for title in groups.get(name, [name])]
+        for title, event in itertools.product(titles, events.split("; ")):
+            assert cells[title][event] == "Holds", f"two exceptions for {title} and {event}"
+            cells[title][event] = result
+    return cells
 
 
 def each(features, step):
