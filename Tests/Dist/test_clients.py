@@ -21,7 +21,7 @@ let package = Package(
 @pytest.fixture
 def node(binary):
     with Sandbox() as sandbox:
-        yield Node(sandbox, binary, "n1", {"runners": [{"name": "demo"}]}).start()
+        yield Node(sandbox, binary, "n1", {"runners": [{"name": "default"}]}).start()
 
 
 @pytest.fixture
@@ -37,7 +37,7 @@ def test_python(origin, url, node, tmp_path):
     python = [tmp_path / "venv/bin/python", "-I"]
     requirement = f"git+{url}#subdirectory=clients/python" if origin == "git" else artifact("*.whl")
     run(*ONLINE, *python, "-m", "pip", "install", requirement)
-    program = "from hero_supervisor import Client, Job; print(Client().run(Job('demo', 'echo hello')))"
+    program = "from hero_supervisor import Client, Job; print(Client().run(Job('default', 'echo hello')))"
     assert run(*python, "-c", program, env={"HERO_ENDPOINTS": node.address, "HERO_SECRET": KEY}) == "hello"
 
 

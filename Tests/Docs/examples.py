@@ -20,6 +20,7 @@ class Step:
 class Examples:
     steps: list[Step] = field(default_factory=list)
     needs_node: bool = True
+    needs_peer: bool = False
     config: dict[str, object] = field(default_factory=dict)
 
 
@@ -58,6 +59,8 @@ def parse(page: str) -> Examples:
             match directive[1].split(" ", 1):
                 case ["no", "node"]:
                     examples.needs_node = False
+                case ["peer"]:
+                    examples.needs_peer = True
                 case ["until", command]:
                     examples.steps.append(until(part.line, command))
                 case ["config", name] if name in files:

@@ -4,33 +4,57 @@ import contextlib
 import json
 import os
 import re
+import shlex
 import shutil
 import signal
 import subprocess
 from pathlib import Path
 
-from examples import Step, matches, parse, until
+from examples import Examples, Step, matches, parse, until
 from live_nodes import ROOT, Sandbox
 
 API = "127.0.0.1:8082"
 LOOPBACK = re.compile(r"127\.0\.0\.1:[1-9]\d*")
 # Ends a page that hangs; a healthy one takes seconds.
 TIMEOUT_SECONDS = 120
+ADD_SETTINGS = """
+import json, pathlib
+node, page = pathlib.Path("data/node.json"), pathlib.Path(".node.json")
+node.write_text(json.dumps(json.loads(node.read_text()) | json.loads(page.read_text())))
+"""
+
+
+def start(directory: str, flags: str = "") -> list[Step]:
+    return [
+        Step(1, f"hero-supervisor node --data-dir {directory} {flags} &"),
+        until(1, f"curl -sf --unix-socket {directory}/api.sock http://localhost/ready || ! kill -0 $!"),
+        # Disowned, so that `wait` and `%1` on a page refer only to its own processes.
+        Step(1, 'kill -0 $! && check_nodes+=" $!" && disown'),
+    ]
 
 
 def node_steps(api: str) -> list[Step]:
     """Sets up what `make run` leaves running."""
-    return [
-        Step(1, f"hero-supervisor node --name n1 --api {api} --config .node.json &"),
-        until(1, f"test -S data/api.sock && curl -sf http://{api}/ready || ! kill -0 $!"),
-        # Disowned, so that `wait` and `%1` on a page refer only to its own processes.
-        Step(1, "hero-supervisor runner register demo --endpoint unix:data/api.sock && check_node=$! && disown"),
-    ]
+    register = Step(1, "hero-supervisor runner register default")
+    return [*start("data", f"--name n1 --api {api} --config .node.json"), register]
+
+
+def cluster_steps(api: str, sandbox: Sandbox, examples: Examples) -> list[Step]:
+    """Sets up what `cluster init` does, with the page's settings, and `cluster join` if the page needs a peer."""
+    steps = [Step(1, f"hero-supervisor cluster init --name n1 --api {api} --cluster 127.0.0.1:{sandbox.port()}")]
+    if examples.config:
+        steps.append(Step(1, f"python3 -c {shlex.quote(ADD_SETTINGS)}"))
+    steps += start("data")
+    if examples.needs_peer:
+        flags = f"--data-dir n2 --name n2 --api 127.0.0.1:{sandbox.port()} --cluster 127.0.0.1:{sandbox.port()}"
+        steps.append(Step(1, f"hero-supervisor cluster token create | hero-supervisor cluster join - {flags}"))
+        steps += start("n2")
+    return steps
 
 
 def execute(steps: list[Step], binary: Path, work: Path, results: Path) -> None:
     """Writes the output of step N to N.out and its exit status to N.status, up to the first failure."""
-    script = ["trap 'kill $check_node $(jobs -p); wait; while kill -0 $check_node; do sleep 0.05; done' EXIT"]
+    script = ["trap 'kill $check_nodes $(jobs -p); wait; while kill -0 $check_nodes; do sleep 0.05; done' EXIT"]
     for index, step in enumerate(steps):
         script.append(f'{{ {step.command}\n}} > "$CHECK_RESULTS/{index}.out" 2>&1')
         script.append(f'check_status=$?; echo $check_status > "$CHECK_RESULTS/{index}.status"')
@@ -87,13 +111,16 @@ def copy_example(source: Path, work: Path) -> None:
     shutil.copytree(source, work, ignore=shutil.ignore_patterns(*ignored), dirs_exist_ok=True)
 
 
-def failed_examples(page: str, binary: Path, files: Path | None = None) -> list[str]:
+def failed_examples(page: str, binary: Path, files: Path | None = None, *, clustered: bool = False) -> list[str]:
     with Sandbox() as sandbox:
         addresses = {written: f"127.0.0.1:{sandbox.port()}" for written in {API, *LOOPBACK.findall(page)}}
         examples = parse(LOOPBACK.sub(lambda found: addresses[found[0]], page))
         if not examples.steps:
             return []
-        steps = (node_steps(addresses[API]) if examples.needs_node else []) + examples.steps
+        steps = examples.steps
+        if examples.needs_node:
+            api = addresses[API]
+            steps = (cluster_steps(api, sandbox, examples) if clustered else node_steps(api)) + steps
         results = sandbox.path
         work = results / "work"
         work.mkdir()
