@@ -223,3 +223,29 @@ def test_each_return_value_of_a_task_is_a_line(node):
         [leased] = node.call("work.fetch", runner="tasks", worker="w", wait_seconds=60)
         node.call("work.finish", lease=leased["lease"], success="7")
     assert node.cli("job", "run", *arguments).stdout == "7\n7\n"
+
+
+def each_line(node, content, *flags):
+    (node.sandbox.path / "list").write_bytes(content)
+    return run(node, "--each-line", "list", *flags, 'printf "$HERO_INDEX[%s]" "$HERO_ITEM"', check=False)
+
+
+def test_items_that_end_with_nul(node):
+    for content in [b".\0./a\0", b"a\0b\0", b"dir/a\0"]:
+        assert "pass --null" in each_line(node, content).stderr
+    assert each_line(node, b".\0a\nb\0 \0", "--null").stdout == "1[.]2[a\nb]3[ ]"
+    assert "omit --null" in each_line(node, b"a\nb\n", "--null").stderr
+    for encoding in ["utf-16", "utf-16-be"]:
+        assert each_line(node, "a\r\n\r\né".encode(encoding)).stdout == "1[a]3[é]"
+
+
+def test_an_empty_list(node):
+    assert "pass --allow-empty" in each_line(node, b"\n").stderr
+    for flags in [[], ["--detach"]]:
+        done = each_line(node, b"", "--allow-empty", *flags)
+        assert (done.returncode, done.stdout) == (0, "")
+
+
+def test_a_list_is_refused_at_the_first_line_over_a_limit(node):
+    assert "line 100001 exceeds the limit" in each_line(node, b"a\n" * 100_001 + b"\xff").stderr
+    assert "line 2 is longer" in each_line(node, b"a\n" + b"b" * 140_000 + b"\xff").stderr

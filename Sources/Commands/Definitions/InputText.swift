@@ -8,6 +8,9 @@ struct InputText {
   let name: String
   let text: String
 
+  /// Bounds the memory of `lines`.
+  private static let maximumLines = 1_000_000
+
   init(_ path: String) throws(CommandFailure) {
     let name = path == "-" ? "standard input" : path
     let bytes: [UInt8]
@@ -15,6 +18,9 @@ struct InputText {
       bytes = try path == "-" ? FileBytes.readAll(STDIN_FILENO, named: name) : FileBytes.read(path).bytes
     } catch {
       throw .usage("cannot read \(name): \(error.reason)")
+    }
+    for end: UInt8 in [0x0A, 0x0D] where !bytes.lazy.filter({ $0 == end }).dropFirst(Self.maximumLines).isEmpty {
+      throw .usage("\(name) has more than \(Self.maximumLines) lines")
     }
     do throws(TextFile.Failure) { text = try TextFile.decode(bytes) } catch { throw .usage("\(name): \(error.reason)") }
     self.name = name

@@ -15,18 +15,18 @@ struct GroupOptions: ParsableArguments {
     completion: .file())
   var eachLine: String?
 
+  @Flag(help: "With --each-line: items end with NUL instead of a newline, as from find -print0.") var null = false
+  @Flag(help: "With --each-line: succeed without a job if the list is empty.") var allowEmpty = false
+
   @Option(
     help: ArgumentHelp("Make a job for each step of a YAML file. Job options are the defaults.", valueName: "file"),
     completion: .file())
   var pipeline: String?
 
-  private static let maximumMembers = 100_000
-  /// Linux limits a variable, with its name, to 128 KiB.
-  private static let maximumItemBytes = 131_000
-
   func check(_ fields: JobFields) throws {
     let count = [array, eachLine, pipeline].count { $0 != nil }
     if count > 1 { throw ValidationError("pass only one of --array, --each-line and --pipeline") }
+    if eachLine == nil, null || allowEmpty { throw ValidationError("--null and --allow-empty need --each-line") }
     if count == 1, fields.flags.unique != nil {
       throw ValidationError("--unique would admit only one of the jobs; use --id to prevent a repeat")
     }
@@ -54,7 +54,7 @@ struct GroupOptions: ParsableArguments {
     }
     if let steps {
       try await steps.add(to: &group, template, fields)
-    } else {
+    } else if items?.isEmpty == false {
       try await fields.upload(into: &template, on: group.node)
       for (index, item) in items ?? [] {
         group.add(
@@ -67,15 +67,11 @@ struct GroupOptions: ParsableArguments {
   private func items() throws(CommandFailure) -> [(number: Int, text: String)]? {
     if let array { return try Self.indices(array).map { ($0, "\($0)") } }
     guard let eachLine else { return nil }
-    let input = try InputText(eachLine)
-    let lines = input.lines
-    guard (1...Self.maximumMembers).contains(lines.count) else {
-      throw .usage("--each-line: expected 1 to \(Self.maximumMembers) lines, but \(input.name) has \(lines.count)")
+    let list = try ItemList(eachLine, isNULSeparated: null)
+    guard allowEmpty || !list.items.isEmpty else {
+      throw .usage("--each-line: \(list.name) has no items; pass --allow-empty to accept that")
     }
-    if let line = lines.first(where: { $0.text.utf8.count > Self.maximumItemBytes }) {
-      throw .usage("\(input.name): line \(line.number) is longer than \(Self.maximumItemBytes) bytes")
-    }
-    return lines
+    return list.items
   }
 
   private static func indices(_ text: String) throws(CommandFailure) -> [Int] {
@@ -87,8 +83,8 @@ struct GroupOptions: ParsableArguments {
       guard let first = number(ends.first), let last = number(ends.last), first <= last, parts.count <= ends.count,
         let step = parts.count == 2 ? number(parts[1]) : 1, step > 0
       else { throw .usage("--array: expected ascending ranges such as 1-200, 0-90:10 or 3,7-9, got \(quoted(text))") }
-      guard indices.count + (last - first) / step < maximumMembers else {
-        throw .usage("--array: an array may have at most \(maximumMembers) jobs")
+      guard indices.count + (last - first) / step < ItemList.maximumItems else {
+        throw .usage("--array: an array may have at most \(ItemList.maximumItems) jobs")
       }
       indices += stride(from: first, through: last, by: step)
     }

@@ -36,6 +36,7 @@ struct JobGroup: Sendable {
 
   /// Submits the jobs in order, and those of a pipeline atomically. Returns early if the task is cancelled.
   func submit() async throws(CommandFailure) {
+    if members.isEmpty { return StandardStreams.error("the list is empty; no job was submitted\n") }
     StandardStreams.error("context: \(context)\n")
     var rest = members[...]
     var accepted = 0
@@ -69,6 +70,7 @@ struct JobGroup: Sendable {
   /// Submits the jobs and prints their ids.
   func detach(_ client: ClientOptions) async throws(CommandFailure) {
     try await submit()
+    if members.isEmpty, !client.json { return }
     guard client.json else { return StandardStreams.out(name: members.map(\.id).joined(separator: "\n")) }
     StandardStreams.out(json: ["context_id": .string(context), "ids": .array(members.map { .string($0.id) })])
   }
