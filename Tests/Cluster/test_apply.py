@@ -202,3 +202,29 @@ def test_every_runner_option_has_the_short_name(node):
         for argument in command.get("arguments", []):
             names.add(tuple(sorted(name["name"] for name in argument.get("names", []))))
     assert {option for option in names if "runner" in option} == {("r", "runner")}
+
+
+def test_files_that_programs_write(node):
+    entry = schedule("written", "fixed")
+    entry["job"] |= {"payload": r"echo 😀 \ud83d\ude00", "env_vars": None, "args": None}
+    apply(node, {"name": "written", "schedules": [entry]})
+    text = r"""
+name: written
+runners: NULL
+schedules:
+  - name: written
+    cron: "@yearly"
+    time_zone: Null
+    overlap: !!null
+    jitter_seconds: !!int 3
+    job:
+      runner: fixed
+      payload: echo 😀 \ud83d\ude00
+      args: ["\uD83D\uDE00", Null, !!bool true, !!float 1.10]
+"""
+    assert apply(node, text).stdout.splitlines()[1:-1] == [
+        "  - jitter_seconds: 0",
+        "  + jitter_seconds: 3",
+        '  + job.args: ["😀","Null","true","1.10"]',
+    ]
+    assert "not a valid !!int" in refusal(node, "name: !!int x")

@@ -5,16 +5,16 @@ import Terminal
 /// A YAML file of runners, schedules or steps. The field decides a scalar's type, so `no` and `010` remain text.
 struct DefinitionFile {
   let name: String
-  let fields: JSONObject
+  private(set) var fields = JSONObject()
+  /// The steps and runners of the file.
+  private let definedNames: Set<String>
 
   /// The numeric fields, besides those that end in `seconds`.
   private static let numbers: Set = [
     "concurrency", "max_attempts", "retry_on", "timeout", "priority", "starts", "factor", "jitter", "for",
   ]
-  /// The fields in which everything is the user's text, even `null`.
-  private static let texts: Set = [
-    "name", "payload", "env_vars", "secret_env", "args", "artifacts", "inputs", "input_from", "after",
-  ]
+  /// The fields whose keys are the user's names.
+  private static let namings: Set = ["steps", "env_vars", "secret_env", "input_from"]
 
   /// - Parameter keys: the valid top-level keys. Those that begin with `x-` may hold anchors, and are dropped.
   init(_ path: String, keys: [String]) throws(CommandFailure) {
@@ -27,11 +27,14 @@ struct DefinitionFile {
   }
 
   private init(_ input: InputText, keys: [String]) throws(CommandFailure) {
-    guard case .mapping(let members) = try YAMLParser.parse(input.text, name: input.name) else {
+    let document = try YAMLParser.parse(input.text, name: input.name)
+    guard case .mapping(let members) = document else {
       throw .usage("\(input.name): expected a mapping with the keys \(keys.joined(separator: ", "))")
     }
     name = input.name
-    fields = Self.object(members.filter { !$0.key.hasPrefix("x-") })
+    let runners = document["runners"]?.elements.compactMap { $0["name"]?.text } ?? []
+    definedNames = Set(runners).union(document["steps"]?.members.map(\.key) ?? [])
+    fields = object(members.filter { !$0.key.hasPrefix("x-") })
     try refuseKeys(of: fields, otherThan: keys, at: "")
   }
 
@@ -53,21 +56,21 @@ struct DefinitionFile {
     throw problem(prefix + key, "unknown key; \(didYouMean(key, among: keys) ?? "use " + keys.joined(separator: ", "))")
   }
 
-  /// A field without a value counts as omitted.
-  private static func object(_ members: [(key: String, value: YAMLValue)]) -> JSONObject {
-    JSONObject(
-      members: members.compactMap { key, value in
-        if case .scalar(let text, true) = value {
-          if text.isEmpty || (["null", "~"].contains(text) && !texts.contains(key)) { return nil }
-        }
-        return (key, json(value, field: key))
-      })
+  /// A field without a value counts as omitted. A name and a payload are always text, even `null`.
+  private func isOmitted(_ key: String, _ value: YAMLValue) -> Bool {
+    guard case .scalar(let text, true) = value, YAMLValue.nulls.contains(text) else { return false }
+    let isReference = ["runner", "after", "input_from"].contains(key) && definedNames.contains(text)
+    return text.isEmpty || !(key == "name" || key == "payload" || isReference)
   }
 
-  private static func json(_ value: YAMLValue, field: String) -> JSON {
+  private func object(_ members: [(key: String, value: YAMLValue)]) -> JSONObject {
+    JSONObject(members: members.filter { !isOmitted($0.key, $0.value) }.map { ($0.key, json($0.value, field: $0.key)) })
+  }
+
+  private func json(_ value: YAMLValue, field: String) -> JSON {
     switch value {
     case .scalar(let text, _):
-      guard numbers.contains(field) || field.hasSuffix("seconds") else { return .string(text) }
+      guard Self.numbers.contains(field) || field.hasSuffix("seconds") else { return .string(text) }
       if let whole = Int64(text) { return .int(whole) }
       if let number = Double(text), number.isFinite { return .double(number) }
       // The API takes a job's timeout only as a number.
@@ -75,8 +78,7 @@ struct DefinitionFile {
       return .string(text)
     case .list(let elements): return .array(elements.map { json($0, field: field) })
     case .mapping(let members):
-      guard texts.contains(field) || field == "steps" else { return .object(object(members)) }
-      // These keys are names, not fields.
+      guard Self.namings.contains(field) else { return .object(object(members)) }
       return .object(JSONObject(members: members.map { ($0.key, json($0.value, field: "")) }))
     }
   }

@@ -7,6 +7,14 @@ enum YAMLValue {
   case scalar(String, isPlain: Bool)
   case list([YAMLValue])
   case mapping([(key: String, value: YAMLValue)])
+
+  static let nulls: Set = ["", "~", "null", "Null", "NULL"]
+
+  var text: String? { if case .scalar(let text, _) = self { text } else { nil } }
+  var elements: [YAMLValue] { if case .list(let elements) = self { elements } else { [] } }
+  var members: [(key: String, value: YAMLValue)] { if case .mapping(let members) = self { members } else { [] } }
+
+  subscript(key: String) -> YAMLValue? { members.first { $0.key == key }?.value }
 }
 
 /// Builds one document from libyaml's events, resolving aliases and merge keys (`<<`).
@@ -32,7 +40,8 @@ struct YAMLParser {
     }
     guard yaml_parser_initialize(parser) == 1 else { throw .failed("out of memory") }
     defer { yaml_parser_delete(parser) }
-    yaml_parser_set_input_string(parser, input.baseAddress, input.initialize(fromContentsOf: text.utf8))
+    yaml_parser_set_input_string(
+      parser, input.baseAddress, input.initialize(fromContentsOf: SurrogateEscapes.hidden(in: text)))
     var reader = YAMLParser(parser, name: name)
     var document: YAMLValue?
     while let value = try reader.next(depth: 0) {
@@ -88,10 +97,15 @@ struct YAMLParser {
       return known.value
     case YAML_SCALAR_EVENT:
       let scalar = event.data.scalar
-      try check(tag: scalar.tag, is: "str")
       try count(scalar.length, depth: depth)
-      let text = String(decoding: UnsafeBufferPointer(start: scalar.value, count: scalar.length), as: UTF8.self)
-      value = .scalar(text, isPlain: scalar.style == YAML_PLAIN_SCALAR_STYLE && scalar.tag == nil)
+      let text = SurrogateEscapes.restored(
+        in: Array(UnsafeBufferPointer(start: scalar.value, count: scalar.length)),
+        isDoubleQuoted: scalar.style == YAML_DOUBLE_QUOTED_SCALAR_STYLE)
+      if let tag = scalar.tag {
+        value = try tagged(text, tag)
+      } else {
+        value = .scalar(text, isPlain: scalar.style == YAML_PLAIN_SCALAR_STYLE)
+      }
       anchor = scalar.anchor
     case YAML_SEQUENCE_START_EVENT:
       try check(tag: event.data.sequence_start.tag, is: "seq")
@@ -129,6 +143,23 @@ struct YAMLParser {
       }
     }
     return .mapping(members + inherited.filter { keys.insert(ExactText($0.key)).inserted })
+  }
+
+  /// A tag of the core schema must fit its text. The field still decides the type.
+  private func tagged(_ text: String, _ tag: UnsafeMutablePointer<UInt8>) throws(CommandFailure) -> YAMLValue {
+    let kind = String(cString: tag).trimmingPrefix("tag:yaml.org,2002:")
+    let fits: Bool
+    switch kind {
+    case "int": fits = Double(text).flatMap { Int64(exactly: $0) } != nil
+    case "float": fits = Double(text) != nil
+    case "bool": fits = ["true", "false", "yes", "no", "on", "off"].contains(text.lowercased())
+    case "null": fits = YAMLValue.nulls.contains(text)
+    default:
+      if kind != "timestamp" { try check(tag: tag, is: "str") }
+      fits = true
+    }
+    guard fits else { throw problem("\(quoted(text)) is not a valid !!\(kind)") }
+    return .scalar(kind == "null" ? "" : text, isPlain: kind == "null")
   }
 
   /// Ignoring tags would turn the command `! grep …` into `grep …`.
