@@ -116,6 +116,14 @@ public struct AuditTrail: Sendable {
     if keeps(method) { emit(.acceptance, method, params, call, keys, code: nil) }
   }
 
+  /// Records one of the changes that a call has made.
+  func changedInPart(
+    _ method: String, _ names: [String: String], _ params: Params, _ call: APICall, _ keys: Authenticator
+  ) {
+    let subjects = names.map { AuditEntry.Subject(kind: $0.key, name: $0.value) }
+    if keeps(method) { emit(.change, method, params, call, keys, code: nil, adding: subjects) }
+  }
+
   /// Records that a call's key was rejected for some of its jobs.
   func refusedInPart(_ method: String, _ params: Params, _ call: APICall, _ keys: Authenticator) {
     emit(.refusal, method, params, call, keys, code: ErrorCode.unauthorized)
@@ -128,13 +136,14 @@ public struct AuditTrail: Sendable {
   }
 
   private func emit(
-    _ kind: AuditEntry.Kind, _ method: String, _ params: Params, _ call: APICall, _ keys: Authenticator, code: Int?
+    _ kind: AuditEntry.Kind, _ method: String, _ params: Params, _ call: APICall, _ keys: Authenticator, code: Int?,
+    adding others: [AuditEntry.Subject] = []
   ) {
     let subjects = (Self.subjectsByMethod[method] ?? []).compactMap { place in
       Self.text(at: place.path[...], in: params.object).map { AuditEntry.Subject(kind: place.kind, name: $0) }
     }
     let key = name(of: Authenticator.presentedKey(params.object["secret"]?.stringValue, call).map(keys.keyState))
-    record(AuditEntry(kind: kind, key: key, peer: call.client, method: method, subjects: subjects, code: code))
+    record(AuditEntry(kind: kind, key: key, peer: call.client, method: method, subjects: subjects + others, code: code))
   }
 
   private static func text(at path: ArraySlice<String>, in object: JSONObject) -> String? {

@@ -18,7 +18,8 @@ def node(request, new_store):
     with Sandbox() as sandbox:
         cluster = Cluster(sandbox, new_store(request.param), size=0, config={"secrets": {"keys": ["5a" * 32]}})
         config = {"runners": [{"name": "fixed"}], "schedules": [schedule("fixed", "fixed")]}
-        cluster.start(cluster.add(config=config), node := cluster.add())
+        audited = {"log": {"audit_file": str(sandbox.path / "audit")}}
+        cluster.start(cluster.add(config=config), node := cluster.add(config=audited))
         wait_for("the schedule", lambda: [entry["source"] for entry in node.call("schedule.list")] == ["config"])
         yield node
 
@@ -228,3 +229,25 @@ schedules:
         '  + job.args: ["😀","Null","true","1.10"]',
     ]
     assert "not a valid !!int" in refusal(node, "name: !!int x")
+
+
+def test_several_files_are_merged_and_a_prune_names_what_it_deletes(node):
+    (node.sandbox.path / "more.yaml").write_text("name: parts\nrunners: [{name: second}]")
+    first, more = "name: parts\nrunners: [{name: one}]", ["-f", "more.yaml", "--prune"]
+    apply(node, first)
+    assert apply(node, first, *more).stdout == 'create runner second\n  + queue: "second"\napplied 1 change\n'
+    assert "apply the files separately" in refusal(node, "name: another", *more)
+    assert "defined differently in hero.yaml" in refusal(node, "runners: [{name: second, queue: q}]", *more)
+    (node.sandbox.path / "more.yaml").write_text("runners: [{name: one}, {name: b}, {name: c, concurrency: 0}]")
+    assert "more.yaml: runners[2].concurrency: must" in refusal(node, "name: parts\nrunners: [{name: a}]", *more)
+
+    node.call("secret.set", runner="second", name="token", value="swordfish")
+    assert '  - secret: "token"\n' in apply(node, first, "--prune", "--dry-run").stdout
+    apply(node, first, "--prune")
+
+    def deletions():
+        lines = (node.sandbox.path / "audit").read_text().split("\n")[:-1]
+        return [json.loads(line) for line in lines if '"parts"' in line and '"delete"' in line]
+
+    [entry] = wait_for("the audit entry", deletions)
+    assert (entry["runner"], entry["secrets"]) == ("second", "token")

@@ -9,7 +9,8 @@ struct ApplyCommand: AsyncParsableCommand {
     commandName: "apply", abstract: "Set runners and schedules from a YAML file.",
     discussion: """
       The file has a name, and lists of runners and schedules as in a node's
-      configuration. Nothing is changed unless the whole file is valid.
+      configuration. Nothing is changed unless the whole file is valid. Several
+      files with the same name are merged.
 
       EXAMPLES
         hero-supervisor apply -f hero.yaml --dry-run
@@ -17,12 +18,13 @@ struct ApplyCommand: AsyncParsableCommand {
       """)
 
   @OptionGroup var client: ClientOptions
-  @Option(name: .shortAndLong, help: "The file to apply; - reads standard input.", completion: .file()) var file: String
+  @Option(name: .shortAndLong, help: "A file to apply; - reads standard input. Repeatable.", completion: .file())
+  var file: [String]
   @Flag(name: [.long, .customShort("n")], help: "Print the changes without making them.") var dryRun = false
   @Flag(help: "Delete what was applied under the file's name and is no longer in it.") var prune = false
 
   func run() async throws {
-    let definitions = try DefinitionFile(file, keys: ["name", "runners", "schedules"])
+    let definitions = try AppliedFiles(file)
     let result = try await send(definitions)
     for warning in result["warnings"]?.elements ?? [] { StandardStreams.error("warning: \(warning.cell)\n") }
     if client.json { return StandardStreams.out(json: result) }
@@ -30,20 +32,24 @@ struct ApplyCommand: AsyncParsableCommand {
     for change in changes {
       StandardStreams.out(change.cells("action", "kind", "name").joined(separator: " ") + "\n")
       Self.printDifference(change["before"], change["after"], path: [])
+      for secret in change["secrets"]?.elements ?? [] { StandardStreams.out("  - secret: \(secret.text)\n") }
     }
     let count = counted(changes.count, "change")
     StandardStreams.out(changes.isEmpty ? "no changes\n" : dryRun ? "would apply \(count)\n" : "applied \(count)\n")
   }
 
-  private func send(_ definitions: DefinitionFile) async throws(CommandFailure) -> JSON {
+  private func send(_ definitions: AppliedFiles) async throws(CommandFailure) -> JSON {
     var params = definitions.fields
     params["dry_run"] = .bool(dryRun)
     params["prune"] = .bool(prune)
     let node = try NodeConnection.open(client)
     do throws(ClientError) { return try await node.client.call("config.apply", .object(params)) } catch {
       switch error {
-      case .rpc(ErrorCode.invalidParams, let message, _):
-        throw .usage("\(definitions.name): \(message.trimmingPrefix("Invalid params: ").trimmingPrefix("params."))")
+      case .rpc(ErrorCode.invalidParams, let message, let data):
+        guard let field = data?["field"]?.stringValue, let end = message.firstRange(of: field)?.upperBound else {
+          throw .usage(message)
+        }
+        throw .usage("\(definitions.place(of: field))\(message[end...])")
       case .rpc(ErrorCode.methodNotFound, _, _):
         throw CommandFailure(message: "the node does not support apply; upgrade it", status: .refused)
       default: throw node.failure(error, calling: "config.apply")

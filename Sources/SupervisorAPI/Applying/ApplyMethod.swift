@@ -24,7 +24,8 @@ extension SupervisorAPI {
     }
     // Even the absence of a change reveals a schedule's job.
     if !wanted.schedules.isEmpty { try requireScope(for: .schedule) }
-    let plan = try await ApplyPlan(wanted, prunes: prunes, registry, records: await records?.records ?? [], grant)
+    let plan = try await ApplyPlan(
+      wanted, prunes: prunes, registry, records: await records?.records ?? [], secrets: secrets, grant)
     for kind in Set(plan.changes.map(\.kind)) { try requireScope(for: kind) }
     if !isDryRun, !plan.changes.isEmpty {
       // An older member would delete a runner or a schedule without its owner.
@@ -34,6 +35,9 @@ extension SupervisorAPI {
           let message = "\(error.message); \(count) of \(plan.changes.count) changes were made, apply again to continue"
           throw JSONRPCError(code: error.code, message: message, data: error.data)
         }
+        var subjects = [change.kind.rawValue: change.name, "action": change.action]
+        if !change.secrets.isEmpty { subjects["secrets"] = change.secrets.joined(separator: " ") }
+        audit?.changedInPart("config.apply", subjects, params, call, authenticator)
       }
     }
     return ["changes": .array(plan.changes.map(\.json)), "warnings": .array(plan.warnings.map { .string($0) })]

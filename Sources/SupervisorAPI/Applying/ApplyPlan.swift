@@ -20,13 +20,18 @@ struct ApplyPlan {
     let formerOwner: Definitions.Owner?
     let before: JSON?
     let after: JSON?
+    /// The secrets that are deleted with it.
+    var secrets: [String] = []
+
+    var action: String { after == nil ? "delete" : before == nil ? "create" : formerOwner == nil ? "adopt" : "update" }
 
     var json: JSON {
-      let action = after == nil ? "delete" : before == nil ? "create" : formerOwner == nil ? "adopt" : "update"
-      return [
+      var object: JSONObject = [
         "kind": .string(kind.rawValue), "name": .string(name), "action": .string(action), "before": before ?? .null,
         "after": after ?? .null,
       ]
+      if !secrets.isEmpty { object["secrets"] = .array(secrets.map { .string($0) }) }
+      return .object(object)
     }
   }
 
@@ -38,7 +43,10 @@ struct ApplyPlan {
   private let grant: Grant
   private var owners: [AppliedKind: [ExactText: Definitions.Owner]] = [:]
 
-  init(_ wanted: Definitions, prunes: Bool, _ registry: RunnerRegistry, records: [Record], _ grant: Grant)
+  init(
+    _ wanted: Definitions, prunes: Bool, _ registry: RunnerRegistry, records: [Record], secrets: SecretVault,
+    _ grant: Grant
+  )
     async throws(JSONRPCError)
   {
     (self.wanted, self.registry, self.grant) = (wanted, registry, grant)
@@ -57,7 +65,7 @@ struct ApplyPlan {
     guard added == 0 || registry.schedules.all.count + added <= SupervisorAPI.maximumSchedules else {
       throw .wrongState("The limit of \(SupervisorAPI.maximumSchedules) schedules would be exceeded", data: [:])
     }
-    try await planLeftovers(prunes: prunes, configured: configured)
+    try await planLeftovers(prunes: prunes, configured: configured, secrets: secrets)
   }
 
   private func owner(_ kind: AppliedKind, _ name: some Name) -> Definitions.Owner? {
@@ -122,7 +130,9 @@ struct ApplyPlan {
   }
 
   /// Deletes, or warns of, what was applied under this name and is no longer wanted.
-  private mutating func planLeftovers(prunes: Bool, configured: Set<RunnerName>) async throws(JSONRPCError) {
+  private mutating func planLeftovers(prunes: Bool, configured: Set<RunnerName>, secrets: SecretVault)
+    async throws(JSONRPCError)
+  {
     var remaining = wanted.schedules
     let names = Set(remaining.map(\.name))
     for schedule in registry.schedules.all.map(\.schedule) where !names.contains(schedule.name) {
@@ -149,6 +159,7 @@ struct ApplyPlan {
       }
       try await Self.requireIdle(name, registry)
       try add(.deleteRunner(name), .runner, name, from: present(name)?.json, to: .none)
+      changes[changes.count - 1].secrets = secrets.list(of: name).map(\.secret.name)
     }
   }
 
