@@ -222,6 +222,14 @@ public struct JobRecord: Hashable, Sendable {
 }
 
 extension JobRecord {
+  /// Creates the record with which a submitted job is stored.
+  /// - Parameter generation: that of the job's queue, if its owner writes the job.
+  package init(new job: Job, isQueued: Bool, generation: UInt64? = nil, at now: Timestamp = .now) {
+    self.init(
+      job: job, status: isQueued ? .queued : .created, createdAt: now,
+      position: isQueued ? generation.map { QueuePosition.first(of: $0) } : nil, notBefore: job.options?.runAt)
+  }
+
   /// An estimate of the record's size in memory and on the wire.
   public var approximateBytes: Int {
     // 300 bytes stand for the id, names, timestamps and other small fields.

@@ -16,22 +16,20 @@ extension RunnerRegistry {
     guard blocked.isEmpty else {
       return jobs.map { blocked.contains($0.id) ? Self.cycleError : Self.refusedWithOthers }
     }
-    let deadline = ContinuousClock.now + Router.takeoverTime
-    while true {
-      var errors: [SupervisorError?] = jobs.map { view.claim(of: $0.runner) == nil ? .runnerNotFound($0.runner) : nil }
-      if errors.allSatisfy({ $0 == nil }) {
-        do throws(SupervisorError) { errors = try await write(jobs, starts: starts, store) } catch {
-          return jobs.map { _ in error }
-        }
-        guard let failure = errors.lazy.compactMap(\.self).first else { return errors }
-        if failure.awaitsOwner, router.isClustered, ContinuousClock.now < deadline,
-          await view.change(within: .milliseconds(100))
-        {
-          continue
-        }
+    var errors: [SupervisorError?] = []
+    // `errors` keeps the outcome of the last try.
+    try? await router.retrying { () async throws(SupervisorError) in
+      errors = jobs.map { view.claim(of: $0.runner) == nil ? .runnerNotFound($0.runner) : nil }
+      guard errors.allSatisfy({ $0 == nil }) else { return }
+      do throws(SupervisorError) { errors = try await write(jobs, starts: starts, store) } catch {
+        errors = jobs.map { _ in error }
+        return
       }
-      return errors.map { $0.map(router.forClient) ?? Self.refusedWithOthers }
+      if let failure = errors.lazy.compactMap(\.self).first { throw failure }
+    } when: {
+      router.isClustered && $0.awaitsOwner()
     }
+    return errors.allSatisfy { $0 == nil } ? errors : errors.map { $0.map(router.forClient) ?? Self.refusedWithOthers }
   }
 
   /// - Returns: the error of each job that is at fault.
@@ -68,7 +66,7 @@ extension RunnerRegistry {
     for case (let index, let failure?) in answers.joined() {
       await yieldBetweenBatches(at: index)
       do throws(SupervisorError) {
-        guard failure.isTransient || failure.awaitsOwner, let claim = view.claim(of: jobs[index].runner) else {
+        guard failure.isTransient || failure.awaitsOwner(), let claim = view.claim(of: jobs[index].runner) else {
           throw failure
         }
         try await local.check(jobs[index], queue: claim.queueName)
@@ -91,16 +89,6 @@ extension RunnerRegistry {
       }
     } catch {
       return jobs.map { _ in error }
-    }
-  }
-}
-
-extension SupervisorError {
-  /// Whether nothing was done because a runner is changing owner.
-  fileprivate var awaitsOwner: Bool {
-    switch self {
-    case .runnerNotFound, .nodeNotReached, .stopping, .joining: true
-    default: false
     }
   }
 }

@@ -51,7 +51,7 @@ extension RunnerRegistry {
     }
     for (index, error) in batches.joined() {
       switch error {
-      case .runnerNotFound?, .nodeNotReached?, .stopping?, .joining?, .moving?: rest.append(index)
+      case let error? where error.awaitsHolder: rest.append(index)
       // An earlier call created the job on another node.
       case .store(.notFound)? where operation == .start: rest.append(index)
       default: errors[index] = error
@@ -155,7 +155,7 @@ extension RunnerRegistry {
         // If the node could not take a runner's jobs, the caller retries them. Give that runner's unsent jobs the same
         // error, so that they are retried too and do not overtake the earlier ones.
         var absent: [RunnerName: SupervisorError] = [:]
-        for case (let job, let error?) in zip(sent, errors) where Router.mayBeElsewhere(error, job.runner) {
+        for case (let job, let error?) in zip(sent, errors) where error.awaitsOwner(of: job.runner) {
           absent[job.runner] = error
         }
         if absent.isEmpty { continue }

@@ -11,21 +11,21 @@ extension RunnerRegistry {
   public func fetch(_ request: WorkRequest) async throws(SupervisorError) -> [LeasedJob] {
     try context.lifecycle.requireOpen()
     let deadline = ContinuousClock.now + .milliseconds(request.waitMilliseconds)
-    while true {
-      var asked = request
-      let remaining = max(.zero, ContinuousClock.now.duration(to: deadline))
-      asked.waitMilliseconds = Int(remaining / .milliseconds(1))
-      let request = asked
-      do throws(SupervisorError) {
+    do throws(SupervisorError) {
+      return try await router.retrying(until: deadline) { () async throws(SupervisorError) -> [LeasedJob] in
+        var asked = request
+        let remaining = max(.zero, ContinuousClock.now.duration(to: deadline))
+        asked.waitMilliseconds = Int(remaining / .milliseconds(1))
         return try await router.askOwner(of: request.runner, within: remaining + ClusterSystem.defaultLimit) {
-          try await $0.fetch(request)
+          [asked] in
+          try await $0.fetch(asked)
         }
-      } catch .runnerNotFound(request.runner) where isKnown(request.runner) && ContinuousClock.now < deadline {
+      } when: {
         // The runner changed owner while the worker waited.
-        guard await view.change(within: .milliseconds(100)) else { throw .runnerNotFound(request.runner) }
-      } catch {
-        throw router.forClient(error)
+        $0 == .runnerNotFound(request.runner) && isKnown(request.runner)
       }
+    } catch {
+      throw router.forClient(error)
     }
   }
 
@@ -39,7 +39,7 @@ extension RunnerRegistry {
     var asked = request
     if try router.owner(of: request.runner) == router.node {
       do { return try await localJobs.fetch(request, until: hangUp) } catch {
-        guard Router.mayBeElsewhere(error, request.runner) else { throw error }
+        guard error.awaitsOwner(of: request.runner) else { throw error }
       }
     } else {
       asked.waitMilliseconds = 0

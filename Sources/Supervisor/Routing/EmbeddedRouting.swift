@@ -40,7 +40,7 @@ actor EmbeddedRouting: NodeActor, JobRouting {
           locations[job.id] = nil
           return try await jobs.run(job)
         } catch {
-          guard Router.mayBeElsewhere(error, job.runner) else { throw error }
+          guard error.awaitsOwner(of: job.runner) else { throw error }
         }
       }
       let result = try await router.askOwner(of: job.runner, within: nil) { try await router.run(job, at: $0) }
@@ -149,9 +149,20 @@ actor EmbeddedRouting: NodeActor, JobRouting {
     let deadline = ContinuousClock.now + Router.takeoverTime
     var holder = locations[id] ?? node
     var isSecondSearch = false
+    let end = waits ? deadline + .seconds(Int32.max) : deadline
     while true {
       do throws(SupervisorError) {
-        return try await router.ask(holder, within: limit, "job \(id)", body)
+        return try await router.retrying(until: end, pause: .milliseconds(50)) {
+          () async throws(SupervisorError) -> Value in
+          try await router.ask(holder, within: limit, "job \(id)", body)
+        } when: { error in
+          switch error {
+          case .moving: true
+          // The node that holds the job has just lost the job's runner, or does not host it yet.
+          case .runnerNotFound(let name): view.claim(of: name) != nil && ContinuousClock.now < deadline
+          default: false
+          }
+        }
       } catch .store(.notFound) {
         locations[id] = nil
         do throws(SupervisorError) {
@@ -165,13 +176,6 @@ actor EmbeddedRouting: NodeActor, JobRouting {
         if holder != node { locations[id] = holder }
       } catch .nodeNotReached(let gone, let reason) {
         holder = try await find(id, whileUnreachable: gone, reason)
-      } catch .moving(_, let next) {
-        guard waits || ContinuousClock.now < deadline, await view.change(within: .milliseconds(50)) else {
-          throw .moving(id, to: next)
-        }
-      } catch .runnerNotFound(let name) where view.claim(of: name) != nil && ContinuousClock.now < deadline {
-        // The node that holds the job has just lost the job's runner, or does not host it yet.
-        guard await view.change(within: .milliseconds(50)) else { throw .runnerNotFound(name) }
       }
     }
   }

@@ -18,9 +18,6 @@ actor Router: NodeActor {
     self.isClustered = isClustered
   }
 
-  /// How long a call waits for a runner to get a new owner.
-  static var takeoverTime: Duration { .seconds(3) }
-
   /// Calls a node, which may be this one, and maps failures to `SupervisorError`.
   /// - Parameters:
   ///   - limit: the timeout of a remote call; `nil` waits for as long as the node is alive.
@@ -49,34 +46,26 @@ actor Router: NodeActor {
     of name: RunnerName, within limit: Duration? = ClusterSystem.defaultLimit, waits: Bool = true,
     _ body: @Sendable (NodeSupervisor) async throws -> Value
   ) async throws(SupervisorError) -> Value {
-    let deadline = ContinuousClock.now + Self.takeoverTime
-    var isWaiting = false
+    var (isKnown, isWaiting) = (false, false)
     defer { if isWaiting { placement.stopPrioritizingAdoption(of: name) } }
-    while true {
-      let owner = try owner(of: name)
+    return try await retrying { () async throws(SupervisorError) -> Value in
+      isKnown = false
+      let owner = try self.owner(of: name)
+      isKnown = true
       do throws(SupervisorError) {
         guard view.isPresent(owner.member) else {
           throw .nodeNotReached(owner, "runner \(name) has no owner at present")
         }
         return try await ask(owner, within: limit, "runner \(name)", body)
       } catch {
-        if case .nodeNotReached = error, !waits { throw error }
-        if case .nodeNotReached = error, isClustered {
+        if case .nodeNotReached = error, waits, isClustered {
           await placement.prioritizeAdoption(of: name)
           isWaiting = true
         }
-        guard isClustered, Self.mayBeElsewhere(error, name), ContinuousClock.now < deadline,
-          await view.change(within: .milliseconds(100))
-        else { throw error }
+        throw error
       }
-    }
-  }
-
-  /// Whether the call was certainly not carried out, and another node may do it soon.
-  static func mayBeElsewhere(_ error: SupervisorError, _ name: RunnerName) -> Bool {
-    switch error {
-    case .runnerNotFound(name), .nodeNotReached, .stopping, .joining: true
-    default: false
+    } when: {
+      isClustered && isKnown && $0.awaitsOwner(of: name) && (waits || !$0.isUnreachable)
     }
   }
 

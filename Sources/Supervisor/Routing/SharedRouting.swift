@@ -114,28 +114,19 @@ actor SharedRouting: NodeActor, JobRouting {
     of id: JobID, within limit: Duration?, waits: Bool,
     _ body: @Sendable (NodeSupervisor) async throws -> Value
   ) async throws(SupervisorError) -> Value {
-    // Counted from the first error, since a call may wait long before it finds that the job has moved.
-    var deadline: ContinuousClock.Instant?
-    while true {
+    var mayMove = false
+    // The time counts from the first error, since a call may wait long before it finds that the job has moved.
+    return try await router.retrying(until: nil) { () async throws(SupervisorError) -> Value in
       let place = try await mappingStoreErrors(await shared.place(id))
       let owner = view.claim(of: place.runner).map(\.ownerName)
       let target = place.status.isFinal ? node : place.node ?? owner ?? node
-      do throws(SupervisorError) {
-        guard view.isPresent(target.member) else {
-          throw .nodeNotReached(target, "job \(id): runner \(place.runner) has no owner at present")
-        }
-        return try await router.ask(target, within: limit, "job \(id)", body)
-      } catch {
-        switch error {
-        case .nodeNotReached where !waits: throw error
-        case .nodeNotReached, .stopping, .joining, .moving, .runnerNotFound, .store(.fenced):
-          deadline = deadline ?? .now + Router.takeoverTime
-          guard router.isClustered, owner != nil || target != node, ContinuousClock.now < deadline!,
-            await view.change(within: .milliseconds(100))
-          else { throw error }
-        default: throw error
-        }
+      mayMove = router.isClustered && (owner != nil || target != node)
+      guard view.isPresent(target.member) else {
+        throw .nodeNotReached(target, "job \(id): runner \(place.runner) has no owner at present")
       }
+      return try await router.ask(target, within: limit, "job \(id)", body)
+    } when: {
+      mayMove && $0.awaitsHolder && (waits || !$0.isUnreachable)
     }
   }
 
@@ -145,7 +136,7 @@ actor SharedRouting: NodeActor, JobRouting {
     guard let claim = view.claim(of: job.runner) else { throw .runnerNotFound(job.runner) }
     try await local.check(job, queue: claim.queueName)
     try await local.callers.refuseExcess(job)
-    let record = JobRecord(job: job, status: status, createdAt: .now, notBefore: job.options?.runAt)
+    let record = JobRecord(new: job, isQueued: status == .queued)
     let creation = try await local.uniqueKeys.unlessDuplicate(job) { () async throws(SupervisorError) in
       do throws(JobStoreError) { return try await self.shared.createForOwner(record) } catch .fenced {
         throw .runnerNotFound(job.runner)
@@ -175,16 +166,6 @@ actor SharedRouting: NodeActor, JobRouting {
         throw .runnerNotFound(try await mappingStoreErrors(await shared.place(id).runner))
       default: throw .store(error)
       }
-    }
-  }
-}
-
-extension SupervisorError {
-  /// Whether the node could not be called, or was lost during the call.
-  var isUnreachable: Bool {
-    switch self {
-    case .nodeNotReached, .callLost, .ownerUnreachable: true
-    default: false
     }
   }
 }

@@ -7,7 +7,7 @@ extension Runner {
     beginWrite()
     defer { endWrite() }
     try await callers.refuseExcess(job)
-    _ = try await createUnlessDuplicate(JobRecord(job: job, createdAt: .now, notBefore: job.options?.runAt))
+    _ = try await createUnlessDuplicate(JobRecord(new: job, isQueued: false))
     await dependencies.noteChanged(job.id)
     await failIfRemoved(job.id)
   }
@@ -127,10 +127,7 @@ extension Runner {
         job: job, status: .completed, attempt: 1, createdAt: now, startedAt: now, completedAt: now,
         result: .success(job.payload))
     }
-    return JobRecord(
-      job: job, status: .queued, createdAt: now,
-      position: QueuePosition.first(of: queue.assumeIsolated { $0.generation }),
-      notBefore: job.options?.runAt)
+    return JobRecord(new: job, isQueued: true, generation: queue.assumeIsolated { $0.generation }, at: now)
   }
 
   /// Continues with a job that an earlier call has stored, whose response may have been lost.

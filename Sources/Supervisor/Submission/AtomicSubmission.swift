@@ -78,10 +78,7 @@ struct AtomicSubmission: Sendable {
     do throws(JobStoreError) { present = try await store.record(job.id) } catch {
       guard case .notFound = error else { throw .store(error) }
       try await store.refuseDuplicate(job)
-      let record = JobRecord(
-        job: job, status: starts ? .queued : .created, createdAt: now,
-        position: starts ? QueuePosition.first(of: generation) : nil, notBefore: job.options?.runAt)
-      return .write(.create(record))
+      return .write(.create(JobRecord(new: job, isQueued: starts, generation: generation, at: now)))
     }
     guard present.job == job else { throw .store(.conflict(job.id)) }
     guard starts, present.status == .created else { return .nothing(present) }

@@ -79,7 +79,7 @@ extension LocalJobs {
         errors += await failures(of: batch, on: services.loop, write)
       }
       for index in batch {
-        if let error = errors[index], Router.mayBeElsewhere(error, jobs[index].runner) {
+        if let error = errors[index], error.awaitsOwner(of: jobs[index].runner) {
           absent[jobs[index].runner] = error
         }
       }

@@ -1,0 +1,50 @@
+// Calls that fail only because a runner is changing owner.
+
+extension Router {
+  /// How long a call waits for a runner to get a new owner.
+  static var takeoverTime: Duration { .seconds(3) }
+
+  /// Repeats a failed call whenever the cluster changes, or after `pause`.
+  /// - Parameter deadline: `nil` for `takeoverTime` after the first error.
+  nonisolated func retrying<Value>(
+    until deadline: ContinuousClock.Instant? = .now + Router.takeoverTime, pause: Duration = .milliseconds(100),
+    _ call: () async throws(SupervisorError) -> Value, when shouldRetry: (SupervisorError) -> Bool
+  ) async throws(SupervisorError) -> Value {
+    var deadline = deadline
+    while true {
+      do throws(SupervisorError) { return try await call() } catch {
+        let end = deadline ?? .now + Self.takeoverTime
+        deadline = end
+        guard shouldRetry(error), ContinuousClock.now < end, await view.change(within: pause) else { throw error }
+      }
+    }
+  }
+}
+
+extension SupervisorError {
+  /// Whether the call was certainly not carried out, and the runner's next owner may do it.
+  /// - Parameter runner: `nil` for any.
+  func awaitsOwner(of runner: RunnerName? = nil) -> Bool {
+    switch self {
+    case .runnerNotFound(let name): runner == nil || runner == name
+    case .nodeNotReached, .stopping, .joining: true
+    default: false
+    }
+  }
+
+  /// Like `awaitsOwner`, for a call about an existing job, which may be following its runner.
+  var awaitsHolder: Bool {
+    switch self {
+    case .moving, .store(.fenced): true
+    default: awaitsOwner()
+    }
+  }
+
+  /// Whether the node could not be called, or was lost during the call.
+  var isUnreachable: Bool {
+    switch self {
+    case .nodeNotReached, .callLost, .ownerUnreachable: true
+    default: false
+    }
+  }
+}
