@@ -225,7 +225,8 @@ package actor JobProcess {
   var isStreamed: Bool { stdout.isStreamed || stderr.isStreamed }
 
   /// Reads a range of the output so far.
-  package func read(_ request: OutputRequest, of record: JobRecord, in store: any JobStore) async throws(JobStoreError)
+  package func read(_ request: OutputRequest, of record: JobRecord, in store: StoreAbilities)
+    async throws(JobStoreError)
     -> OutputPart
   {
     guard isStreamed else { return request.part(of: output, attempt: record.attempt, isFinal: false) }

@@ -201,7 +201,7 @@ package actor Node {
     settings.secrets = secrets.vault
     let registry = RunnerRegistry(
       context: RunnerContext(
-        loop: loop, store: store.jobs, executors: executors, settings: settings, processes: processes,
+        loop: loop, abilities: store.abilities, executors: executors, settings: settings, processes: processes,
         launcher: parts.launcher, groups: parts.groups, workspaces: parts.workspaces, logger: logger,
         overrides: records.runnerOverrides, schedules: records.schedules, labels: records.labels),
       configured: configuration.runners, preferences: configuration.preferredNodes, system: system)
@@ -227,8 +227,9 @@ package actor Node {
     }
     let webhooks = Webhooks(path: "\(configuration.dataDirectory)/webhooks.json", on: loop, logger: logger)
     do throws(JobStoreError) {
-      if case .postgres(let shared, _) = store {
-        try await webhooks.use(shared, for: hooks, node: configuration.nodeName)
+      switch store {
+      case .sqlite(let embedded): await webhooks.use(embedded)
+      case .postgres(let shared, _): try await webhooks.use(shared, for: hooks, node: configuration.nodeName)
       }
     } catch {
       throw .failed("cannot read the webhook checkpoints from the database: \(error)")

@@ -47,10 +47,12 @@ enum NodeStore: Sendable {
   /// The store, if it belongs to this node alone.
   var embedded: SQLiteJobStore? { if case .sqlite(let store) = self { store } else { nil } }
 
-  var jobs: any JobStore {
+  var jobs: any JobStore { abilities.jobs }
+
+  var abilities: StoreAbilities {
     switch self {
-    case .sqlite(let store): store
-    case .postgres(let store, _): store
+    case .sqlite(let store): .embedded(store)
+    case .postgres(let store, _): .shared(store)
     }
   }
 

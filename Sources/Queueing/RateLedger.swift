@@ -16,9 +16,7 @@ package actor RateLedger {
   private let answers: Waiters
   private var isWriting = false
 
-  /// Returns `nil` for a store that does not keep starts.
-  package init?(store: any JobStore, tasks: BackgroundTasks, loop: EventLoop, logger: Logger) {
-    guard let store = store as? any RatedStartStore else { return nil }
+  package init(store: any RatedStartStore, tasks: BackgroundTasks, loop: EventLoop, logger: Logger) {
     self.store = store
     self.tasks = tasks
     self.loop = loop

@@ -393,3 +393,5 @@ public actor SQLiteJobStore: JobStore {
     return outage
   }
 }
+
+extension SQLiteJobStore: FullEmbeddedStore {}

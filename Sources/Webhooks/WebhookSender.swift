@@ -69,12 +69,13 @@ actor WebhookSender {
   private static let maximumAttempts = 300
 
   init(
-    _ hook: Webhook, _ store: any JobStore, node: NodeName, on loop: EventLoop, logger: Logger,
+    _ hook: Webhook, _ store: any JobStore, outbox: (any WebhookOutbox)? = nil, node: NodeName, on loop: EventLoop,
+    logger: Logger,
     onCheckpoint: @escaping @Sendable (Int64) async -> Void
   ) {
     self.hook = hook
     self.store = store
-    outbox = store as? any WebhookOutbox
+    self.outbox = outbox
     outboxSignal = ChangeSignal(on: loop)
     self.node = node
     self.loop = loop

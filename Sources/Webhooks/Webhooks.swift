@@ -44,6 +44,9 @@ public actor Webhooks {
     shared = (store, node, AdoptedWebhooks(hooks, store, on: loop, logger: logger))
   }
 
+  /// Also delivers the messages that former members have left in an embedded store. Call it before `start`.
+  package func use(_ outbox: any WebhookOutbox) { self.outbox = outbox }
+
   /// Starts delivering for nodes that are gone, and deletes the imported file. Call it once the node is known to use
   /// its cluster's store.
   package func deliverForOtherNodes() async {
@@ -60,11 +63,11 @@ public actor Webhooks {
     guard hero_post_prepare(&error, error.count) == 0 else {
       throw Unavailable(reason: Self.text(error))
     }
-    outbox = store as? any WebhookOutbox
     // The checkpoint of a webhook that is no longer configured is dropped, so it starts afresh if added again.
     let savedCheckpoints = shared == nil ? Self.read(path) : checkpoints
     for hook in hooks {
-      let sender = WebhookSender(hook, store, node: node, on: loop, logger: logger) { [unowned self] position in
+      let sender = WebhookSender(hook, store, outbox: outbox, node: node, on: loop, logger: logger) {
+        [unowned self] position in
         await self.setCheckpoint(position, of: hook.name)
       }
       var start = savedCheckpoints[hook.name]?.integerValue

@@ -1,4 +1,4 @@
-extension JobStore {
+extension StoreAbilities {
   /// Reads a range of an attempt's output, and no more of its pieces than that takes.
   /// - Parameter pending: the pieces of a running attempt that may not be stored yet. They replace the stored ones from
   ///   the number `first` on.
@@ -6,8 +6,9 @@ extension JobStore {
     _ request: OutputRequest, of record: JobRecord, attempt: Int, isFinal: Bool,
     pending: (first: Int, pieces: [OutputPiece])? = nil
   ) async throws(JobStoreError) -> OutputPart {
-    guard let store = self as? any PagedOutputStore else {
-      return request.part(of: try await output(record.job.id, attempt: attempt), attempt: attempt, isFinal: isFinal)
+    guard let store = full else {
+      return request.part(
+        of: try await jobs.output(record.job.id, attempt: attempt), attempt: attempt, isFinal: isFinal)
     }
     var record = record
     for _ in 0..<5 {
@@ -25,7 +26,7 @@ extension JobStore {
       {
         return OutputPart(attempt: attempt, isFinal: isFinal, stdout: stdout, stderr: stderr)
       }
-      record = try await self.record(record.job.id)
+      record = try await store.record(record.job.id)
     }
     throw .unavailable("the job's output keeps being replaced")
   }

@@ -8,7 +8,7 @@ struct LocalFiles: NodeComponent {
   let services: NodeServices
 
   func using<Value>(_ body: (any FileStore) async throws -> Value) async throws(SupervisorError) -> Value {
-    guard let store = services.store as? any FileStore else { throw .files("the store of node \(node) keeps no files") }
+    guard let store = services.abilities.full else { throw .files("the store of node \(node) keeps no files") }
     do { return try await body(store) } catch let error as JobStoreError { throw .store(error) } catch {
       throw error as? SupervisorError ?? .files("\(error)")
     }
@@ -89,7 +89,7 @@ struct LocalFiles: NodeComponent {
 
   func sweepPeriodically() async {
     let time = local.execution.settings.uploadTime
-    while (try? await services.loop.sleep(for: time / 6)) != nil, services.store is any FileStore {
+    while (try? await services.loop.sleep(for: time / 6)) != nil, services.abilities.full != nil {
       do throws(SupervisorError) { try await using { try await $0.deleteUnusedFiles(olderThan: time) } } catch {
         services.logger.warning("cannot delete unused files, trying again later", metadata: ["reason": "\(error)"])
       }

@@ -94,7 +94,7 @@ actor JobHandover: NodeActor {
   }
 
   private func wholeJobStore() throws(SupervisorError) -> any FinishedJobStore {
-    guard let whole = store as? any FinishedJobStore else {
+    guard let whole = services.abilities.embedded else {
       throw .nodeUnavailable(nil, "the store of node \(node) cannot hand over jobs")
     }
     return whole

@@ -12,7 +12,7 @@ extension LocalJobs {
   }
 
   private func pagedStore() throws(SupervisorError) -> any PagedOutputStore {
-    guard let store = services.store as? any PagedOutputStore else {
+    guard let store = services.abilities.full else {
       throw .nodeUnavailable(nil, "the store of node \(node) cannot copy output in pages")
     }
     return store

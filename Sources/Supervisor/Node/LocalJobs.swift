@@ -189,7 +189,7 @@ actor LocalJobs: NodeActor {
   private func read(
     _ request: OutputRequest, of record: JobRecord, attempt: Int, isFinal: Bool
   ) async throws(SupervisorError) -> (part: OutputPart, signal: ChangeSignal?, seen: UInt64) {
-    let (id, store) = (record.job.id, services.store)
+    let (id, store) = (record.job.id, services.abilities)
     let nothing = request.part(of: JobOutput(), attempt: min(attempt, record.attempt), isFinal: isFinal)
     guard record.status == .running, attempt == record.attempt, let runner = await local.held.holder(of: id) else {
       // An attempt that does not exist has no output.

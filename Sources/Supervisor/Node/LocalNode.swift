@@ -19,6 +19,7 @@ actor LocalNode {
   nonisolated let loop: EventLoop
   private nonisolated let node: NodeName
   private nonisolated let store: any JobStore
+  private nonisolated let abilities: StoreAbilities
   private nonisolated let workspaces: Workspaces
   private nonisolated let events: RunnerEvents
   private nonisolated let lifecycle: NodeLifecycle
@@ -55,6 +56,7 @@ actor LocalNode {
     loop = context.loop
     node = context.node
     store = context.store
+    abilities = context.abilities
     workspaces = context.workspaces
     events = context.events
     lifecycle = context.lifecycle
@@ -189,7 +191,7 @@ actor LocalNode {
   nonisolated func makeRunner(_ settings: RunnerSettings, queue: JobQueue, isStopped: Bool, epoch: UInt64 = 1) -> Runner
   {
     Runner(
-      settings, queue: queue, isStopped: isStopped, epoch: epoch, store: store, execution: execution, held: held,
+      settings, queue: queue, isStopped: isStopped, epoch: epoch, store: abilities, execution: execution, held: held,
       gate: gate, dependencies: dependencies, ends: ends, uniqueKeys: uniqueKeys, callers: callers,
       overrides: overrides, events: events, lifecycle: lifecycle, measurements: measurements, tasks: tasks, loop: loop,
       logger: logger)

@@ -9,6 +9,7 @@ final class NodeServices: Sendable {
   let reconciliation: ReconciliationSchedule
   let node: NodeName
   let store: any JobStore
+  let abilities: StoreAbilities
   let lifecycle: NodeLifecycle
   let tasks: BackgroundTasks
   let loop: EventLoop
@@ -25,6 +26,7 @@ final class NodeServices: Sendable {
     self.reconciliation = reconciliation
     node = context.node
     store = context.store
+    abilities = context.abilities
     lifecycle = context.lifecycle
     tasks = context.tasks
     loop = context.loop

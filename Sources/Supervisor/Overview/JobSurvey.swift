@@ -29,7 +29,7 @@ actor JobSurvey: NodeActor {
   init(_ services: NodeServices) { self.services = services }
 
   private func store() throws(JobStoreError) -> any JobSurveyStore {
-    guard let store = services.store as? any JobSurveyStore else { throw .unavailable("this store cannot count jobs") }
+    guard let store = services.abilities.full else { throw .unavailable("this store cannot count jobs") }
     return store
   }
 

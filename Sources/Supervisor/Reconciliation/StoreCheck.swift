@@ -13,9 +13,7 @@ actor StoreCheck: NodeActor {
 
   init(_ services: NodeServices) { self.services = services }
 
-  private var store: (any ClusterStore)? {
-    if case .shared(let store) = services.store.kind { store as? any ClusterStore } else { nil }
-  }
+  private var store: (any ClusterStore)? { services.abilities.shared }
   private var isJoining: Bool { services.lifecycle.phase == .joining }
 
   func storeView(for session: Int64) async throws(SupervisorError) -> StoreView {

@@ -11,7 +11,7 @@ extension RunnerRegistry {
   ///
   /// That also holds across a crash, unless the jobs go to the embedded stores of several nodes.
   public func submitTogether(_ jobs: [Job], starts: Bool) async -> [SupervisorError?] {
-    guard let store = context.store as? any AtomicJobStore else { return await submitInSteps(jobs, starts: starts) }
+    guard let store = context.abilities.full else { return await submitInSteps(jobs, starts: starts) }
     let blocked = await blockedByCycle(jobs)
     guard blocked.isEmpty else {
       return jobs.map { blocked.contains($0.id) ? Self.cycleError : Self.refusedWithOthers }

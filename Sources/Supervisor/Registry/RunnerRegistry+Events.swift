@@ -113,7 +113,7 @@ extension RunnerRegistry {
   private func formerMembers(
     besides members: [NodeName], _ positions: inout ClusterCursor
   ) async throws(JobStoreError) -> [NodeName] {
-    guard case .shared(let shared) = context.store.kind, let store = shared as? any ClusterStore else { return [] }
+    guard let store = context.abilities.shared else { return [] }
     var unread: [NodeName] = []
     var ends = try await store.logEnds()
     // A position in a log that does not exist is from another store. Reading there expires the cursor.

@@ -3,11 +3,11 @@ import Logging
 
 /// Writes the starts and ends of attempts to the store, and counts and logs them.
 final class AttemptRecorder: Sendable {
-  private let store: any JobStore
+  private let store: StoreAbilities
   private let measurements: JobMeasurements
   private let logger: Logger
 
-  init(store: any JobStore, measurements: JobMeasurements, logger: Logger) {
+  init(store: StoreAbilities, measurements: JobMeasurements, logger: Logger) {
     self.store = store
     self.measurements = measurements
     self.logger = logger
@@ -17,7 +17,7 @@ final class AttemptRecorder: Sendable {
   /// - Parameter lease: `nil` if this node executes it.
   func start(_ id: JobID, by lease: JobLease?) async throws(NotExecuted) -> JobRecord {
     do {
-      let record = try await store.transition(id, .start(at: .now, lease: lease))
+      let record = try await store.jobs.transition(id, .start(at: .now, lease: lease))
       measurements.started(record)
       return record
     } catch .unavailable(let reason, let milliseconds) {
@@ -38,7 +38,7 @@ final class AttemptRecorder: Sendable {
   ) async -> JobRecord? {
     let id = record.job.id
     do {
-      let written = try await store.transition(id, step, accepted: accepted)
+      let written = try await store.jobs.transition(id, step, accepted: accepted)
       if !step.isEnd { logRequeue(of: record, notBefore: written.notBefore, reason: reason ?? "") }
       return written
     } catch .fenced {

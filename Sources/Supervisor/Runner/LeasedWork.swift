@@ -3,7 +3,7 @@ import EventLoop
 /// The owner's side of one attempt that a peer or remote worker executes: adds the clock and the store to `LeaseHold`.
 actor LeasedWork {
   private nonisolated let loop: EventLoop
-  private let store: any JobStore
+  private let store: StoreAbilities
   private let maxOutputBytes: Int
   nonisolated let lease: JobLease
   private let attempt: Int
@@ -32,7 +32,7 @@ actor LeasedWork {
   }
 
   init(
-    _ lease: JobLease, attempt: Int, timeLeft: Duration? = nil, store: any JobStore, maxOutputBytes: Int,
+    _ lease: JobLease, attempt: Int, timeLeft: Duration? = nil, store: StoreAbilities, maxOutputBytes: Int,
     on loop: EventLoop
   ) {
     self.lease = lease
@@ -96,7 +96,7 @@ actor LeasedWork {
     notePiece(piece.number)
     // The setting is per stream, and there are two: stdout and stderr.
     let replacement = output.replacement(for: piece, limit: 2 * maxOutputBytes)
-    try await mappingStoreErrors(await store.keep(replacement ?? [piece], of: lease.job, attempt: attempt))
+    try await mappingStoreErrors(await store.jobs.keep(replacement ?? [piece], of: lease.job, attempt: attempt))
     outputSignal.signal()
     return replacement == nil
   }
@@ -107,7 +107,7 @@ actor LeasedWork {
   }
 
   private func countStoredPieces(of id: JobID) async throws(JobStoreError) {
-    guard !nextPiece.coversStore, let store = store as? any PagedOutputStore else { return }
+    guard !nextPiece.coversStore, let store = store.full else { return }
     if case .pieces(let stored) = try await store.storedOutput(of: store.record(id), attempt: attempt) {
       for outline in stored { notePiece(outline.piece.number) }
     }

@@ -72,7 +72,7 @@ extension Runner {
     // Unlike some workers, a node always enforces the timeout itself.
     let work = LeasedWork(
       lease, attempt: record.attempt, timeLeft: record.job.timeoutSeconds > 0 && lease.holder == nil ? timeLeft : nil,
-      store: store, maxOutputBytes: execution.settings.maxOutputBytes, on: loop)
+      store: abilities, maxOutputBytes: execution.settings.maxOutputBytes, on: loop)
     running[ticket.id]?.site = .leased(work)
     if let holder = lease.holder { events.send(.leased(work, to: holder)) }
     Task(executorPreference: loop) { await self.conclude(ticket, isRecorded: self.recordEnd(of: work, record)) }

@@ -49,7 +49,7 @@ extension Runner {
     var onExec: (@Sendable () -> Void)?
     if await gate.isTrial(id, of: queue) { onExec = { [gate, queue] in gate.assumeIsolated { $0.started(queue, id) } } }
     var assignment = Assignment(record.job, timeoutSeconds: timeoutSeconds(of: record.job), onExec: onExec)
-    if let limit = execution.maxResultBytes, store is any PagedOutputStore { assignment.maxResultBytes = limit }
+    if let limit = execution.maxResultBytes, abilities.full != nil { assignment.maxResultBytes = limit }
     return assignment
   }
 

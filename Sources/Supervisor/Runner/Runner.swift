@@ -22,6 +22,7 @@ public actor Runner: QueueConsumer {
   package nonisolated var isPaused: Bool { overrides[name].isPaused }
 
   nonisolated let store: any JobStore
+  nonisolated let abilities: StoreAbilities
   nonisolated let execution: NodeExecution
   nonisolated let held: HeldJobs
   nonisolated let gate: StartGate
@@ -57,7 +58,7 @@ public actor Runner: QueueConsumer {
   nonisolated let processSignal: ChangeSignal
 
   init(
-    _ settings: RunnerSettings, queue: JobQueue, isStopped: Bool, epoch: UInt64, store: any JobStore,
+    _ settings: RunnerSettings, queue: JobQueue, isStopped: Bool, epoch: UInt64, store: StoreAbilities,
     execution: NodeExecution, held: HeldJobs, gate: StartGate, dependencies: JobDependencies, ends: JobEndRecorder,
     uniqueKeys: UniqueKeys, callers: CallerLimits, overrides: RunnerDirectory, events: RunnerEvents,
     lifecycle: NodeLifecycle, measurements: JobMeasurements, tasks: BackgroundTasks, loop: EventLoop, logger: Logger
@@ -65,7 +66,8 @@ public actor Runner: QueueConsumer {
     name = settings.name
     currentSettings = Mutex(settings)
     self.queue = queue
-    self.store = store
+    self.store = store.jobs
+    abilities = store
     self.execution = execution
     self.held = held
     self.gate = gate

@@ -7,6 +7,7 @@ public final class RunnerContext: Sendable {
   public let loop: EventLoop
   /// The job store, embedded or shared.
   public let store: any JobStore
+  let abilities: StoreAbilities
   /// The executors available on this node.
   public let executors: Executors
   /// The node-wide job settings.
@@ -39,14 +40,30 @@ public final class RunnerContext: Sendable {
   let execution: NodeExecution
   let events = RunnerEvents()
 
-  /// Creates the context, and with it the state that a node's runners share.
+  /// Creates the context for the store of another package, and with it the state that a node's runners share.
   /// - Parameter groups: the control groups for jobs; `nil` if the node cannot create any.
-  public init(
+  public convenience init(
     loop: EventLoop, store: any JobStore, executors: Executors, settings: JobSettings, processes: ProcessGuard,
     launcher: Launcher, groups: ControlGroups? = nil, workspaces: Workspaces, logger: Logger,
     overrides: RunnerDirectory = RunnerDirectory(), schedules: ScheduleDirectory = ScheduleDirectory(),
     labels: LabelDirectory = LabelDirectory()
   ) {
+    self.init(
+      loop: loop, abilities: .external(store), executors: executors, settings: settings, processes: processes,
+      launcher: launcher, groups: groups, workspaces: workspaces, logger: logger, overrides: overrides,
+      schedules: schedules, labels: labels)
+    logger.warning(
+      "an external job store has no files, job counts, large logs, durable rate limits or crash-safe batches")
+  }
+
+  package init(
+    loop: EventLoop, abilities: StoreAbilities, executors: Executors, settings: JobSettings, processes: ProcessGuard,
+    launcher: Launcher, groups: ControlGroups? = nil, workspaces: Workspaces, logger: Logger,
+    overrides: RunnerDirectory = RunnerDirectory(), schedules: ScheduleDirectory = ScheduleDirectory(),
+    labels: LabelDirectory = LabelDirectory()
+  ) {
+    let store = abilities.jobs
+    self.abilities = abilities
     self.loop = loop
     self.store = store
     self.executors = executors
@@ -57,7 +74,8 @@ public final class RunnerContext: Sendable {
     self.overrides = overrides
     self.schedules = schedules
     self.labels = labels
-    tasks = BackgroundTasks(on: loop)
+    let tasks = BackgroundTasks(on: loop)
+    self.tasks = tasks
     uniqueKeys = UniqueKeys(store: store, loop: loop)
     held = HeldJobs(loop: loop)
     callers = CallerLimits(settings, store: store)
@@ -69,7 +87,7 @@ public final class RunnerContext: Sendable {
     dependencies = JobDependencies(loop: loop)
     ends = JobEndRecorder(
       node: settings.node, store: store, dependencies: dependencies, measurements: measurements, logger: logger)
-    rates = RateLedger(store: store, tasks: tasks, loop: loop, logger: logger)
+    rates = abilities.full.map { RateLedger(store: $0, tasks: tasks, loop: loop, logger: logger) }
     gate = StartGate(loop: loop, logger: logger)
   }
 

@@ -137,7 +137,7 @@ extension LocalJobs {
   }
 
   private func writeTogether(_ jobs: [Job], starts: Bool) async throws(SupervisorError) -> [SupervisorError?] {
-    guard let store = services.store as? any AtomicJobStore else {
+    guard let store = services.abilities.full else {
       throw .nodeUnavailable(node, "its store cannot write several jobs in one transaction")
     }
     var (runners, generations): ([RunnerName: Runner], [RunnerName: UInt64]) = ([:], [:])

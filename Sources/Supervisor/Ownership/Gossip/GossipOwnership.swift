@@ -19,7 +19,7 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
     self.services = services
     self.store = store
     staged = StagedJobs(store, on: services.loop)
-    let nameStore = store as? any JobNameStore
+    let nameStore = services.abilities.embedded
     names = NameReservations(services, nameStore, staged)
     duplicates = DuplicateJobs(services, nameStore, names)
     giver = JobGiver(services, store, staged, names)

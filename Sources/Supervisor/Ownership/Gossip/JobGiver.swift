@@ -375,7 +375,7 @@ actor JobGiver: NodeActor {
     guard records.contains(where: { $0.attempt > 0 }) else { return [] }
     var pieces: [[AttemptPiece]] = []
     for record in records {
-      if paging, record.attempt > 0, let store = store as? any OutputStagingStore,
+      if paging, record.attempt > 0, let store = services.abilities.embedded,
         (try? await store.needsPages(record.job.id)) != false
       {
         pieces.append([.placeholder(for: record)])

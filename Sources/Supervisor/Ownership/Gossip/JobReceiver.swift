@@ -233,7 +233,7 @@ actor JobReceiver: NodeActor {
         let page = try await peers.ask(job.giver, "the output of job \(id)") {
           try await $0.outputPage(of: id, from: place)
         }
-        if let store = store as? any OutputStagingStore {
+        if let store = services.abilities.embedded {
           try await mappingStoreErrors(await store.stage(page.pieces, of: job.transfer))
         } else {
           jobs[index].pieces += page.pieces

@@ -1,0 +1,45 @@
+import JobFiles
+import Testing
+
+@testable import JobModel
+
+/// A store without output, files, rate windows or other nodes' logs. A test fails if it needs more.
+extension ScriptedStore: ClusterStore {
+  func storedOutput(of record: JobRecord, attempt: Int) -> StoredOutput { .pieces([]) }
+  func keep(_ starts: [RatedStart], refunding refunded: [RatedStart.ID]) {}
+  func ratedStarts(of queues: [QueueName], after last: RatedStart.ID?) -> [RatedStart] { [] }
+  func deleteUnusedFiles(olderThan time: Duration) {}
+  func logEnds() -> [NodeName: LogEnd] { [:] }
+  func identify(session: Int64) -> (identity: String, hasSession: Bool) { ("", true) }
+
+  private func unscripted(_ name: String = #function) -> JobStoreError {
+    Issue.record("\(name) is not scripted")
+    return .cancelled
+  }
+
+  func write(together writes: [JobWrite], isForOwners: Bool) throws(JobStoreError) -> [JobRecord] { throw unscripted() }
+  func count(_ query: JobQuery, statuses: [JobStatus], limit: Int) throws(JobStoreError) -> [JobStatus: Int] {
+    throw unscripted()
+  }
+  func runnersWithJobs() throws(JobStoreError) -> [RunnerName] { throw unscripted() }
+  func datedJobs(prefixes: [String], times: (first: String, last: String), limit: Int) throws(JobStoreError)
+    -> [JobSummary]
+  { throw unscripted() }
+  func outputPage(of id: JobID, from place: PiecePlace, bytes: Int) throws(JobStoreError) -> OutputPage {
+    throw unscripted()
+  }
+  func add(_ page: OutputPage, to id: JobID) throws(JobStoreError) { throw unscripted() }
+  func put(_ chunks: [[UInt8]], for runner: RunnerName) throws(JobStoreError) { throw unscripted() }
+  func commit(_ set: FileSet) throws(JobStoreError) -> [String] { throw unscripted() }
+  func fileSet(_ id: String) throws(JobStoreError) -> FileSet? { throw unscripted() }
+  func retain(_ id: String, of runner: RunnerName) throws(JobStoreError) -> Bool { throw unscripted() }
+  func chunks(_ names: [String], ofSet id: String) throws(JobStoreError) -> [[UInt8]]? { throw unscripted() }
+  func attach(artifacts id: String, to job: JobID, attempt: Int) throws(JobStoreError) { throw unscripted() }
+  func artifacts(of job: JobID, attempt: Int) throws(JobStoreError) -> String? { throw unscripted() }
+  func usedFileSet(after id: String) throws(JobStoreError) -> FileSet? { throw unscripted() }
+  func claimWebhooks(_ names: [String], known: [String: Int64]) throws(JobStoreError) -> [WebhookCheckpoint] {
+    throw unscripted()
+  }
+  func adoptWebhooks(_ names: [String]) throws(JobStoreError) -> [WebhookCheckpoint] { throw unscripted() }
+  func advanceWebhooks(_ checkpoints: [WebhookCheckpoint]) throws(JobStoreError) { throw unscripted() }
+}
