@@ -48,13 +48,15 @@ final class Committer {
   ///   - isForOwner: whether the step enqueues a job for a runner that another node owns.
   ///   - accepted: called once the step is queued, before it is written.
   func submit(
-    _ id: JobID, _ kind: PendingStep.Kind, isForOwner: Bool = false, accepted: (@Sendable () -> Void)? = nil
+    _ id: JobID, _ kind: PendingStep.Kind, isForOwner: Bool = false, ending: EndDetails? = nil,
+    accepted: (@Sendable () -> Void)? = nil
   ) async -> Result<JobRecord, JobStoreError> {
     await withCheckedContinuation { continuation in
       stepCount += 1
       let step = PendingStep(
         id: id, kind: kind, number: stepCount, token: .random(in: .min ... .max), caller: StepCaller(continuation),
-        isForOwner: isForOwner, key: kind.takesKey && KeyClaim.current?.job == id ? KeyClaim.current : nil)
+        isForOwner: isForOwner, key: kind.takesKey && KeyClaim.current?.job == id ? KeyClaim.current : nil,
+        ending: ending)
       if let error = refusal(of: step) { return step.refuse(error) }
       stalls.expectAnswer()
       steps.add(step)
@@ -361,7 +363,9 @@ final class Committer {
     // `.some` matches a step with output. Its replacement has none, so a step is replaced at most once.
     if case .transition(.finish(_, _, .some, let at)) = step.kind {
       let reason = JobResult.error("its result could not be stored: \(error)")
-      return step.replaced(by: .transition(.finish(.failed, reason, nil, at: at)))
+      var failure = step.replaced(by: .transition(.finish(.failed, reason, nil, at: at)))
+      failure.ending = EndDetails(.error, usage: step.ending?.usage)
+      return failure
     }
     step.refuse(Self.rejection(error))
     return nil

@@ -31,7 +31,7 @@ struct PendingStep: QueuedStep {
   var group: UInt64?
   /// The requesting API key, as the job's events name it; empty for a node's own actions.
   var who = JobEvent.caller
-  var ending = ResourceUsage.ending
+  var ending: EndDetails?
   /// Whether the step was sent before and its outcome is unknown.
   var isInDoubt = false
   /// How often the step was queued again after a failure.

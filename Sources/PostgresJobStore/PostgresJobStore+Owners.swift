@@ -181,9 +181,9 @@ extension PostgresJobStore {
       """
     let node = Parameter.text(options.node.rawValue)
     func event(_ kind: JobEvent.Kind) -> Parameter {
-      .text(
-        JobEvent(kind, at: .now, node: options.node, reason: "its node stopped while it ran")
-          .text(at: SQL.timeMark, attempt: SQL.attemptMark))
+      var event = JobEvent(kind, at: .now, node: options.node, reason: "its node stopped while it ran")
+      event.add(EndDetails(.lost))
+      return .text(event.text(at: SQL.timeMark, attempt: SQL.attemptMark))
     }
     // A job's own `max_attempts` overrides its runner's.
     func maximum(_ runnerLimit: String) -> String {
@@ -193,9 +193,9 @@ extension PostgresJobStore {
     let history = """
       \(SQL.historySoFar) || replace(\(SQL.dated("$7", SQL.now)), E'\\x02', CAST(j.attempt AS TEXT))
       """
-    // The columns that `SQL.logEvents` reads from the CTE `changed`; `events` is the history's last line.
+    // The columns that `SQL.logEvents` reads from the CTE `changed`; `events` is the history's last event and its cause.
     let logged = """
-      j.id, j.runner, j.caller_id, j.updated_at AS at, substring(j.history from '[^\\n]*\\n$') AS events,
+      j.id, j.runner, j.caller_id, j.updated_at AS at, substring(j.history from 'cause\\t[a-z]+\\n[^\\n]*\\n$') AS events,
         j.options
       """
     let statements = [

@@ -48,6 +48,12 @@ extension PostgresJobStore {
     try await committer.submit(id, .transition(step), accepted: accepted).get()
   }
 
+  package func transition(
+    _ id: JobID, _ step: JobTransition, ending: EndDetails?, accepted: (@Sendable () -> Void)?
+  ) async throws(JobStoreError) -> JobRecord {
+    try await committer.submit(id, .transition(step), ending: ending, accepted: accepted).get()
+  }
+
   public func delete(_ id: JobID) async throws(JobStoreError) {
     _ = try await committer.submit(id, .delete).get()
   }

@@ -401,7 +401,7 @@ struct StepStatements {
       steps.map { step in
         guard case .transition(let transition) = step.kind else { return "" }
         var event = JobEvent(transition, attempt: 0, at: NodeName(trusted: writer.node), by: step.who)
-        event?.usage = step.ending?.usage(for: transition, of: step.id)
+        event?.add(step.ending)
         return event?.text(at: SQL.timeMark, attempt: SQL.attemptMark) ?? ""
       })
   }

@@ -49,7 +49,7 @@ actor DeadlineWatcher {
   }
 
   private func failExpired(_ ids: [JobID]) async {
-    await ends.fail(ids, "it was not started in time (start_before)")
+    await ends.fail(ids, "it was not started in time (start_before)", .expired)
     expiring -= ids.count
     expiryEnds.resumeAll()
   }

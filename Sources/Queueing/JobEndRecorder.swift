@@ -5,13 +5,13 @@ import Logging
 /// Logs and measures the ends of jobs, and ends the jobs that never reach a runner.
 package final class JobEndRecorder: Sendable {
   private let node: NodeName
-  private let store: any JobStore
+  private let store: StoreAbilities
   private let dependencies: JobDependencies
   private let measurements: JobMeasurements
   private let logger: Logger
 
   package init(
-    node: NodeName, store: any JobStore, dependencies: JobDependencies, measurements: JobMeasurements, logger: Logger
+    node: NodeName, store: StoreAbilities, dependencies: JobDependencies, measurements: JobMeasurements, logger: Logger
   ) {
     self.node = node
     self.store = store
@@ -23,10 +23,10 @@ package final class JobEndRecorder: Sendable {
   /// Fails a job that no runner executes. A job that has already ended stays as it is.
   /// - Returns: the store's error if it has refused the step.
   @discardableResult
-  package func fail(_ id: JobID, _ reason: String) async -> JobStoreError? {
+  package func fail(_ id: JobID, _ reason: String, _ cause: EndCause) async -> JobStoreError? {
     let step = JobTransition.finish(.failed, .error(reason), nil, at: .now)
     let record: JobRecord
-    do { record = try await store.transition(id, step) } catch { return error }
+    do { record = try await store.transition(id, step, ending: EndDetails(cause)) } catch { return error }
     logEnd(of: record, reason: reason)
     await dependencies.noteEnded(record)
     return nil
@@ -36,8 +36,8 @@ package final class JobEndRecorder: Sendable {
   /// - Returns: `JobStoreError.unavailable` if some are left for that reason. Other refusals mean that a job has ended, is
   ///   gone or belongs to another node.
   @discardableResult
-  package func fail(_ ids: [JobID], _ reason: String) async -> JobStoreError? {
-    let errors: [JobStoreError?] = await ids.concurrentMap(atOnce: 256) { await self.fail($0, reason) }
+  package func fail(_ ids: [JobID], _ reason: String, _ cause: EndCause) async -> JobStoreError? {
+    let errors: [JobStoreError?] = await ids.concurrentMap(atOnce: 256) { await self.fail($0, reason, cause) }
     for error in errors { if case .unavailable? = error { return error } }
     return nil
   }

@@ -8,6 +8,9 @@ package struct LeaseHold: Hashable, Sendable {
   package private(set) var ending: AttemptEnd?
   /// Why the job is to be stopped, if it is.
   package private(set) var stopReason: String?
+  /// Whether a remote worker may have been told to stop. Unlike a node, it does not report whether it has cut the job
+  /// short, so its outcome does not count then.
+  private var isWorkerStopping: Bool
   /// When the job's timeout takes effect; `nil` if it has none.
   private let deadline: ContinuousClock.Instant?
   /// Whether the worker still had the job after `deadline`. One that was silent since before then counts as lost.
@@ -17,7 +20,9 @@ package struct LeaseHold: Hashable, Sendable {
   ///   period, because the time of its last renewal is unknown.
   /// - Parameter timeLeft: how long the job may still run. The lease outlasts it until the worker confirms the end,
   ///   because not every worker can kill a job, and a retry must not overlap it.
-  package init(_ lease: JobLease, at now: ContinuousClock.Instant, timeLeft: Duration? = nil) {
+  /// - Parameter isResumed: whether an earlier owner has answered renewals, perhaps with a stop.
+  package init(_ lease: JobLease, at now: ContinuousClock.Instant, timeLeft: Duration? = nil, isResumed: Bool = false) {
+    isWorkerStopping = isResumed && lease.holder == nil
     deadline = timeLeft.map { now + $0 }
     self.lease = lease
     end = now + .seconds(lease.seconds)
@@ -28,6 +33,7 @@ package struct LeaseHold: Hashable, Sendable {
     guard number == lease.number, ending == nil else { return .lost }
     end = now + .seconds(lease.seconds)
     noteContact(at: now)
+    if !hasTimedOut, lease.holder == nil { isWorkerStopping = stopReason != nil }
     return stopReason == nil && !hasTimedOut ? .active : .stop
   }
 
@@ -62,36 +68,25 @@ package struct LeaseHold: Hashable, Sendable {
     if ending == nil, now >= end { ending = .expired }
   }
 
-  /// Returns the transition to store once the lease has ended; `nil` if there is none.
-  /// - Parameters:
-  ///   - record: the job with the attempt that the lease is about, and with its effective timeout.
-  ///   - settings: the settings of the job's runner.
-  ///   - fraction: random, from 0 up to 1, for the jitter of the backoff before a retry.
-  ///   - now: the current time on the store's clock.
-  package func step(
-    for record: JobRecord, _ settings: RunnerSettings, output: JobOutput? = nil, fraction: @autoclosure () -> Double,
-    at now: Timestamp
-  ) -> JobTransition? {
+  /// Returns how the attempt ended, as the owner sees it; `nil` if it is in progress or left to the next owner.
+  /// - Parameter reported: the report that has ended the lease, if one has.
+  package func report(_ reported: AttemptReport?, timeoutSeconds: Double) -> AttemptReport? {
     guard let ending, ending != .detached else { return nil }
-    if let stopReason { return .finish(.failed, .error(stopReason), output, at: now) }
-    var end = enforcingTimeout(ending, seconds: record.job.timeoutSeconds)
-    // `work.release` promises a remote worker that the attempt number is not used up.
-    if case .interrupted = end, lease.holder == nil, settings.allowsRestart(of: record.job) { end = .released }
-    return end.step(
-      for: record, settings, output: output, loss: "its \(role) \(lease.worker) was lost while it ran",
-      fraction: fraction(), at: now)
+    var report = reported ?? AttemptReport(ending)
+    report.end = enforcingTimeout(ending, seconds: timeoutSeconds)
+    if let stopReason, isWorkerStopping { report.end = .interrupted(stopReason) }
+    report.summary = summary(of: report)
+    return report
   }
 
   /// Says for the log why the attempt did not succeed. A worker's error text will not do, as it may contain job output.
-  /// - Parameter reported: the `AttemptReport.summary`.
-  package func summary(reported: String?) -> String? {
-    if let reason = stopReason ?? (hasTimedOut ? "timed out" : reported) { return reason }
-    switch ending {
-    case .expired: return "its \(role) was lost"
-    case .released, .interrupted: return "released"
-    default: return ending?.isSuccess == true ? nil : "\(role) \(lease.worker) reported a failure"
+  private func summary(of report: AttemptReport) -> String? {
+    switch report.end {
+    case .finished where hasTimedOut: "timed out"
+    case .finished(let outcome) where outcome.isSuccess: nil
+    case .finished, .aborted: report.summary ?? "\(lease.role) \(lease.worker) reported a failure"
+    case .released, .interrupted: stopReason ?? report.summary ?? "released"
+    case .expired, .detached: stopReason ?? "its \(lease.role) was lost"
     }
   }
-
-  private var role: String { lease.holder == nil ? "worker" : "node" }
 }

@@ -73,7 +73,7 @@ actor OutcomeWriter {
     case .failed(let id, let dependency):
       live.backlog.withdraw(id)
       if live.backlog.has(ticket.runner) {
-        await ends.fail(id, "job \(dependency), after which it was to run, did not complete")
+        await ends.fail(id, "job \(dependency), \(MessageText.failedDependency)", .dependency)
       }
       return false
     case .partlyMet(let id):

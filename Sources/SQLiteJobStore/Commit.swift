@@ -22,7 +22,7 @@ struct PendingStep: QueuedStep {
   let position: Int64?
   /// The API key that requested the step; empty for a node's own action.
   let who = JobEvent.caller
-  let ending = ResourceUsage.ending
+  var ending: EndDetails?
   let continuation: CheckedContinuation<Result<JobRecord, JobStoreError>, Never>
 
   func refuse(_ error: JobStoreError) { continuation.resume(returning: .failure(error)) }
@@ -92,7 +92,7 @@ struct JobChange: Sendable {
     case .transition(let transition):
       if case .retry = transition { movesOutput = true }
       if var event = JobEvent(transition, attempt: record?.attempt ?? 0, at: node, by: step.who) {
-        event.usage = step.ending?.usage(for: transition, of: id)
+        event.add(step.ending)
         events.append(event)
       }
     case .delete, .dropCreated: events.append(JobEvent(.deleted, at: .now, node: node, who: step.who))

@@ -195,16 +195,23 @@ public actor SQLiteJobStore: JobStore {
     try await submit(id, .transition(step), accepted: accepted).get()
   }
 
+  package func transition(
+    _ id: JobID, _ step: JobTransition, ending: EndDetails?, accepted: (@Sendable () -> Void)?
+  ) async throws(JobStoreError) -> JobRecord {
+    try await submit(id, .transition(step), ending: ending, accepted: accepted).get()
+  }
+
   public func delete(_ id: JobID) async throws(JobStoreError) {
     _ = try await submit(id, .delete).get()
   }
 
   /// Checks a step against the newest state, and returns when it is on disk.
   func submit(
-    _ id: JobID, _ kind: PendingStep.Kind, accepted: (@Sendable () -> Void)? = nil
+    _ id: JobID, _ kind: PendingStep.Kind, ending: EndDetails? = nil, accepted: (@Sendable () -> Void)? = nil
   ) async -> Result<JobRecord, JobStoreError> {
     await withCheckedContinuation { continuation in
-      let step = PendingStep(id: id, kind: kind, position: position(of: kind), continuation: continuation)
+      let step = PendingStep(
+        id: id, kind: kind, position: position(of: kind), ending: ending, continuation: continuation)
       guard !isClosed else { return continuation.resume(returning: .failure(.closed)) }
       if case .create = kind, records.lockIfUnknown(id) {
         // Skip the lookup, since most jobs are new. The insert detects one that already exists.

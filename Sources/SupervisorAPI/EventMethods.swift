@@ -117,6 +117,7 @@ extension JSON {
     ]
     if let status = event.kind.status { object["status"] = .string(status.rawValue) }
     if !event.reason.isEmpty { object["reason"] = .string(event.reason) }
+    if let cause = event.cause { object["cause"] = .string(cause.rawValue) }
     if !event.who.utf8.isEmpty { object["by"] = .string(event.who) }
     if let trace { object["traceparent"] = .string(trace.text) }
     return .object(object)
@@ -129,6 +130,9 @@ extension JSON {
     }
     members += details.record.job.options?.members ?? []
     members.append((key: "node", value: .string(details.node.rawValue)))
+    if details.record.status.isFinal, let cause = details.history.last(where: { $0.kind.status != nil })?.cause {
+      members.append((key: "cause", value: .string(cause.rawValue)))
+    }
     if let waiting = details.waiting { members.append((key: "waiting", value: .string(waiting))) }
     if !dependents.isEmpty {
       members.append((key: "dependents", value: .array(dependents.map { .string($0.rawValue) })))
@@ -146,6 +150,7 @@ extension JSON {
     if let end = attempt.end {
       object["outcome"] = .string(end.kind == .requeued ? "lost" : end.kind == .retrying ? "failed" : end.kind.rawValue)
       if !end.reason.isEmpty { object["reason"] = .string(end.reason) }
+      object["cause"] = end.cause.map { .string($0.rawValue) }
       object["cpu_seconds"] = end.usage?.cpuSeconds.map { .double($0) }
       object["peak_memory_bytes"] = end.usage?.peakMemoryBytes.map { .int(Int64($0)) }
     }

@@ -41,18 +41,20 @@ private struct Reason {
   /// Such as "exit status 2: "; empty for an error that a worker has worded.
   private let ending: [UInt8]
   private let message: [UInt8]
+  private let cause: EndCause
 
   init(_ error: String) {
     let bytes = error.utf8
-    let hasEnding = ["exit status ", "killed by ", "timed out "].contains { bytes.starts(with: $0.utf8) }
+    cause = MessageText.cause(ofJobError: error)
+    let hasEnding = [EndCause.exit, .signal, .timeout].contains(cause)
     ending = hasEnding ? Array(bytes.prefix(bytes.prefix(80).prefix { $0 != UInt8(ascii: ":") }.count + 2)) : []
     let lines = Array(bytes.dropFirst(ending.count).suffix(4096)).split { $0 == 0x0A || $0 == 0x0D }
     // Indented lines are usually the frames of a stack trace.
     let last = lines.last { Self.withoutColours($0).first ?? 0 > 0x20 } ?? lines.last ?? []
     // A shell begins its own errors with the path of the payload file, which differs for each job.
     let path = last.prefix { $0 != UInt8(ascii: ":") }
-    let cause = path.suffix(8).elementsEqual(".payload".utf8) ? last.dropFirst(path.count + 2) : last
-    message = Array(Self.withoutColours(cause, marker: 0).prefix(400))
+    let line = path.suffix(8).elementsEqual(".payload".utf8) ? last.dropFirst(path.count + 2) : last
+    message = Array(Self.withoutColours(line, marker: 0).prefix(400))
   }
 
   var text: String { ShortCommand.line((ending + message.filter { $0 != 0 })[...], maximumBytes: 200) }
@@ -70,8 +72,7 @@ private struct Reason {
   /// The stretches of the message between control characters and words that contain a digit.
   private var fixedParts: [ArraySlice<UInt8>] {
     // Otherwise each later step of a failed pipeline would take a line, and crowd out the cause.
-    let dependency = ArraySlice("after which it was to run, did not complete".utf8)
-    if ending.isEmpty, message.suffix(dependency.count) == dependency { return [dependency] }
+    if cause == .dependency { return [ArraySlice(MessageText.failedDependency.utf8)] }
     func isDigit(_ byte: UInt8) -> Bool { (0x30...0x39).contains(byte) }
     var masked = message
     let words = message.split { !isDigit($0) && !(0x61...0x7A).contains($0 | 0x20) && $0 != UInt8(ascii: "-") }

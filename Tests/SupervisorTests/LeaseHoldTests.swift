@@ -176,7 +176,9 @@ private struct LeaseModel {
   /// Writes what follows from the end of a lease, if it has ended.
   private mutating func write(_ id: JobID) {
     guard let hold = holds?[id], let record = records[id],
-      let step = hold.step(for: record, settings, fraction: 0, at: date)
+      let step = hold.report(nil, timeoutSeconds: 0)?.verdict(
+        for: record, settings, stop: hold.stopReason.map { .requested($0, .stopped, key: nil) }, fraction: 0, at: date)?
+        .step
     else { return }
     do {
       records[id] = try step.apply(to: record)

@@ -9,7 +9,7 @@ import Testing
       let (jobs, job) = (LocalJobs(registry.router.services, registry.ownership), sampleJob())
       _ = try await store.create(JobRecord(job: job, createdAt: .now), output: nil)
       await #expect(throws: SupervisorError.runnerNotFound(job.runner)) { try await jobs.start(job.id, of: .all) }
-      await registry.context.ends.fail(job.id, "stopped")
+      await registry.context.ends.fail(job.id, "stopped", .stopped)
       await #expect(throws: SupervisorError.store(.wrongState(job.id, .failed))) {
         try await jobs.start(job.id, of: .all)
       }

@@ -5,6 +5,11 @@ import Testing
 
 /// A store without output, files, rate windows or other nodes' logs. A test fails if it needs more.
 extension ScriptedStore: ClusterStore {
+  func transition(
+    _ id: JobID, _ step: JobTransition, ending: EndDetails?, accepted: (@Sendable () -> Void)?
+  ) async throws(JobStoreError) -> JobRecord {
+    try await transition(id, step, accepted: accepted)
+  }
   func storedOutput(of record: JobRecord, attempt: Int) -> StoredOutput { .pieces([]) }
   func keep(_ starts: [RatedStart], refunding refunded: [RatedStart.ID]) {}
   func ratedStarts(of queues: [QueueName], after last: RatedStart.ID?) -> [RatedStart] { [] }

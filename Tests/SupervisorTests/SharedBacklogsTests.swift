@@ -18,7 +18,7 @@ import Testing
       await backlogs.catchUp()
       #expect(await queue.knows(missed))
       #expect(await queue.elsewhere == [job.runner: [job.id]])
-      await registry.context.ends.fail(job.id, "stopped")
+      await registry.context.ends.fail(job.id, "stopped", .stopped)
       #expect(await eventually { await queue.elsewhere.isEmpty })
     }
   }
@@ -37,7 +37,7 @@ import Testing
       await store.setUnreadable(false)
       await backlogs.catchUp()
       #expect(await queue.unloadedRunners.isEmpty)
-      await registry.context.ends.fail(job.id, "stopped")
+      await registry.context.ends.fail(job.id, "stopped", .stopped)
       #expect(await eventually { await queue.elsewhere.isEmpty })
     }
   }

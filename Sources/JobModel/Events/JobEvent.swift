@@ -55,6 +55,15 @@ public struct JobEvent: Hashable, Sendable {
   public let who: String
   /// What the attempt consumed, if this event ends one.
   package var usage: ResourceUsage?
+  /// Missing in the events of versions before 0.3.0.
+  fileprivate var recordedCause: EndCause?
+
+  /// Why the attempt or job did not complete, if this event ends one.
+  package var cause: EndCause? { recordedCause ?? MessageText.cause(of: kind, reason: reason) }
+
+  package mutating func add(_ details: EndDetails?) {
+    if let details, kind != .unstarted { (recordedCause, usage) = (details.cause, details.usage) }
+  }
 
   /// The length to which a reason is truncated; the job's result keeps the full text.
   public static let maximumReasonBytes = 300
@@ -109,14 +118,6 @@ public struct JobEvent: Hashable, Sendable {
 // MARK: Events of store writes
 
 extension JobEvent {
-  private static let workerPrefix = "by worker "
-
-  /// The remote worker that a `started` event names.
-  fileprivate var worker: WorkerName? {
-    guard reason.utf8.starts(with: Self.workerPrefix.utf8) else { return nil }
-    return WorkerName(trusted: String(decoding: reason.utf8.dropFirst(Self.workerPrefix.utf8.count), as: UTF8.self))
-  }
-
   /// Returns the events that lead up to the state of a newly stored record.
   public static func creation(of record: JobRecord, at node: NodeName, by who: String = "") -> [JobEvent] {
     var events: [JobEvent] = []
@@ -145,7 +146,8 @@ extension JobEvent {
     case .enqueue(let at, _): self.init(.queued, at: at, node: node, attempt: attempt, who: who)
     case .start(let at, let lease):
       let reason =
-        lease.map { $0.holder == nil ? Self.workerPrefix + $0.worker.rawValue : "leased from node \(node)" } ?? ""
+        lease.map { $0.holder == nil ? MessageText.workerPrefix + $0.worker.rawValue : "leased from node \(node)" }
+        ?? ""
       self.init(.started, at: at, node: lease?.holder?.node ?? node, attempt: attempt, reason: reason, who: who)
     case .spawned, .endDelay, .narrowDependencies: return nil
     case .retryAfterBackoff(let reason, _, let at):
@@ -182,8 +184,9 @@ extension Collection<JobEvent> {
       bytes.append(utf8: field)
     }
     for event in self {
+      // These have lines of their own, which older nodes skip. With more fields, they would skip the event.
+      if let cause = event.recordedCause { bytes.append(utf8: "cause\t\(cause.rawValue)\n") }
       if let usage = event.usage {
-        // A line of its own, which older nodes skip. With more fields, they would skip the event.
         bytes.append(utf8: "usage\t")
         if let time = usage.cpuMicroseconds { bytes.append(decimal: Int64(time)) }
         bytes.append(UInt8(ascii: "\t"))
@@ -216,9 +219,11 @@ extension JobEvent {
   /// Parses lines written by `text`, skipping any that only a newer version understands.
   public static func list(_ text: String) -> [JobEvent] {
     var usage: ResourceUsage?
+    var cause: EndCause?
     return text.utf8.split(separator: UInt8(ascii: "\n")).compactMap { line in
       let fields = line.split(separator: UInt8(ascii: "\t"), omittingEmptySubsequences: false)
         .map { String(Substring($0)) }
+      if fields.count == 2, fields[0].isExactly("cause") { cause = EndCause(exactly: fields[1]) }
       if fields.count == 3, fields[0].isExactly("usage") {
         usage = ResourceUsage(cpuMicroseconds: Int(fields[1]), peakMemoryBytes: Int(fields[2]))
       }
@@ -230,6 +235,7 @@ extension JobEvent {
         kind, at: Timestamp(milliseconds: milliseconds), node: NodeName(trusted: fields[3]), attempt: attempt,
         reason: fields[4], who: fields.count > 5 ? fields[5] : "")
       event.usage = usage.take()
+      event.recordedCause = cause.take()
       return event
     }
   }
@@ -256,7 +262,9 @@ extension [JobEvent] {
     for event in self {
       switch event.kind {
       case .started:
-        attempts.append(JobAttempt(number: event.attempt, node: event.node, startedAt: event.at, worker: event.worker))
+        attempts.append(
+          JobAttempt(
+            number: event.attempt, node: event.node, startedAt: event.at, worker: MessageText.worker(in: event.reason)))
       case .unstarted: if attempts.last?.end == nil { _ = attempts.popLast() }
       case .requeued, .retrying, .completed, .failed, .timeout:
         if let last = attempts.indices.last, attempts[last].end == nil { attempts[last].end = event }

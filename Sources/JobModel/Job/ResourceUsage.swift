@@ -15,26 +15,6 @@ package struct ResourceUsage: Hashable, Sendable {
   }
 
   package var cpuSeconds: Double? { cpuMicroseconds.map { Double($0) / 1e6 } }
-
-  /// The attempt whose end this task is storing. Like `JobEvent.caller`, it reaches the store beside the transition,
-  /// whose cases are public.
-  @TaskLocal package static var ending: Ending?
-
-  /// A class, so that every pending step of a store grows by only a pointer.
-  package final class Ending: Sendable {
-    private let job: JobID
-    private let usage: ResourceUsage
-
-    package init(_ usage: ResourceUsage, of job: JobID) { (self.usage, self.job) = (usage, job) }
-
-    /// Returns the usage to store with a step. Tasks inherit `ending`, so it may be about another step.
-    package func usage(for step: JobTransition, of id: JobID) -> ResourceUsage? {
-      switch step {
-      case .finish, .retryAfterBackoff, .requeue, .interrupt: job == id ? usage : nil
-      default: nil
-      }
-    }
-  }
 }
 
 extension ResourceUsage: WireValue {

@@ -20,35 +20,6 @@ package enum AttemptEnd: Hashable, Sendable {
 
   /// Whether the job completed.
   package var isSuccess: Bool { if case .finished(let outcome) = self { outcome.isSuccess } else { false } }
-
-  /// Returns the transition to store; `nil` if there is none.
-  /// - Parameters:
-  ///   - loss: the reason to record for `expired`.
-  ///   - fraction: random, from 0 up to 1, for the jitter of the backoff before a retry.
-  ///   - now: the current time on the store's clock.
-  package func step(
-    for record: JobRecord, _ settings: RunnerSettings, output: JobOutput?, loss: @autoclosure () -> String,
-    fraction: @autoclosure () -> Double, at now: Timestamp
-  ) -> JobTransition? {
-    switch self {
-    case .detached: return nil
-    case .released: return .putBack(at: now)
-    case .aborted(let error): return .finish(.failed, .error(error), output, at: now)
-    case .interrupted(let reason):
-      guard settings.allowsRestart(of: record.job) else { return .finish(.failed, .error(reason), output, at: now) }
-      return .interrupt(at: now)
-    case .expired:
-      let (count, maximum) = (record.countedAttempts, settings.retryPolicy(of: record.job).maxAttempts ?? 1)
-      if settings.onNodeLoss == .requeue, count < maximum { return .requeue(at: now, reason: loss()) }
-      return .finish(.failed, .error("\(loss()) (attempt \(count) of \(maximum))"), output, at: now)
-    case .finished(let outcome):
-      guard case .error(let text) = outcome.result else { return .finish(.completed, outcome.result, output, at: now) }
-      if let next = settings.nextAttempt(of: record, after: outcome.condition, fraction: fraction(), at: now) {
-        return .retryAfterBackoff(text, notBefore: next, at: now)
-      }
-      return .finish(outcome.cause == .timeout ? .timeout : .failed, outcome.result, output, at: now)
-    }
-  }
 }
 
 /// What the executing side tells a job's owner about an attempt.

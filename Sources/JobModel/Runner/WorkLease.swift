@@ -37,6 +37,9 @@ public struct JobLease: Hashable, Sendable {
   /// Set if that worker is a node of the cluster.
   package private(set) var holder: NodeRun?
 
+  /// What messages call the lease's `worker`.
+  package var role: String { holder == nil ? "worker" : "node" }
+
   /// The valid range for `seconds`.
   public static let lengths = 1...3600
 

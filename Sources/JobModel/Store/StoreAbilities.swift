@@ -1,6 +1,10 @@
 /// All that a node needs from either kind of store. The public protocols cannot gain these requirements without
 /// breaking the stores of other packages.
 package protocol FullJobStore: AtomicJobStore, JobSurveyStore, PagedOutputStore, RatedStartStore, FileStore {
+  /// Like `JobStore.transition`, and records `ending` with the step's event.
+  func transition(
+    _ id: JobID, _ step: JobTransition, ending: EndDetails?, accepted: (@Sendable () -> Void)?
+  ) async throws(JobStoreError) -> JobRecord
 }
 
 /// All that a node needs from a store of its own. `ClusterStore` is the counterpart for a shared one.
@@ -32,4 +36,12 @@ package enum StoreAbilities: Sendable {
 
   package var embedded: (any FullEmbeddedStore)? { if case .embedded(let store) = self { store } else { nil } }
   package var shared: (any ClusterStore)? { if case .shared(let store) = self { store } else { nil } }
+
+  /// Applies a step that ends a job or an attempt.
+  package func transition(
+    _ id: JobID, _ step: JobTransition, ending: EndDetails?, accepted: (@Sendable () -> Void)? = nil
+  ) async throws(JobStoreError) -> JobRecord {
+    guard let full else { return try await jobs.transition(id, step, accepted: accepted) }
+    return try await full.transition(id, step, ending: ending, accepted: accepted)
+  }
 }

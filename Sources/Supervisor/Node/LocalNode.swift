@@ -19,7 +19,7 @@ actor LocalNode {
   nonisolated let loop: EventLoop
   private nonisolated let node: NodeName
   private nonisolated let store: any JobStore
-  private nonisolated let abilities: StoreAbilities
+  nonisolated let abilities: StoreAbilities
   private nonisolated let workspaces: Workspaces
   private nonisolated let events: RunnerEvents
   private nonisolated let lifecycle: NodeLifecycle

@@ -34,11 +34,12 @@ final class AttemptRecorder: Sendable {
   ///   follows is committed with this end or after it.
   /// - Returns: the committed record; `nil` if the store refused the step.
   func end(
-    _ record: JobRecord, by step: JobTransition, reason: String?, accepted: (@Sendable () -> Void)?
+    _ record: JobRecord, by step: JobTransition, _ ending: EndDetails?, reason: String?,
+    accepted: (@Sendable () -> Void)?
   ) async -> JobRecord? {
     let id = record.job.id
     do {
-      let written = try await store.jobs.transition(id, step, accepted: accepted)
+      let written = try await store.transition(id, step, ending: ending, accepted: accepted)
       if !step.isEnd { logRequeue(of: record, notBefore: written.notBefore, reason: reason ?? "") }
       return written
     } catch .fenced {
@@ -59,7 +60,7 @@ final class AttemptRecorder: Sendable {
       "reason": "\(reason)",
     ]
     if let lease = record.lease {
-      fields[lease.holder == nil ? "worker" : "node"] = "\(lease.worker)"
+      fields[lease.role] = "\(lease.worker)"
       logger.info("a leased job was requeued", metadata: fields)
     } else if let notBefore {
       fields["not_before"] = "\(notBefore)"

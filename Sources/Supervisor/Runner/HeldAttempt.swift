@@ -21,24 +21,9 @@ struct HeldAttempt {
     case leased(LeasedWork)
   }
 
-  /// Why it is to end early.
-  enum Stop {
-    /// The job is to fail. `key` names the API key that asked for that.
-    case requested(String, key: String?)
-    case shutdown(String)
-    /// The node has lost its lease on a shared store.
-    case fenced(String)
-
-    var reason: String {
-      switch self {
-      case .requested(let reason, _), .shutdown(let reason), .fenced(let reason): reason
-      }
-    }
-  }
-
   var phase = Phase.starting
   var site = Site.fetched
-  private(set) var stop: Stop?
+  private(set) var stop: AttemptStop?
   /// Set while it has one of the node's slots.
   var slot: NodeSlots.Claim?
   /// For the calls that stop it: whether this attempt has ended the job in the store.
@@ -47,7 +32,7 @@ struct HeldAttempt {
   var local: Attempt? { if case .local(let attempt, _) = site { attempt } else { nil } }
   var lease: LeasedWork? { if case .leased(let work) = site { work } else { nil } }
   var mustFail: Bool { if case .requested? = stop { true } else { false } }
-  var stoppedBy: String? { if case .requested(_, let key)? = stop { key } else { nil } }
+  var stoppedBy: String? { if case .requested(_, _, let key)? = stop { key } else { nil } }
 
   var isEnding: Bool {
     switch phase {
@@ -57,28 +42,8 @@ struct HeldAttempt {
   }
 
   /// The first request wins, but a client's overrides the node's own.
-  mutating func request(_ new: Stop) {
+  mutating func request(_ new: AttemptStop) {
     if case .requested = new, !mustFail { stop = new } else { stop = stop ?? new }
-  }
-
-  /// Returns the transition that ends an attempt without a lease. A job that ended by itself keeps its outcome, even if
-  /// it was asked to stop meanwhile.
-  func step(after report: AttemptReport, _ record: JobRecord, _ settings: RunnerSettings, at now: Timestamp)
-    -> JobTransition?
-  {
-    func usual(_ end: AttemptEnd) -> JobTransition? {
-      end.step(
-        for: record, settings, output: report.output, loss: "its node stopped while it ran",
-        fraction: .random(in: 0..<1), at: now)
-    }
-    guard let stop, let step = usual(report.end) else { return usual(report.end) }
-    let failure = JobTransition.finish(.failed, .error(stop.reason), report.output, at: now)
-    switch (stop, report.end) {
-    case (.requested, .finished) where step.isEnd: return step
-    case (.requested, _): return failure
-    case (.fenced, .interrupted): return usual(.expired).map { $0.isEnd ? failure : $0 }
-    default: return step
-    }
   }
 }
 

@@ -32,7 +32,8 @@ actor LeasedWork {
   }
 
   init(
-    _ lease: JobLease, attempt: Int, timeLeft: Duration? = nil, store: StoreAbilities, maxOutputBytes: Int,
+    _ lease: JobLease, attempt: Int, timeLeft: Duration? = nil, isResumed: Bool = false, store: StoreAbilities,
+    maxOutputBytes: Int,
     on loop: EventLoop
   ) {
     self.lease = lease
@@ -40,7 +41,7 @@ actor LeasedWork {
     self.maxOutputBytes = maxOutputBytes
     self.loop = loop
     self.attempt = attempt
-    hold = LeaseHold(lease, at: .now, timeLeft: timeLeft)
+    hold = LeaseHold(lease, at: .now, timeLeft: timeLeft, isResumed: isResumed)
     changes = Waiters(on: loop)
     outputSignal = ChangeSignal(on: loop)
   }

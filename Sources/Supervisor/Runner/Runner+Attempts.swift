@@ -40,8 +40,12 @@ extension Runner {
   /// Finishes, retries or requeues a job. Its history names whoever stopped it.
   /// - Returns: whether the step is on disk.
   @discardableResult
-  func recordEnd(of record: JobRecord, by step: JobTransition, _ report: AttemptReport) async -> Bool {
-    let id = record.job.id
+  func recordEnd(of id: JobID, _ report: AttemptReport) async -> Bool {
+    guard case .running(let record)? = running[id]?.phase,
+      let verdict = report.verdict(
+        for: record, settings, stop: running[id]?.stop, fraction: .random(in: 0..<1), at: store.time.now)
+    else { return false }
+    let (step, ending) = (verdict.step, EndDetails(verdict.cause, usage: report.usage))
     running[id]?.phase = .ending
     if !step.isEnd, !report.unstored.isEmpty, !isSuperseded(id) {
       try? await store.keep(report.unstored, of: id, attempt: record.attempt)
@@ -53,9 +57,7 @@ extension Runner {
     var accepted: (@Sendable () -> Void)?
     if !returns { accepted = { [self] in assumeIsolated { $0.releaseSlots(of: id) } } }
     let written = await ClusterSystem.$origin.withValue(attempt.stoppedBy ?? ClusterSystem.origin) {
-      await ResourceUsage.$ending.withValue(report.usage.map { ResourceUsage.Ending($0, of: id) }) {
-        await self.recorder.end(record, by: step, reason: reason, accepted: accepted)
-      }
+      await self.recorder.end(record, by: step, ending, reason: reason, accepted: accepted)
     }
     guard let written else { return false }
     if step.isEnd {

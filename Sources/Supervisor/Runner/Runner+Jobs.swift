@@ -145,15 +145,18 @@ extension Runner {
     while true {
       // From here on no runner of the queue can start it.
       await queue.withdraw(id)
-      guard let holder = await held.holder(of: id), await holder.end(id, reason: reason) else { break }
+      guard let holder = await held.holder(of: id), await holder.end(id, reason: reason, cause: stopCause) else {
+        break
+      }
       if try await holder.attemptEndsJob(id) { return }
       wasHeld = true
     }
     // No local runner is executing the job, so fail it in the store. If the disk refuses writes, the store keeps this
     // step in memory, and the call waits until it is written.
     let step = JobTransition.finish(.failed, .error(reason), nil, at: .now)
+    let ending = EndDetails(stopCause)
     do throws(SupervisorError) {
-      let record = try await mappingStoreErrors(await store.transition(id, step))
+      let record = try await mappingStoreErrors(await abilities.transition(id, step, ending: ending))
       ends.logEnd(of: record, reason: reason)
       await queue.withdrawBlocked(record)
       await dependencies.noteEnded(record)
@@ -205,6 +208,6 @@ extension Runner {
 
   /// Fails a job that was written after the runner's removal had failed its other jobs.
   private func failIfRemoved(_ id: JobID) async {
-    if let removalReason { await ends.fail(id, removalReason) }
+    if let removalReason { await ends.fail(id, removalReason, .runnerRemoved) }
   }
 }

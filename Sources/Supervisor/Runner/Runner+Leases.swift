@@ -72,7 +72,7 @@ extension Runner {
     // Unlike some workers, a node always enforces the timeout itself.
     let work = LeasedWork(
       lease, attempt: record.attempt, timeLeft: record.job.timeoutSeconds > 0 && lease.holder == nil ? timeLeft : nil,
-      store: abilities, maxOutputBytes: execution.settings.maxOutputBytes, on: loop)
+      isResumed: isResumed, store: abilities, maxOutputBytes: execution.settings.maxOutputBytes, on: loop)
     running[ticket.id]?.site = .leased(work)
     if let holder = lease.holder { events.send(.leased(work, to: holder)) }
     Task(executorPreference: loop) { await self.conclude(ticket, isRecorded: self.recordEnd(of: work, record)) }
@@ -97,14 +97,11 @@ extension Runner {
 
   private func recordEnd(of work: LeasedWork, _ record: JobRecord) async -> Bool {
     let hold = await work.ended()
-    var report = await work.report ?? AttemptReport(.expired)
-    report.summary = hold.summary(reported: report.summary)
-    guard
-      let step = hold.step(
-        for: record, settings, output: report.output, fraction: .random(in: 0..<1), at: store.time.now),
-      await recordEnd(of: record, by: step, report)
+    let reported = await work.report
+    guard let report = hold.report(reported, timeoutSeconds: record.job.timeoutSeconds),
+      await recordEnd(of: record.job.id, report)
     else { return false }
-    switch report.end {
+    switch reported?.end ?? .expired {
     case .finished, .aborted: measurements.leases.add(.finished)
     case .released, .interrupted: measurements.leases.add(.released)
     case .expired, .detached: measurements.leases.add(.expired)

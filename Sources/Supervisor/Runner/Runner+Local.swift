@@ -80,11 +80,7 @@ extension Runner {
         return await putBack(id, .waits(.machine(code: error.code, user: user), reason: "\(error)"))
       }
     }
-    let report = report.isStreamed ? await sealOutput(of: id, report) : report
-    guard let held = running[id], case .running(let record) = held.phase,
-      let step = held.step(after: report, record, settings, at: store.time.now)
-    else { return }
-    await recordEnd(of: record, by: step, report)
+    await recordEnd(of: id, report.isStreamed ? sealOutput(of: id, report) : report)
   }
 
   /// Stores the rest of an output that has no other copy. A job must not complete without it.
@@ -114,7 +110,11 @@ extension Runner {
         continue
       }
       // A removal of the runner has missed the job while it was outside the backlog.
-      if let removalReason { await ends.fail(id, removalReason) } else { running[id]?.phase = .notExecuted(cause) }
+      if let removalReason {
+        await ends.fail(id, removalReason, .runnerRemoved)
+      } else {
+        running[id]?.phase = .notExecuted(cause)
+      }
       return
     }
   }

@@ -4,13 +4,16 @@ import EventLoop
 // Ending attempts early: for a client, at shutdown, or because the node has lost its lease on a shared store.
 
 extension Runner {
+  /// The cause to record for a job that is stopped now.
+  var stopCause: EndCause { removalReason == nil ? .stopped : .runnerRemoved }
+
   /// Tells a running job to end and to fail.
   /// - Returns: `false` if the job is not running here, has already ended, or its lease is over. It may be retried
   ///   then, so the caller has to fail it in the store.
   @discardableResult
-  func end(_ id: JobID, reason: String) async -> Bool {
+  func end(_ id: JobID, reason: String, cause: EndCause = .stopped) async -> Bool {
     guard let attempt = running[id], !attempt.isEnding, await attempt.lease?.hasEnded != true else { return false }
-    running[id]?.request(.requested(reason, key: ClusterSystem.origin))
+    running[id]?.request(.requested(reason, cause, key: ClusterSystem.origin))
     switch attempt.site {
     case .local(let local, _): local.stop(reason)
     case .fetched: break
@@ -36,8 +39,8 @@ extension Runner {
 
   /// Stops a job again after a failed start has put it back. `stop` does that itself, but a forced `stopRunner` or a
   /// cancelled call does not. It has a task of its own because it waits for the store, which may be unavailable.
-  func repeatStop(_ request: HeldAttempt.Stop?, of id: JobID) {
-    guard case .requested(let reason, let key)? = request else { return }
+  func repeatStop(_ request: AttemptStop?, of id: JobID) {
+    guard case .requested(let reason, _, let key)? = request else { return }
     ClusterSystem.$origin.withValue(key) {
       _ = Task(executorPreference: loop) { try? await self.stop(id, reason: reason) }
     }
@@ -57,7 +60,7 @@ extension Runner {
   /// `onNodeLoss` says. Leased jobs continue.
   func killAll(_ reason: String) async { await giveUpAll(.fenced(reason)) }
 
-  private func giveUpAll(_ stop: HeldAttempt.Stop) async {
+  private func giveUpAll(_ stop: AttemptStop) async {
     let isPlanned = if case .shutdown = stop { true } else { false }
     requeuesOnStop = true
     for (id, attempt) in running {

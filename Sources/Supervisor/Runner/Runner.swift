@@ -165,7 +165,7 @@ public actor Runner: QueueConsumer {
   public func stopRunner(force: Bool, reason: String = "stopped") async throws(SupervisorError) {
     if state == .running { state = .stopping }
     await queue.setOpen(name, false)
-    if force { for id in Array(running.keys) { await end(id, reason: reason) } }
+    if force { for id in Array(running.keys) { await end(id, reason: reason, cause: stopCause) } }
     await changes.wait(while: { state == .stopping && !running.isEmpty })
     guard state != .running else { throw .runnerState(name, state, "it was started again while it was stopping") }
     state = .stopped

@@ -86,7 +86,7 @@ public final class RunnerContext: Sendable {
       engine, executors: executors, processes: processes, settings: settings, tasks: tasks, on: loop, logger: logger)
     dependencies = JobDependencies(loop: loop)
     ends = JobEndRecorder(
-      node: settings.node, store: store, dependencies: dependencies, measurements: measurements, logger: logger)
+      node: settings.node, store: abilities, dependencies: dependencies, measurements: measurements, logger: logger)
     rates = abilities.full.map { RateLedger(store: $0, tasks: tasks, loop: loop, logger: logger) }
     gate = StartGate(loop: loop, logger: logger)
   }

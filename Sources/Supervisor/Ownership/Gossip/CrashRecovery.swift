@@ -45,7 +45,7 @@ struct CrashRecovery {
         try await requeueOrFail(started, by: settings)
       }
     }
-    await local.ends.fail(jobsWithoutRunner, "its runner is no longer registered")
+    await local.ends.fail(jobsWithoutRunner, "its runner is no longer registered", .runnerRemoved)
     // The pages include the jobs that were just requeued.
     try await readFirstPages(of: names.compactMap { hosted[$0] })
     if !names.isEmpty {
@@ -110,15 +110,11 @@ struct CrashRecovery {
 
   /// Requeues or fails an interrupted job, according to its runner's `onNodeLoss` and the attempt limit.
   private func requeueOrFail(_ started: JobRecord, by settings: RunnerSettings) async throws(SupervisorError) {
-    let id = started.job.id
-    let maximum = started.job.options?.retry.maxAttempts ?? settings.maxAttempts
-    if settings.onNodeLoss == .requeue && started.countedAttempts < maximum {
-      _ = try await mappingStoreErrors(await store.transition(id, .requeue(at: .now)))
+    guard let verdict = AttemptReport(.expired).verdict(for: started, settings, stop: nil, fraction: 0, at: .now) else {
       return
     }
-    let reason = "its node stopped while it ran (attempt \(started.countedAttempts) of \(maximum))"
     let record = try await mappingStoreErrors(
-      await store.transition(id, .finish(.failed, .error(reason), nil, at: .now)))
-    local.ends.logEnd(of: record, reason: reason)
+      await local.abilities.transition(started.job.id, verdict.step, ending: EndDetails(verdict.cause)))
+    if case .error(let reason)? = record.result { local.ends.logEnd(of: record, reason: reason) }
   }
 }

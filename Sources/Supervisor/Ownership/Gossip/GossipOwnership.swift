@@ -156,7 +156,9 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
     do throws(JobStoreError) {
       let created = try await store.all(.created, of: name, \.job.id)
       let queued = try await store.waiting(of: name, limit: .max)
-      if let error = await local.ends.fail(created + queued, "its runner \(name) was removed") { throw error }
+      if let error = await local.ends.fail(created + queued, "its runner \(name) was removed", .runnerRemoved) {
+        throw error
+      }
       try await store.forgetReleased(name)
     } catch {
       // Keep the runner as released, so that `failovers` repeats the cleanup.

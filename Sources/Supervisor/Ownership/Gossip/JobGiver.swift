@@ -420,7 +420,7 @@ actor JobGiver: NodeActor {
       waiting.append(id)
     }
     guard !waiting.isEmpty else { return }
-    await local.ends.fail(waiting, reason)
+    await local.ends.fail(waiting, reason, .error)
     changed(runner)
   }
 

@@ -343,7 +343,7 @@ actor JobReceiver: NodeActor {
     if let runner = await local.runners[name] {
       if let ticket = Backlog.Ticket(record) { await runner.queue.enqueue(ticket) }
     } else if isRemoved, await forwarder.newOwner(of: name) == nil {
-      await local.ends.fail(record.job.id, "its runner \(name) was removed")
+      await local.ends.fail(record.job.id, "its runner \(name) was removed", .runnerRemoved)
     }
   }
 

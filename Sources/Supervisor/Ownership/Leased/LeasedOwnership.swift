@@ -160,7 +160,9 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
     // The name may have been registered again. The store fences these writes only if that was at another node.
     guard view.isRemoved(name), await !local.acquiring.contains(name) else { return }
     // `failovers` repeats the cleanup after an error.
-    if let error = await local.ends.fail(queued, "its runner \(name) was removed") { throw .store(error) }
+    if let error = await local.ends.fail(queued, "its runner \(name) was removed", .runnerRemoved) {
+      throw .store(error)
+    }
     formerlyHosted.remove(name)
   }
 
