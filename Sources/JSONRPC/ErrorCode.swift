@@ -32,4 +32,10 @@ public enum ErrorCode {
   public static let batchTooBig = -32010
   /// The work did not end within the caller's timeout.
   public static let notFinished = -32011
+
+  /// The `data.cause` of an error that has no more specific one. The other codes have only one meaning.
+  static let generalCauses = [
+    invalidParams: "invalid_params", unauthorized: "unauthorized", notFound: "not_found", wrongState: "wrong_state",
+    conflict: "conflict", unreachable: "unreachable", unavailable: "unavailable",
+  ]
 }

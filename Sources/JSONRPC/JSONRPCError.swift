@@ -142,10 +142,17 @@ public struct JSONRPCError: Error, Hashable, Sendable {
     return bytes
   }
 
+  /// Sets `data.cause`, unless the error has one.
+  package func adding(cause: String) -> JSONRPCError {
+    guard case .object(var details)? = data, details["cause"] == nil else { return self }
+    details["cause"] = .string(cause)
+    return JSONRPCError(code: code, message: message, data: .object(details))
+  }
+
   /// The error as a JSON value.
   public var json: JSON {
     var object: JSONObject = ["code": .int(Int64(code)), "message": .string(message)]
-    if let data { object["data"] = data }
+    if let data = (ErrorCode.generalCauses[code].map(adding(cause:)) ?? self).data { object["data"] = data }
     return .object(object)
   }
 }

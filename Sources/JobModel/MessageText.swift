@@ -1,11 +1,33 @@
 import ExactText
-import JSON
 
 /// The only place that reads meaning from the wording of our own messages.
 ///
 /// That is needed for the responses and rows of versions before 0.3.0, and for released types that have room for
 /// nothing but text: `JobResult.error`, `JobStoreError.unavailable` and `SupervisorError.invalidJob`.
 package enum MessageText {
+  // MARK: Errors
+
+  package static let refusedWithOthers = "was not created, because another job of this all-or-nothing call was refused"
+  package static let callerLimit = "may wait per caller_id"
+  package static let callerBytesSetting = "(jobs.max_waiting_bytes_per_caller)"
+  static let contended = "a concurrent call uses the same job id or unique key"
+  static let incompleteOutput =
+    "the job's output has not been copied completely; if an import or decommissioning was interrupted, repeat it"
+
+  static func cause(ofRefusal text: String) -> ErrorCause? {
+    let ends: KeyValuePairs<String, ErrorCause> = [
+      refusedWithOthers: .refusedWithOthers, callerLimit: .callerLimit, callerBytesSetting: .callerLimit,
+      contended: .contended, incompleteOutput: .incompleteOutput,
+    ]
+    return ends.first { text.hasSuffix($0.key) }?.value
+  }
+
+  /// Returns what the message of an invalid parameter says after its `data.field`, including the separator.
+  package static func after(field: String, in message: String) -> Substring? {
+    let rest = message.trimmingPrefix("Invalid params: ")
+    return rest.firstRange(of: field).map { rest[$0.upperBound...] }
+  }
+
   // MARK: Endings
 
   /// What follows the id of the dependency in the error of a job that waited for it.

@@ -6,6 +6,11 @@ import Supervisor
 
 extension JSONRPCError {
   init(_ error: SupervisorError) {
+    let plain = Self(withoutCause: error)
+    self = error.cause.map { plain.adding(cause: $0.rawValue) } ?? plain
+  }
+
+  private init(withoutCause error: SupervisorError) {
     switch error {
     case .outOfScope(let id): self = .notFound("job", id.rawValue)
     case .runnerNotFound(let name): self = .notFound("runner", name.rawValue)

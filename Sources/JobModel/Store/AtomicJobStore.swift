@@ -33,6 +33,6 @@ package protocol AtomicJobStore: JobStore {
 extension JobStoreError {
   /// Nothing was written, because a concurrent call has changed what the caller had checked.
   package static var contended: JobStoreError {
-    .unavailable("a concurrent call uses the same job id or unique key", retryAfterMilliseconds: 100)
+    .unavailable(MessageText.contended, retryAfterMilliseconds: 100)
   }
 }

@@ -98,8 +98,7 @@ extension WholeJob {
 
 extension JobStoreError {
   /// The error of reading output that a placeholder stands for.
-  package static let incompleteOutput = JobStoreError.unavailable(
-    "the job's output has not been copied completely; if an import or decommissioning was interrupted, repeat it")
+  package static let incompleteOutput = JobStoreError.unavailable(MessageText.incompleteOutput)
 }
 
 extension PiecePlace: WireValue {

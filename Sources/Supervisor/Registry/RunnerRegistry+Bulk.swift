@@ -125,7 +125,7 @@ extension RunnerRegistry {
 
   /// The error for a job that was not created because another job of the same request was rejected.
   public static var refusedWithOthers: SupervisorError {
-    .invalidJob(field: "id", reason: "was not created, because another job of this all-or-nothing call was refused")
+    .invalidJob(field: "id", reason: MessageText.refusedWithOthers)
   }
 
   /// Sends one owner's batches sequentially, to preserve the queue order.

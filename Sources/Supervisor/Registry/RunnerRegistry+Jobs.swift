@@ -102,7 +102,7 @@ extension RunnerRegistry {
       // The job was deleted meanwhile, or awaits its next attempt on another node.
       return false
     } catch {
-      if case .store(JobStoreError.incompleteOutput) = error { return false }
+      if error.cause == .incompleteOutput { return false }
       throw error
     }
   }

@@ -31,12 +31,12 @@ final class CallerLimits: Sendable {
     guard verdict != .accepted, (try? await store.record(job.id)) == nil else { return }
     guard jobLoad.bytes <= limit.bytes else {
       throw .invalidJob(
-        field: "payload", reason: "must have at most \(limit.bytes) bytes (jobs.max_waiting_bytes_per_caller)")
+        field: "payload", reason: "must have at most \(limit.bytes) bytes \(MessageText.callerBytesSetting)")
     }
     let bounds = [
       settings.maxWaitingPerCaller.map { "\($0) jobs (jobs.max_waiting_per_caller)" },
-      settings.maxWaitingBytesPerCaller.map { "\($0) bytes of payloads (jobs.max_waiting_bytes_per_caller)" },
+      settings.maxWaitingBytesPerCaller.map { "\($0) bytes of payloads \(MessageText.callerBytesSetting)" },
     ].compactMap(\.self).joined(separator: " and ")
-    throw .store(.unavailable("at most \(bounds) may wait per caller_id", retryAfterMilliseconds: 5000))
+    throw .store(.unavailable("at most \(bounds) \(MessageText.callerLimit)", retryAfterMilliseconds: 5000))
   }
 }

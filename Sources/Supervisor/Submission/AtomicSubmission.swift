@@ -35,7 +35,7 @@ struct AtomicSubmission: Sendable {
     defer { uniqueKeys.unlock(keys, end) }
     for _ in 1..<Self.attempts {
       do throws(SupervisorError) { return try await checkAndWrite(jobs) } catch {
-        guard error == .store(.contended) else { throw error }
+        guard error.cause == .contended else { throw error }
       }
     }
     return try await checkAndWrite(jobs)

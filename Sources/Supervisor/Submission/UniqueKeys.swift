@@ -34,7 +34,7 @@ actor UniqueKeys {
       do throws(SupervisorError) { return .success(try await write()) } catch { return .failure(error) }
     }
     // Another node was faster. Look its job up for the error.
-    if case .failure(.store(let error)) = outcome, error == .contended {
+    if case .failure(let error) = outcome, error.cause == .contended {
       try await store.refuseDuplicate(job, isRetry: isRetry)
     }
     return try outcome.get()
