@@ -3,12 +3,12 @@ import Gossip
 // Clusters whose members run different releases.
 
 extension ClusterNode {
-  /// Excludes protocols below `version` from the cluster for good, unless a known member depends on one.
+  /// Excludes protocols without `feature` from the cluster for good, unless a known member depends on one.
   /// - Returns: the members that must be upgraded or forgotten first; empty on success.
-  package func requireProtocol(_ version: UInt8) async throws(RecordsUnwritable) -> [Member] {
-    guard let me = await member(name), me.profile.protocols.lowerBound < version else { return [] }
-    let older = await members.filter { $0.profile.protocols.upperBound < version }
-    if older.isEmpty { try await publish(.protocolFloor(version), body: []) }
+  package func require(_ feature: ClusterFeature) async throws(RecordsUnwritable) -> [Member] {
+    guard let me = await member(name), me.profile.protocols.lowerBound < feature.version else { return [] }
+    let older = await members.filter { !$0.supports(feature) }
+    if older.isEmpty { try await publish(.protocolFloor(feature.version), body: []) }
     return older
   }
 

@@ -9,8 +9,6 @@ struct LargeRecordSync {
     let wanted: [String]
   }
 
-  /// The first protocol version with large records.
-  static let version: UInt8 = 6
   private var byID: [String: Record] = [:]
 
   init(_ records: [Record]) {

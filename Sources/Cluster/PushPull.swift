@@ -92,7 +92,7 @@ actor PushPull {
   }
 
   private func syncLargeRecords(_ link: PeerLink) async throws {
-    guard link.version >= LargeRecordSync.version else { return }
+    guard link.version >= ClusterFeature.largeRecords.version else { return }
     let own = LargeRecordSync(await node.gossip.membership.records.all)
     let deadline = MonotonicClock.now + .seconds(60)
     let response = try LargeRecordSync.Response(

@@ -16,9 +16,9 @@ import ExactText
 /// | `NameConflict` | detects another process with this member's name |
 /// | `ReplicatedFacts` | holds runner claims and records |
 public struct SWIM: Sendable {
-  /// Versions of the protocol, lowest and highest, that this program speaks. Version 6 has the encodings of 5, and
-  /// adds record contents that 5 would misread (`ClusterNode.requireProtocol`).
-  public static let supportedProtocols: ClosedRange<UInt8> = 5...6
+  /// Versions of the protocol, lowest and highest, that this program speaks. They share their encodings;
+  /// `ClusterFeature` lists what each adds.
+  public static let supportedProtocols: ClosedRange<UInt8> = 5...7
   /// The valid range of `maximumPacketBytes`. The minimum holds a probe with one update and one claim.
   public static let packetBytes = 1300...1400
 

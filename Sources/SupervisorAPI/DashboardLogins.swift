@@ -42,8 +42,8 @@ public struct DashboardLogins: Sendable {
     // A token that could start a login would outlive its own expiry and logout.
     guard let key = call.bearer, !Login.isToken(key), let holder = try api.authenticator.holder(secret: nil, call).name
     else { throw .unauthorized("API key required; send it as Authorization: Bearer") }
-    // Not `requireProtocol`: looking at the dashboard must not rule out a rollback.
-    guard await api.registry.isSpokenByAllMembers(protocol: 6) else {
+    // Not `require`: looking at the dashboard must not rule out a rollback.
+    guard await api.registry.allMembersSupport(.logins) else {
       throw .wrongState("Some members run an older version", data: [:])
     }
     let (cookie, proof) = (Authenticator.makeSecret(), Authenticator.makeSecret())

@@ -59,7 +59,7 @@ extension SupervisorAPI {
   /// Throws unless the cluster supports the attachments of a new job, and has its uploads.
   func checkAttachments(of job: Job) async throws(JSONRPCError) {
     try await mapFileErrors {
-      try await registry.requireProtocol(6, for: "a job with arguments, files or secrets")
+      try await registry.require(.attachments)
       try await registry.files.checkUploads(of: job)
     }
   }
@@ -104,7 +104,7 @@ extension SupervisorAPI {
     let grant = try authenticator.require([.user], params, call, fields: ["secret", "runner", field])
     let runner: RunnerName = try params.name("runner")
     try grant.require(runner)
-    try await mapFileErrors { try await registry.requireProtocol(6, for: "a file") }
+    try await mapFileErrors { try await registry.require(.files) }
     return registry.files.uploads(for: runner)
   }
 

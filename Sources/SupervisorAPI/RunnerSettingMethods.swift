@@ -72,7 +72,7 @@ extension SupervisorAPI {
   func requireSupport(forSettingsIn params: Params) async throws(JSONRPCError) {
     guard try params.runnerOverrides(over: RunnerOverrides()).workers == .cluster else { return }
     try await mapErrors { () async throws(SupervisorError) in
-      try await registry.requireProtocol(6, for: "workers \"cluster\"")
+      try await registry.require(.clusterWorkers)
     }
   }
 

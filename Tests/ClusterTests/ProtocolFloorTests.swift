@@ -9,13 +9,13 @@ import Testing
       let a = nodes[0]
       let old = try await TestNode("b", join: [a.address], directory: directory) { $0.protocols = 5...5 }
       #expect(await old.cluster.join())
-      #expect(try await a.cluster.requireProtocol(6).map(\.name) == [old.name])
+      #expect(try await a.cluster.require(.secrets).map(\.name) == [old.name])
       await old.cluster.leave()
       await old.stop()
 
       let upgraded = try await TestNode("b", join: [a.address], directory: directory, records: "\(directory)/records")
       #expect(await upgraded.cluster.join())
-      #expect(try await upgraded.cluster.requireProtocol(6).isEmpty)
+      #expect(try await upgraded.cluster.require(.secrets).isEmpty)
       try await eventually { await a.cluster.member(a.name)?.profile.protocols.lowerBound == 6 }
       await upgraded.stop()
       let restarted = try await TestNode("b", directory: directory, records: "\(directory)/records")

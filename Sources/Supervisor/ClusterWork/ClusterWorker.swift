@@ -62,7 +62,9 @@ actor ClusterWorker {
     self.loop = loop
     tasks = BackgroundTasks(on: loop)
     changes = Waiters(on: loop)
-    execution.membersReadSeals.withLock { $0 = { [weak view] in view?.ownership.allTakeReports == true } }
+    execution.membersReadSeals.withLock {
+      $0 = { [weak view] in view?.ownership.allPresentSupport(.attemptReports) == true }
+    }
   }
 
   /// The jobs that this node executes for other owners, or has ordered.
@@ -206,12 +208,9 @@ actor ClusterWorker {
 }
 
 extension Ownership {
-  /// Whether every live member serves `reportWork`.
-  var allTakeReports: Bool { members.values.allSatisfy { !$0.isPresent || $0.profile.protocols.upperBound >= 6 } }
-
   /// The live peers that own runners. There are none while a member could inherit a lease that it cannot serve.
   fileprivate var workOwners: Set<NodeName> {
-    guard allTakeReports else { return [] }
+    guard allPresentSupport(.attemptReports) else { return [] }
     return Set(Set(claims.values.lazy.map(\.owner)).filter { $0 != me && isPresent($0) }.map(\.nodeName))
   }
 }

@@ -105,6 +105,6 @@ package final class ClusterFiles: Sendable {
 extension RunnerRegistry {
   /// The features that every member supports.
   package var features: JobFeatures {
-    view.ownership.members.values.allSatisfy { $0.profile.protocols.upperBound >= 6 } ? .all : []
+    allMembersSupport(.attachments) ? .all : []
   }
 }

@@ -113,7 +113,7 @@ actor NodeMaintenance: NodeActor {
     let ownership = view.ownership
     let willing = ownership.peers.filter { ownership.takesRunners($0.member) }
     if willing.isEmpty { throw .nodeUnavailable(nil, "there is no other node that could take over from \(node)") }
-    let able = willing.filter { jobs == nil || ownership.members[$0.member]?.supportsMaintenance == true }
+    let able = willing.filter { jobs == nil || ownership.members[$0.member]?.supports(.maintenance) == true }
     if able.isEmpty { throw .nodeUnavailable(nil, "the peers of \(node) cannot take its jobs; upgrade them first") }
     return able.sorted { Rendezvous.weight(node.rawValue, $0.member) > Rendezvous.weight(node.rawValue, $1.member) }
   }
@@ -191,9 +191,4 @@ actor NodeMaintenance: NodeActor {
       throw .store(.unavailable(error.reason))
     }
   }
-}
-
-extension Member {
-  /// Whether it knows the peer calls of `NodeMaintenance`.
-  var supportsMaintenance: Bool { profile.protocols.upperBound >= 6 }
 }

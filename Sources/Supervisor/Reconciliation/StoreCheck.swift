@@ -75,7 +75,7 @@ actor StoreCheck: NodeActor {
   private func ask(_ member: Member, _ own: StoreView) async -> StoreVote.Voter? {
     let (name, session) = (member.nodeName, Int(store?.session ?? 0))
     let voter: StoreVote.Voter
-    if member.profile.protocols.upperBound < 6 {
+    if !member.supports(.storeViews) {
       guard let agrees = try? await mayShareStore(with: name) else { return nil }
       voter = .init(node: name, isJoining: false, agrees: agrees)
     } else {

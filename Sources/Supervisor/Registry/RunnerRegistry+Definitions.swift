@@ -12,7 +12,7 @@ extension RunnerRegistry {
     var names = Set(local.configured.keys)
     for (member, state) in view.ownership.members where member != node.member && view.isPresent(member) {
       // This throws, and names the older members.
-      if state.profile.protocols.upperBound < 6 { try await requireProtocol(6, for: "apply") }
+      if !state.supports(.apply) { try await require(.apply) }
       let theirs = try await router.ask(NodeName(trusted: member.rawValue), "its configured runners") {
         try await $0.configuredRunners()
       }

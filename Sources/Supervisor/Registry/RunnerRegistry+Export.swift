@@ -95,7 +95,7 @@ extension RunnerRegistry {
       let names = absent.map(\.rawValue).joined(separator: ", ")
       throw .ownerUnreachable(absent, "the export would lack the data of \(names); start or forget each missing node")
     }
-    let older = view.ownership.members.values.filter { $0.profile.protocols.upperBound < 6 }
+    let older = view.ownership.members.values.filter { !$0.supports(.clusterExport) }
     guard older.isEmpty else {
       let names = older.map(\.name.rawValue).sorted().joined(separator: ", ")
       throw .nodeUnavailable(

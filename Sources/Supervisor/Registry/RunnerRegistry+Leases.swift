@@ -91,7 +91,9 @@ extension RunnerRegistry {
 
   /// Like `finish`, with what the attempt consumed. That is lost if it must be forwarded while members are older.
   package func finish(_ lease: WorkLease, _ outcome: WorkOutcome, usage: ResourceUsage?) async throws(SupervisorError) {
-    guard usage != nil, view.ownership.allTakeReports else { return try await finish(lease, outcome) }
+    guard usage != nil, view.ownership.allPresentSupport(.attemptReports) else {
+      return try await finish(lease, outcome)
+    }
     let report = AttemptReport(.finished(outcome), usage: usage)
     _ = try await askHolder(of: lease) { try await $0.reportWork(lease, report, next: nil) }
   }
@@ -118,7 +120,7 @@ extension RunnerRegistry {
 
   /// Ends the lease of a job that its worker has killed in order to shut down.
   package func interrupt(_ lease: WorkLease) async throws(SupervisorError) {
-    guard view.ownership.allTakeReports else { return try await giveBack(lease) }
+    guard view.ownership.allPresentSupport(.attemptReports) else { return try await giveBack(lease) }
     let report = AttemptReport(.interrupted("the worker was stopped"))
     _ = try await askHolder(of: lease) { try await $0.reportWork(lease, report, next: nil) }
   }

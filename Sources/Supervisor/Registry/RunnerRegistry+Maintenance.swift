@@ -42,7 +42,7 @@ extension RunnerRegistry {
     var status = NodeStatus(node: target, state: "\(member.state)", isDraining: member.profile.isDraining)
     if !member.isPresent {
       status.holdings = routing.storeHasAllJobs ? NodeHoldings() : await view.cluster?.departure(of: target)?.holdings
-    } else if member.supportsMaintenance {
+    } else if member.supports(.maintenance) {
       status.holdings = try await router.ask(target, "status of node \(target)") { try await $0.holdings() }
     } else {
       status.holdings = try await holdings(ofOlder: target)
@@ -57,7 +57,7 @@ extension RunnerRegistry {
       return .decommissioned(target)
     }
     guard member.isPresent || target == node else { return try await decommission(absent: member, cluster) }
-    guard member.supportsMaintenance else {
+    guard member.supports(.maintenance) else {
       throw .nodeUnavailable(nil, "node \(target) (\(member.profile.version)) cannot hand over; upgrade it first")
     }
     let rest = try await router.ask(target, "decommissioning node \(target)") { try await $0.decommission() }

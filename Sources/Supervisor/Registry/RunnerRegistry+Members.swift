@@ -75,22 +75,24 @@ extension RunnerRegistry {
     }
   }
 
-  /// Whether every known member supports a protocol. Unlike `requireProtocol`, this lets older members join later.
-  package func isSpokenByAllMembers(protocol version: UInt8) async -> Bool {
-    await view.cluster?.members.allSatisfy { $0.profile.protocols.upperBound >= version } ?? true
+  /// Whether every known member supports a feature. Unlike `require`, this lets older members join later.
+  package func allMembersSupport(_ feature: ClusterFeature) -> Bool {
+    view.ownership.allSupport(feature)
   }
 
-  /// Call this before storing something that members below protocol `version` would misread. It throws while there are
+  /// Call this before storing something that members without `feature` would misread. It throws while there are
   /// such members, and otherwise keeps them from joining again.
-  package func requireProtocol(_ version: UInt8, for feature: String) async throws(SupervisorError) {
+  /// - Parameter subject: names the use in the error, instead of the feature's own description.
+  package func require(_ feature: ClusterFeature, for subject: String? = nil) async throws(SupervisorError) {
     if context.lifecycle.phase == .joining, router.isClustered { throw .joining }
     let older: [Member]
-    do throws(RecordsUnwritable) { older = try await view.cluster?.requireProtocol(version) ?? [] } catch {
+    do throws(RecordsUnwritable) { older = try await view.cluster?.require(feature) ?? [] } catch {
       throw .store(.unavailable("cannot write to disk: \(error.reason)"))
     }
     if older.isEmpty { return }
     let names = older.map { "\($0.name) (\($0.profile.version))" }.joined(separator: ", ")
-    throw .nodeUnavailable(nil, "\(feature) is not supported by \(names); upgrade or forget these members first")
+    throw .nodeUnavailable(
+      nil, "\(subject ?? feature.description) is not supported by \(names); upgrade or forget these members first")
   }
 
   /// Gives the runners of a node to its peers; the node stays, and takes none until this is undone.

@@ -70,7 +70,7 @@ extension RunnerRegistry {
     let answers = await asked.concurrentMap { node in
       var part = query
       part.cursor = positions[node]
-      if self.view.ownership.members[node.member]?.profile.protocols.upperBound == 5 {
+      if self.view.ownership.members[node.member]?.supports(.partialColumns) == false {
         // Such a node loads only whole columns.
         if part.parts.contains(.payloadStart) { part.parts.insert(.payload) }
         if part.parts.contains(.error) { part.parts.insert(.result) }

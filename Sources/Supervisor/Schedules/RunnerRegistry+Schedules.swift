@@ -11,12 +11,12 @@ extension RunnerRegistry {
 
   /// Throws if a member could not read a schedule. Otherwise no such member can join from now on.
   package func requireSupport(for schedule: Schedule) async throws(SupervisorError) {
-    if !schedule.job.features.isEmpty { try await requireProtocol(6, for: "a job with arguments, files or secrets") }
+    if !schedule.job.features.isEmpty { try await require(.attachments) }
     if schedule.body.count > Record.maximumBodyBytes {
-      try await requireProtocol(6, for: "a schedule of more than \(Record.maximumBodyBytes) bytes")
+      try await require(.largeRecords, for: "a schedule of more than \(Record.maximumBodyBytes) bytes")
     }
     guard case .cron(let cron, _) = schedule.timing, cron.isExtended else { return }
-    try await requireProtocol(6, for: "the cron expression \"\(cron.text)\"")
+    try await require(.extendedCron, for: "the cron expression \"\(cron.text)\"")
   }
 
   /// Why a schedule cannot create jobs; `nil` if it can, or is paused.
@@ -60,7 +60,7 @@ extension RunnerRegistry {
       warnings.append("runner \"\(runner)\" is \(isStopped ? "stopped" : "paused"), so the jobs stay queued")
     }
     if schedule.overlap == .queue, let owner = view.claim(of: runner)?.owner, owner != node.member,
-      view.ownership.members[owner]?.profile.protocols.upperBound == 5
+      view.ownership.members[owner]?.supports(.serialSchedules) == false
     {
       warnings.append("its jobs may overlap until node \"\(owner.rawValue)\", which owns the runner, is upgraded")
     }

@@ -102,7 +102,7 @@ actor InquiryRounds: NodeActor {
   private func inquire(_ member: Member, _ claims: [NameClaim]) async throws(SupervisorError) -> NameReply {
     let inquiry = NameInquiry(asker: node, since: marks[member.nodeName], claims: claims)
     return try await peers.ask(member.nodeName, within: Self.timeout, "a check of job ids") {
-      try await member.checksNames ? $0.inquire(inquiry) : inquire(older: $0, claims)
+      try await member.supports(.nameChecks) ? $0.inquire(inquiry) : inquire(older: $0, claims)
     }
   }
 
@@ -143,9 +143,4 @@ actor InquiryRounds: NodeActor {
     {}
     if silent[member.nodeName] == member.incarnation { silent[member.nodeName] = nil }
   }
-}
-
-extension Member {
-  /// Whether the member has the calls `inquire`, `settle` and `accept`.
-  var checksNames: Bool { profile.protocols.upperBound >= 6 }
 }

@@ -67,7 +67,9 @@ extension Router {
   }
 
   /// Whether a node is known to be of protocol 5, which lacks `accept`.
-  nonisolated func lacksReceipts(_ member: MemberName) -> Bool { view.ownership.members[member]?.checksNames == false }
+  nonisolated func lacksReceipts(_ member: MemberName) -> Bool {
+    view.ownership.members[member]?.supports(.nameChecks) == false
+  }
 
   private nonisolated func needsReceipt(from owner: NodeSupervisor) -> Bool {
     isClustered && owner.id.node != node.member && UncheckedMembers.areWanted && !lacksReceipts(owner.id.node)

@@ -29,7 +29,7 @@ extension SupervisorAPI {
     for kind in Set(plan.changes.map(\.kind)) { try requireScope(for: kind) }
     if !isDryRun, !plan.changes.isEmpty {
       // An older member would delete a runner or a schedule without its owner.
-      try await mapErrors { () async throws(SupervisorError) in try await registry.requireProtocol(6, for: "apply") }
+      try await mapErrors { () async throws(SupervisorError) in try await registry.require(.apply) }
       for (count, change) in plan.changes.enumerated() {
         do throws(JSONRPCError) { try await make(change, for: wanted.owner, grant) } catch {
           let message = "\(error.message); \(count) of \(plan.changes.count) changes were made, apply again to continue"

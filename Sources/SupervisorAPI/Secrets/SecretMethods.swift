@@ -59,7 +59,7 @@ extension SupervisorAPI {
     do throws(SecretUnavailable) { secret = try await secrets.seal(value, named: name, of: runner) } catch {
       throw .wrongState(error.reason, data: ["setting": "secrets.keys"])
     }
-    try await mapErrors { () async throws(SupervisorError) in try await registry.requireProtocol(6, for: "secret.set") }
+    try await mapErrors { () async throws(SupervisorError) in try await registry.require(.secrets) }
     try await changeRecord(StoredSecret.kind, secret.recordName) { (known, all) throws(JSONRPCError) in
       let count = all.all(of: StoredSecret.kind).count { !$0.isRemoved }
       guard known?.isRemoved == false || count < Self.maximumSecrets else {

@@ -70,7 +70,7 @@ actor DuplicateResolver: NodeActor {
       let winsTie = node < peer && !DuplicateRule.prefers(other, over: own)
       guard !hidden.contains(id), winsTie || DuplicateRule.prefers(own, over: other) else {
         if own.status.isFinal, DuplicateRule.isRedundant(own, beside: other),
-          view.ownership.members[peer.member]?.checksNames == true
+          view.ownership.members[peer.member]?.supports(.nameChecks) == true
         {
           // An interrupted handover still needs this copy's output.
           let end = PiecePlace(attempt: other.attempt + 1, number: 0)
@@ -80,7 +80,7 @@ actor DuplicateResolver: NodeActor {
         return try await giveWay(own, to: other, at: peer, in: store)
       }
       // A peer of protocol 5 cannot give way. Its upgrade leads to another comparison.
-      guard view.ownership.members[peer.member]?.checksNames == true else { continue }
+      guard view.ownership.members[peer.member]?.supports(.nameChecks) == true else { continue }
       try await peers.ask(peer, "job \(id)") { try await $0.settle([id]) }
     }
     hidden.remove(id)

@@ -85,7 +85,7 @@ struct FormerOwners: NodeComponent {
   private func copy(_ queues: [QueueName], from peer: NodeName, within limit: Duration) async throws(SupervisorError)
     -> (runners: [RunnerName], hasStarts: Bool)
   {
-    guard !queues.isEmpty, let member = view.ownership.members[peer.member], member.profile.protocols.upperBound >= 6
+    guard !queues.isEmpty, let member = view.ownership.members[peer.member], member.supports(.rateHandover)
     else { return ([], false) }
     var last: RatedStart.ID?
     while true {

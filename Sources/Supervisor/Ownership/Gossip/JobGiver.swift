@@ -331,20 +331,20 @@ actor JobGiver: NodeActor {
         settled.remove(request.runner)
       }
       if !records.isEmpty || activity != request.known && !isWithheld {
-        // Protocol 5 rejects an offer with interruptions, and takes a placeholder for the output.
-        let version = view.ownership.members[request.receiver.member]?.profile.protocols.upperBound ?? 5
+        // An older receiver rejects an offer with interruptions, and takes a placeholder for the output.
+        let receiver = view.ownership.members[request.receiver.member]
         let offers = records.map { record in
           let id = TransferID.random()
           outgoing.offer(record, to: request.receiver, as: id)
           var offer = OfferedJob(transfer: id, record: record)
           if !request.acceptsUnmet { offer.record.unmetDependencies = nil }
-          if version < 6 { offer.record.interruptions = 0 }
+          if receiver?.supports(.interruptionCounts) != true { offer.record.interruptions = 0 }
           return offer
         }
         let histories = try? await store.histories(records.map(\.job.id))
         return Release(
           offers: offers, activity: activity, histories: histories?.map { $0 ?? "" } ?? [],
-          pieces: await pieces(of: records, paging: version >= 6))
+          pieces: await pieces(of: records, paging: receiver?.supports(.pagedOutput) == true))
       }
       // A backlog without an offer may be due to a failed read, whose end nothing signals.
       await signals.changes.wait(after: seenChangeCount, atMost: activity.hasBacklog || isWithheld ? .seconds(1) : nil)

@@ -1,0 +1,42 @@
+/// The table of what the peer protocols added. Code asks for a feature, and never compares protocol versions.
+package struct ClusterFeature: Hashable, Sendable, CustomStringConvertible {
+  /// The first protocol version that has the feature.
+  package let version: UInt8
+  /// Completes "… is not supported by n1".
+  package let description: String
+
+  private init(_ version: UInt8, _ description: String) { (self.version, self.description) = (version, description) }
+
+  // Release 0.2.0.
+  package static let apply = Self(6, "apply")
+  package static let attachments = Self(6, "a job with arguments, files or secrets")
+  package static let attemptReports = Self(6, "an attempt's report")
+  package static let clusterExport = Self(6, "a cluster export")
+  package static let clusterWorkers = Self(6, "workers \"cluster\"")
+  package static let extendedCron = Self(6, "extended cron syntax")
+  package static let files = Self(6, "a file")
+  package static let interruptionCounts = Self(6, "a count of interruptions")
+  package static let largeRecords = Self(6, "a record of more than \(Record.maximumBodyBytes) bytes")
+  package static let logins = Self(6, "a dashboard login")
+  package static let maintenance = Self(6, "decommissioning")
+  package static let nameChecks = Self(6, "a check of ids and unique keys")
+  package static let pagedOutput = Self(6, "paged output")
+  package static let partialColumns = Self(6, "a query for part of a column")
+  package static let rateHandover = Self(6, "a handover of rate limits")
+  package static let secrets = Self(6, "secret.set")
+  package static let serialSchedules = Self(6, "overlap \"queue\"")
+  package static let storeViews = Self(6, "a comparison of stores")
+
+  // Release 0.3.0.
+  package static let fileMetadata = Self(7, "a file's time or link")
+  package static let isolationReports = Self(7, "a report of job isolation")
+  package static let keyedLinks = Self(7, "proof of the cluster key beside a certificate")
+}
+
+extension MemberProfile {
+  package func supports(_ feature: ClusterFeature) -> Bool { protocols.upperBound >= feature.version }
+}
+
+extension Member {
+  package func supports(_ feature: ClusterFeature) -> Bool { profile.supports(feature) }
+}

@@ -1,0 +1,11 @@
+import Gossip
+
+extension Ownership {
+  /// Whether every known member has a feature. Use it for what is stored, which an absent member reads on its return.
+  func allSupport(_ feature: ClusterFeature) -> Bool { members.values.allSatisfy { $0.supports(feature) } }
+
+  /// Whether every live member has a feature. Use it for calls, which no absent member receives.
+  func allPresentSupport(_ feature: ClusterFeature) -> Bool {
+    members.values.allSatisfy { !$0.isPresent || $0.supports(feature) }
+  }
+}
