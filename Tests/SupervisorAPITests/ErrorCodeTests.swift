@@ -45,7 +45,8 @@ struct ErrorCodeTests {
       _ = try await error(node, request("job.stop", ["secret": "x", "job_id": "j"]), is: "Unauthorized")
       let noJob = try await error(node, request("job.status", ["j"]), is: "NotFound")
       #expect(noJob["data"]?["job"] == "j" && noJob["message"]?.stringValue?.contains("\"j\"") == true)
-      let noRunner = try await error(node, request("start_runner", ["nobody"]), is: "NotFound", data: ["runner"])
+      let noRunner = try await error(
+        node, request("start_runner", ["nobody"]), is: "NotFound", data: ["cause", "runner"])
       #expect(noRunner["data"]?["runner"] == "nobody")
       #expect(try await node.run(job("j", executor: "echo")) == ["success": ""])
       let state = try await error(node, request("job.stop", node.secret(job: "j")), is: "WrongState")
@@ -62,7 +63,7 @@ struct ErrorCodeTests {
       let other: JSON = ["secret": .string(Key.user), "job": job("j", "else", executor: "echo")]
       _ = try await error(node, request("jobs.create", other), is: "Conflict")
       let queue: JSON = ["secret": .string(Key.register), "name": "r", "queue": "other"]
-      _ = try await error(node, request("register_runner", queue), is: "Conflict", data: ["runner", "queue"])
+      _ = try await error(node, request("register_runner", queue), is: "Conflict", data: ["cause", "runner", "queue"])
     }
   }
 
