@@ -37,6 +37,8 @@ from .errors import (
     Unsupported,
     WrongState,
 )
+from .task_context import Retry, TaskContext, TaskInterrupted, current_task
+from .task_options import TaskOptions
 from .task_results import TaskGroup, TaskResult
 from .tasks import App, Task
 from .types import (
@@ -96,9 +98,13 @@ __all__ = [
     "RPCError",
     "RequestTooBig",
     "ResponseTooBig",
+    "Retry",
     "RunnerStatus",
     "Task",
+    "TaskContext",
     "TaskGroup",
+    "TaskInterrupted",
+    "TaskOptions",
     "TaskResult",
     "TimedOut",
     "Unauthorized",
@@ -106,4 +112,5 @@ __all__ = [
     "Unsupported",
     "Worker",
     "WrongState",
+    "current_task",
 ]

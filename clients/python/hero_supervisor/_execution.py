@@ -40,6 +40,7 @@ class Execution:
 
     wants_next = False
     needs_task = True
+    never_retry: Outcome = {}
 
     def __init__(self, executor: Callable[[LeasedJob], object], threads: Threads) -> None:
         self._cancellation = _Cancellation()
@@ -81,8 +82,8 @@ class Execution:
             self._cancellation.set()
             self._cancel_task()
 
-    async def close(self) -> None:
-        """A thread needs no cleanup."""
+    def kill_after(self, seconds: float) -> None:
+        """A thread cannot be killed."""
 
     def _cancel_task(self) -> None:
         if self._awaiting:

@@ -1,32 +1,32 @@
 """The process that runs tasks for a worker, one at a time.
 
-It reads a line of JSON for each task from a socket, and responds with a line of `work.finish` parameters. Its first
-line says that the app is imported. The worker reads its stdout and stderr.
+It reads a line of JSON for each task from a socket, and responds with a line for its outcome. Its first line says that
+the app is imported, and a line with `warning` is for the worker's log. The worker reads its stdout and stderr.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import contextvars
 import fcntl
-import inspect
 import json
-import logging
 import os
 import resource
 import signal
 import socket
 import sys
-import traceback
-from collections.abc import Iterator, Mapping
+import threading
+from collections.abc import Mapping
 from typing import Any
 
-from . import _outcome, _task_json
-from ._execution import _exit_child
-from .errors import JobFailed
+from . import _django_db, _task_logging
+from ._isolation import detached_forks
+from ._outcome import Outcome
+from ._task_call import Call, run_start_hooks
+from ._task_signals import Interruption, ignore_stop_signals
+from ._task_state import ProcessState
 from .tasks import App, load_app
-
-LOG_FORMAT = "%(asctime)s %(levelname)s %(name)s: %(message)s"
 
 
 class _Meter:
@@ -47,7 +47,9 @@ class _Meter:
         seconds, children_kib = self._usage()
         usage = {"cpu_seconds": max(round(seconds - self._before[0], 6), 0), "total_cpu_seconds": seconds}
         if self._status >= 0:
-            own_kib = int(os.pread(self._status, 65536, 0).partition(b"VmHWM:")[2].split(None, 1)[0])
+            status = os.pread(self._status, 65536, 0)
+            own_kib = int(status.partition(b"VmHWM:")[2].split(None, 1)[0])
+            usage["resident_bytes"] = 1024 * int(status.partition(b"VmRSS:")[2].split(None, 1)[0])
             # The subprocesses' peak cannot be reset, so it belongs to this task only if it rose.
             usage["peak_memory_bytes"] = 1024 * max(own_kib, children_kib if children_kib > self._before[1] else 0)
         return usage
@@ -67,85 +69,81 @@ def _die_with_worker(lifeline: int) -> None:
     fcntl.fcntl(lifeline, fcntl.F_SETFL, os.O_ASYNC)
 
 
-def _open_stdin(path: str) -> None:
-    descriptor = os.open(path, os.O_RDONLY)
-    os.dup2(descriptor, 0)
-    os.close(descriptor)
-    sys.stdin = open(0, encoding="utf-8", closefd=False)
+class _Channel:
+    def __init__(self, descriptor: int) -> None:
+        self._socket = socket.socket(fileno=descriptor)
+        self._socket.setblocking(True)
+        self._socket.set_inheritable(False)
+        self._sending = threading.Lock()
+        self.lines = self._socket.makefile("rb")
+
+    def send(self, message: Mapping[str, Any]) -> None:
+        with self._sending:
+            self._socket.sendall(json.dumps(message).encode() + b"\n")
 
 
-@contextlib.contextmanager
-def _surroundings(request: Mapping[str, Any]) -> Iterator[None]:
-    """Applies a job's variables, arguments, directory and stdin for the duration of its task."""
-    previous, directory = {name: os.environ.get(name) for name in request["env"]}, os.getcwd()
-    try:
-        # Every task has the same `identity` variables, so they need not be restored.
-        for name, text in {**request["env"], **request["identity"]}.items():
-            os.environ[name] = text
-        sys.argv[1:] = request["args"]
-        if request["workspace"]:
-            os.chdir(request["workspace"])
-        if request["stdin"]:
-            _open_stdin(request["stdin"])
-        yield
-    finally:
-        for name, value in previous.items():
-            if value is None:
-                os.environ.pop(name, None)
-            else:
-                os.environ[name] = value
-        if request["stdin"]:
-            _open_stdin(os.devnull)
-        os.chdir(directory)
+def import_app(settings: Mapping[str, Any]) -> App:
+    if "backend" in settings:
+        from .django import load_project
+
+        app = load_project(settings["target"], settings["backend"])
+    else:
+        app = load_app(settings["target"])
+    app.client_options.update(settings["client_options"])
+    return app
 
 
-def _parse(app: App, payload: str) -> tuple[str, list[Any], dict[str, Any]]:
-    try:
-        call = json.loads(payload)
-        name, args, kwargs = call.pop("task"), call.pop("args", []), call.pop("kwargs", {})
-        if call or (type(name), type(args), type(kwargs)) != (str, list, dict):
-            raise ValueError
-    except (ValueError, TypeError, KeyError, AttributeError):
-        raise JobFailed('a task\'s payload must be {"task": NAME, "args": […], "kwargs": {…}}') from None
-    if name not in app.tasks:
-        raise JobFailed(f"unknown task {name!r}; this worker has {', '.join(sorted(app.tasks))}")
-    return name, args, kwargs
+def _describe(app: App) -> dict[str, Any]:
+    """Returns what the worker needs to connect. The app may have set variables, for example from a .env file."""
+    return {
+        "runner": app.runner,
+        "tasks": sorted(app.tasks),
+        "client_options": json.loads(json.dumps(app.client_options, default=os.fspath)),
+        "environment": {name: value for name, value in os.environ.items() if name.startswith(("HERO_", "SSL_"))},
+    }
 
 
-def _run(app: App, request: Mapping[str, Any], loop: asyncio.AbstractEventLoop) -> _outcome.Outcome:
-    pid = os.getpid()
-    try:
-        name, args, kwargs = _parse(app, request["payload"])
-        with _surroundings(request):
-            value = app.tasks[name].function(*args, **kwargs)
-            if inspect.isawaitable(value):
-                value = loop.run_until_complete(value)
-        if os.getpid() != pid:
-            sys.exit()
-        return {"success": _task_json.encode(value, f"the result of {name}")}
-    except BaseException as error:
-        if os.getpid() != pid:
-            _exit_child(error)
-        if isinstance(error, SystemExit) and _outcome.exit_status(error) == 0:
-            return {"success": "null"}
-        traceback.print_exception(type(error), error, error.__traceback__ and error.__traceback__.tb_next)
-        return _outcome.failure(error, sys.stderr.write)
+def _run(app: App, request: Mapping[str, Any], state: ProcessState, interruption: Interruption) -> Outcome:
+    call = Call(app, request, interruption.resolve)
+    with _task_logging.error_scope():
+        try:
+            with state.applied(request), interruption:
+                _django_db.before_task(interruption.resolve)
+                outcome = call.run()
+            if interruption.error:
+                raise interruption.error  # The task has caught it.
+        except BaseException as error:
+            outcome = {**call.failure(error), "task": call.name}
+            if call.is_unknown:
+                return {**outcome, "is_unknown": True}
+            if call.task and "signal" in (call.task._options.get("retry_on") or ()):
+                outcome["retries_signals"] = True
+            _task_logging.log_failure(call.name, call.context, error)
+        if not interruption.error:
+            _django_db.after_task(interruption.resolve)
+    return outcome
 
 
 def main() -> None:
+    ignore_stop_signals()
     settings = json.loads(sys.argv.pop())
     _die_with_worker(settings["lifeline"])
-    channel = socket.socket(fileno=settings["channel"])
-    channel.set_inheritable(False)
+    channel = _Channel(settings["channel"])
     # One loop serves all tasks, so that they can share connection pools.
     loop, meter = asyncio.new_event_loop(), _Meter()
     asyncio.set_event_loop(loop)
-    app = load_app(settings["target"])
-    app.client_options.update(settings["client_options"])
-    logging.basicConfig(level=settings["log_level"], format=LOG_FORMAT)  # Unless the app has configured logging.
-    meter.start()
-    channel.sendall(json.dumps(meter.stop()).encode() + b"\n")
-    for line in channel.makefile("rb"):
+    with detached_forks():
+        app = import_app(settings)
+        if settings.get("only_describe"):
+            channel.send(_describe(app))
+            channel.lines.read()
+            return
+        with _task_logging.defaults(settings["log_level"], lambda text: channel.send({"warning": text})):
+            run_start_hooks(app, loop.run_until_complete)
+        state, interruption = ProcessState(loop), Interruption(loop)
         meter.start()
-        outcome = _run(app, json.loads(line.decode()), loop)
-        channel.sendall(json.dumps({**outcome, **meter.stop()}).encode() + b"\n")
+        channel.send(meter.stop())
+        for line in channel.lines:
+            meter.start()
+            outcome = contextvars.copy_context().run(_run, app, json.loads(line.decode()), state, interruption)
+            channel.send({**outcome, **meter.stop()})

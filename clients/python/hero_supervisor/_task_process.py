@@ -15,14 +15,20 @@ import threading
 from collections.abc import Mapping
 from typing import Any, Optional
 
-from ._outcome import Outcome
+from ._outcome import Outcome, log
 from ._output import Output
+from ._task_signals import INTERRUPT
 
-#: The time between SIGTERM and SIGKILL.
-_GRACE_SECONDS = 5
 _READ_BYTES = 64 << 10
 #: The most that an unprivileged process can make a pipe hold.
 _PIPE_BYTES = 1 << 20
+
+
+def python_command(module: str, function: str, settings: Mapping[str, Any]) -> list[str]:
+    """Returns a command that calls a function of this package in a new interpreter with the same module path."""
+    path = [os.path.abspath(entry) for entry in sys.path]
+    program = f"import sys; sys.path[:] = {path!a}; from hero_supervisor.{module} import {function}; {function}()"
+    return [sys.executable, "-u", "-c", program, json.dumps(settings)]
 
 
 class TaskProcess(asyncio.BufferedProtocol):
@@ -32,18 +38,20 @@ class TaskProcess(asyncio.BufferedProtocol):
         self._loop = asyncio.get_running_loop()
         self._socket, channel = socket.socketpair()
         lifeline, self._lifeline = os.pipe()
-        path = [os.path.abspath(entry) for entry in sys.path]
-        program = f"import sys; sys.path[:] = {path!a}; from hero_supervisor._task_child import main; main()"
-        argument = json.dumps({**settings, "channel": channel.fileno(), "lifeline": lifeline})
-        with channel, open(lifeline, "rb"):
+        self._grace: float = settings["stop_grace"]
+        settings = {**settings, "channel": channel.fileno(), "lifeline": lifeline}
+        with channel, open(lifeline, "rb"), contextlib.ExitStack() as on_failure:
+            on_failure.callback(os.close, self._lifeline)
+            on_failure.callback(self._socket.close)
             self._process = subprocess.Popen(
-                [sys.executable, "-u", "-c", program, argument],
+                python_command("_task_child", "main", settings),
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.PIPE,
                 stderr=subprocess.PIPE,
                 pass_fds=[channel.fileno(), lifeline],
                 start_new_session=True,
             )
+            on_failure.pop_all()
         assert self._process.stdout and self._process.stderr
         self._pipes = {"stdout": self._process.stdout, "stderr": self._process.stderr}
         self._output: Optional[Output] = None
@@ -53,7 +61,7 @@ class TaskProcess(asyncio.BufferedProtocol):
         #: The CPU time that was used before the current task.
         self._cpu_seconds = 0.0
         self.is_usable = True
-        self.tasks_run = 0
+        self.tasks_run = self.resident_bytes = 0
         self._readable = select.poll()
         for name, pipe in self._pipes.items():
             self._readable.register(pipe, select.POLLIN)
@@ -61,14 +69,14 @@ class TaskProcess(asyncio.BufferedProtocol):
             self._watch(name)
         threading.Thread(target=self._wait_for_exit, daemon=True).start()
 
-    async def start(self) -> None:
-        """Waits until the child has imported the app."""
+    async def start(self) -> dict[str, Any]:
+        """Waits until the child has imported the app, and returns its first line."""
         self._transport, _ = await self._loop.create_unix_connection(lambda: self, sock=self._socket)
         if error := (await self._response).get("error"):
             raise ChildProcessError(f"cannot import the app: {error}")
+        return self._response.result()
 
     def run(self, request: Mapping[str, Any], output: Output) -> asyncio.Future[Outcome]:
-        self.tasks_run += 1
         self._output, self._response = output, self._loop.create_future()
         self._transport.write(json.dumps(request).encode() + b"\n")
         return self._response
@@ -76,8 +84,12 @@ class TaskProcess(asyncio.BufferedProtocol):
     def terminate(self) -> None:
         """Ends the running task. Its response arrives when the process is gone."""
         if self.is_usable and not self._response.done():
-            self._signal(signal.SIGTERM)
+            self._signal(signal.SIGTERM)  # For its subprocesses; the child ignores it.
+            os.kill(self._process.pid, INTERRUPT)
             self._retire()
+
+    def kill_after(self, seconds: float) -> None:
+        self._loop.call_later(seconds, self._signal, signal.SIGKILL)
 
     async def close(self) -> None:
         if self.is_usable:
@@ -90,16 +102,25 @@ class TaskProcess(asyncio.BufferedProtocol):
     def buffer_updated(self, nbytes: int) -> None:
         self._received += self._buffer[:nbytes]
         if self._received.endswith(b"\n") and self.is_usable:
-            outcome = json.loads(self._received.decode())
+            lines = self._received.splitlines()
             self._received.clear()
-            self._cpu_seconds = outcome.pop("total_cpu_seconds")
-            self._respond(outcome)
+            for line in lines:
+                self._handle(json.loads(line.decode()))
+
+    def _handle(self, message: dict[str, Any]) -> None:
+        if "warning" in message:
+            log.warning("%s", message["warning"])
+            return
+        self._cpu_seconds = message.pop("total_cpu_seconds", 0)
+        self.resident_bytes = message.pop("resident_bytes", 0)
+        self.tasks_run += self._output is not None and "is_unknown" not in message
+        self._respond(message)
 
     def _retire(self) -> None:
         self.is_usable = False
         with contextlib.suppress(OSError):
             self._socket.shutdown(socket.SHUT_WR)  # An idle child exits, and runs its `atexit` handlers.
-        self._loop.call_later(_GRACE_SECONDS, self._signal, signal.SIGKILL)
+        self.kill_after(self._grace)
 
     def _respond(self, outcome: Outcome) -> None:
         for name in self._pipes if self._readable.poll(0) else ():

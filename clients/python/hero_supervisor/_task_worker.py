@@ -4,78 +4,62 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Mapping
-from typing import Any, Optional
+import time
+from typing import Any, Callable, Optional
 
 from . import _outcome
 from ._isolation import Threads
 from ._outcome import Outcome, log
+from ._task_call import make_request
+from ._task_pool import Pool
 from ._task_process import TaskProcess
+from ._task_unknown import UnknownTasks
 from .errors import HeroError, NotFound
 from .tasks import EXECUTOR
 from .types import LeasedJob
 from .worker import Worker
 
-
-class Pool:
-    """One process for each slot of the worker."""
-
-    def __init__(self, settings: Mapping[str, Any], max_tasks: Optional[int]) -> None:
-        self._settings, self._max_tasks = settings, max_tasks
-        self._processes: set[TaskProcess] = set()
-        self._idle: list[TaskProcess] = []
-        #: Why a process could not be started, which ends the worker.
-        self.failure: Optional[OSError] = None
-
-    async def grow(self) -> None:
-        try:
-            process = TaskProcess(self._settings)
-            self._processes.add(process)
-            await process.start()
-            self._idle.append(process)
-        except OSError as error:
-            self.failure = error
-
-    async def take(self) -> Optional[TaskProcess]:
-        while self._idle:
-            process = self._idle.pop()
-            if process.is_usable:
-                return process
-            await self.discard(process)  # It died while it was idle.
-            await self.grow()
-        return None
-
-    def give_back(self, process: TaskProcess) -> bool:
-        """Returns whether the process can run another task."""
-        is_reusable = process.is_usable and process.tasks_run != self._max_tasks
-        if is_reusable:
-            self._idle.append(process)
-        return is_reusable
-
-    async def discard(self, process: TaskProcess) -> None:
-        await process.close()
-        self._processes.discard(process)
-
-    async def close(self) -> None:
-        await asyncio.gather(*(process.close() for process in self._processes))
+#: How long a call of an unknown task is kept before its release, so that the jobs behind it can be fetched.
+_UNKNOWN_SECONDS = 0.5
+#: How often a parked job checks for a stop.
+_PARKED_SECONDS = 0.1
 
 
 class TaskWorker(Worker):
-    def __init__(self, runner: str, pool: Pool, **options: Any) -> None:
+    def __init__(self, runner: str, pool: Pool, unknown: UnknownTasks, **options: Any) -> None:
         super().__init__(runner, **options)
-        self.pool = pool
+        self.pool, self.unknown = pool, unknown
+        #: The slots whose job is leased, but needs no process any more.
+        self._parked: set[asyncio.Task[Any]] = set()
 
     async def serve(self) -> None:
         try:
             await self._check_runner()
-            await asyncio.gather(*(self.pool.grow() for _ in range(self._concurrency)))
-            if not self.pool.failure:
-                log.info("worker ready: runner %s, concurrency %d", self._runner, self._concurrency)
-                await super().serve()
+            await self.pool.start(self._concurrency, self._wake)
+            log.info("worker ready: runner %s, concurrency %d", self._runner, self._concurrency)
+            await super().serve()
+        except ChildProcessError:
+            if not self._is_stopping:  # The signal also ends a child whose interpreter is still starting.
+                raise
         finally:
             await self.pool.close()
-        if self.pool.failure:
-            raise self.pool.failure
+
+    def stop(self) -> None:
+        super().stop()
+        self.pool.is_draining = True
+
+    async def park(self, seconds: float, is_cancelled: Callable[[], bool]) -> None:
+        """Keeps the current job's lease for a while, and lets another job have its process."""
+        slot, end = asyncio.current_task(), time.monotonic() + seconds
+        assert slot
+        self._parked.add(slot)
+        slot.add_done_callback(self._parked.discard)
+        self._wake()
+        while (rest := end - time.monotonic()) > 0 and not self._is_stopping and not is_cancelled():
+            await asyncio.sleep(min(rest, _PARKED_SECONDS))
+
+    def _free_slots(self) -> int:
+        return self.pool.size - len(self._jobs.keys() - self._parked)
 
     async def _check_runner(self) -> None:
         with contextlib.suppress(HeroError):  # A worker's key may not read settings, and the first fetch reports more.
@@ -94,27 +78,24 @@ class TaskWorker(Worker):
     def _execution(self, executor: str, threads: Threads) -> _TaskExecution:
         return _TaskExecution(self)
 
-    async def replace(self, process: TaskProcess) -> None:
-        await self.pool.discard(process)
-        if not self._is_stopping:
-            await self.pool.grow()
-
 
 class _TaskExecution:
     """One call of a task. See `worker._Execution`."""
 
     needs_task = False
+    # `work.finish` cannot forbid a retry, but `retry_on=["failed"]` does not match a signal.
+    never_retry: Outcome = {"cause": "signal"}
 
     def __init__(self, worker: TaskWorker) -> None:
         self._worker = worker
-        #: Held while the task runs, and afterwards if it must be replaced.
+        #: Held while the task runs.
         self._process: Optional[TaskProcess] = None
         self._verdict: Optional[Outcome] = None
         self.is_cancelled = self.has_started = self.wants_next = False
 
     async def run(self, job: LeasedJob) -> Optional[Outcome]:
         pool = self._worker.pool
-        process = await pool.take()
+        process = pool.take()
         if not process or self.is_cancelled:
             if process:
                 pool.give_back(process)
@@ -122,11 +103,11 @@ class _TaskExecution:
         self._process, self.has_started = process, True
         timeout = {"error": f"timed out after {float(job.timeout)} s", "cause": "timeout"}
         timer = asyncio.get_running_loop().call_later(job.timeout, self.cancel, timeout) if job.timeout else None
-        outcome = await process.run(_request(job), job._written)
+        started = time.monotonic()
+        outcome = await process.run(_request(job, self._worker._name), job._written)
         if timer:
             timer.cancel()
-        if pool.give_back(process):
-            self._process, self.wants_next = None, True
+        self._process, self.wants_next = None, pool.give_back(process)
         if self._verdict:
             outcome = {**_outcome.usage(outcome), **self._verdict}
         elif self.is_cancelled and not process.is_usable:
@@ -134,30 +115,48 @@ class _TaskExecution:
         if "success" in outcome:
             outcome["success"] = job._written.mask.json(outcome["success"])
             log.debug("job %s completed", job.id)
-        else:
-            outcome["error"] = _outcome.error_text(job, outcome["error"])
-            log.warning("job %s failed: %.200s", job.id, outcome["error"])
+            return outcome
+        # The node ends an attempt as a timeout even if its lease is only parked.
+        time_left = max(0.9 * job.timeout - (time.monotonic() - started), 0) if job.timeout else float("inf")
+        name = outcome.pop("task", None)
+        if outcome.pop("is_unknown", False) and self._worker.unknown.should_release(name, job.id, time.monotonic()):
+            self.has_started = False
+            await self._park(min(_UNKNOWN_SECONDS, time_left))
+            return self._verdict
+        outcome["error"] = _outcome.error_text(job, outcome["error"])
+        log.warning("job %s failed: %.200s%s", job.id, outcome["error"], f" (task {name})" if name else "")
+        await self._apply_retry(job, outcome, time_left)
         return outcome
+
+    async def _apply_retry(self, job: LeasedJob, outcome: Outcome, time_left: float) -> None:
+        """Replaces the outcome's `retry` with what `work.finish` can express."""
+        retry, retries_signals = outcome.pop("retry", True), outcome.pop("retries_signals", False)
+        if retry is False and not retries_signals:
+            outcome.update(self.never_retry)
+        elif not isinstance(retry, bool):
+            if retry > time_left:
+                warning = f"Retry(after={retry:g}) waits only {time_left:.1f} s; raise the task's timeout or backoff"
+                log.warning("job %s: %s", job.id, warning)
+                job.write(f"{warning}\n", stream="stderr")
+            await self._park(min(retry, time_left))
+
+    async def _park(self, seconds: float) -> None:
+        self.wants_next = False
+        await self._worker.park(seconds, lambda: self.is_cancelled)
 
     def cancel(self, verdict: Optional[Outcome] = None) -> None:
         self._verdict, self.is_cancelled = self._verdict or verdict, True
         if self._process:
             self._process.terminate()
 
-    async def close(self) -> None:
-        # The slot stays taken meanwhile, so that a slow import does not count against the next task's timeout.
+    def kill_after(self, seconds: float) -> None:
         if self._process:
-            await self._worker.replace(self._process)
-        if self._worker.pool.failure:
-            self._worker.stop()
+            self._process.kill_after(seconds)
 
 
-def _request(job: LeasedJob) -> dict[str, Any]:
-    own = {"HERO_JOB_ID": job.id, "HERO_RUNNER": job.runner, "HERO_ATTEMPT": str(job.attempt)}
+def _request(job: LeasedJob, worker: str) -> dict[str, Any]:
     return {
-        "payload": job.payload,
-        "env": job.env_vars,
-        "identity": {**own, "HERO_CALLER_ID": job.caller_id, "HERO_CONTEXT_ID": job.context_id},
+        **make_request(job, job.attempt, worker),
         "args": job.args or [],
         "workspace": job.workspace and str(job.workspace),
         "stdin": job.stdin and str(job.stdin),

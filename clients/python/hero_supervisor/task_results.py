@@ -2,25 +2,35 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import json
 import time
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Generic, Optional, TypeVar, cast
 
+from ._async.calls import AsyncCalls
+from ._async.transport import AsyncTransport
 from ._sync.client import Client
+from ._task_hints import Hints
 from .errors import HeroError, WrongState
-from .types import LocalPath
+from .task_context import waiting_for
+from .types import JobDetails, LocalPath
 
 R = TypeVar("R")
 
 #: How many results one request fetches.
 _WINDOW = 100
+#: How many calls are stopped at a time. Each stop waits until its task has ended.
+_STOPS = 64
 
 
 class TaskResult(Generic[R]):
-    """One submitted call. `id` is the ID of its job."""
+    """One submitted call. `id` is the ID of its job. The methods that begin with `a` are for asyncio."""
+
+    _hints: Optional[Hints] = None
 
     def __init__(self, client: Client, job_id: str) -> None:
         self._client = client
@@ -35,8 +45,28 @@ class TaskResult(Generic[R]):
         :raise JobFailed: if it raised an exception, timed out or was stopped.
         :raise NotFinished: after `timeout` seconds. The task continues.
         """
-        text = self._client._calls.wait_for_job("job.result", {"job_id": self.id}, self.id, timeout, was_submitted=True)
-        return cast(R, json.loads(text))
+        with waiting_for(self.id):
+            params = {"job_id": self.id}
+            text = self._client._calls.wait_for_job("job.result", params, self.id, timeout, was_submitted=True)
+        return self._decode(text)
+
+    async def aresult(self, timeout: Optional[float] = None) -> R:
+        """Like `result`. Cancelling the wait does not stop the task."""
+        # A wait can be long, so it gets a connection of its own instead of one of the loop's few threads.
+        blocking = self._client._calls._transport
+        transport = AsyncTransport(blocking.endpoints, blocking._key, blocking._tls, blocking.timeout)
+        transport._preferred = blocking._preferred
+        calls = AsyncCalls(transport)
+        try:
+            with waiting_for(self.id):
+                text = await calls.wait_for_job("job.result", {"job_id": self.id}, self.id, timeout, was_submitted=True)
+        finally:
+            await calls.close()
+        return self._decode(text)
+
+    def details(self) -> JobDetails:
+        """Returns the job with its attempts."""
+        return self._client.get(self.id)
 
     def status(self) -> str:
         return self._client.status(self.id).status
@@ -49,12 +79,28 @@ class TaskResult(Generic[R]):
         with contextlib.suppress(WrongState):
             self._client.stop(self.id)
 
-    def logs(self, stream: str = "stdout") -> str:
+    def logs(self, stream: str = "stdout", *, attempt: Optional[int] = None) -> str:
         """Returns the output so far. Logging and tracebacks are in `stderr`."""
-        return b"".join(self._client.logs(self.id, stream=stream)).decode(errors="replace")
+        return b"".join(self._client.logs(self.id, stream=stream, attempt=attempt)).decode(errors="replace")
 
     def download_artifacts(self, directory: LocalPath = ".", *, force: bool = False) -> list[Path]:
         return self._client.download_artifacts(self.id, directory, force=force)
+
+    async def astatus(self) -> str:
+        return await asyncio.to_thread(self.status)
+
+    async def adone(self) -> bool:
+        return await asyncio.to_thread(self.done)
+
+    async def astop(self) -> None:
+        await asyncio.to_thread(self.stop)
+
+    async def alogs(self, stream: str = "stdout", *, attempt: Optional[int] = None) -> str:
+        return await asyncio.to_thread(self.logs, stream, attempt=attempt)
+
+    def _decode(self, text: str) -> R:
+        value = json.loads(text)
+        return cast(R, self._hints.load_result(value) if self._hints else value)
 
 
 class TaskGroup(Generic[R]):
@@ -74,24 +120,40 @@ class TaskGroup(Generic[R]):
     def __iter__(self) -> Iterator[R]:
         return self._values(None)
 
+    def __aiter__(self) -> AsyncIterator[R]:
+        return self._avalues(None)
+
     def result(self, timeout: Optional[float] = None) -> list[R]:
         """Returns all values. `timeout` limits the whole wait."""
         return list(self._values(None if timeout is None else time.monotonic() + timeout))
 
     def stop(self) -> None:
         """Stops the calls that have not ended."""
-        for call in reversed(self.calls):  # Queued calls first, so that none starts in a freed slot.
-            call.stop()
+        with ThreadPoolExecutor(_STOPS) as threads:
+            # Queued calls first, so that none starts in a freed slot.
+            list(threads.map(lambda call: call.stop(), reversed(self.calls)))
+
+    async def aresult(self, timeout: Optional[float] = None) -> list[R]:
+        return [value async for value in self._avalues(None if timeout is None else time.monotonic() + timeout)]
+
+    async def astop(self) -> None:
+        await asyncio.to_thread(self.stop)
 
     def _values(self, deadline: Optional[float]) -> Iterator[R]:
-        def remaining() -> Optional[float]:
-            return None if deadline is None else max(deadline - time.monotonic(), 0)
-
         for start in range(0, len(self.calls), _WINDOW):
             window = self.calls[start : start + _WINDOW]
-            ready = self._completed(window, 0 if remaining() == 0 else 1)
+            ready = self._completed(window, 0 if _remaining(deadline) == 0 else 1)
             for call in window:
-                yield json.loads(ready[call.id]) if call.id in ready else call.result(remaining())
+                yield call._decode(ready[call.id]) if call.id in ready else call.result(_remaining(deadline))
+
+    async def _avalues(self, deadline: Optional[float]) -> AsyncIterator[R]:
+        for start in range(0, len(self.calls), _WINDOW):
+            window = self.calls[start : start + _WINDOW]
+            with contextlib.suppress(HeroError):  # Raised again below, in order.
+                await window[-1].aresult(0 if _remaining(deadline) == 0 else 1)
+            ready = await asyncio.to_thread(self._completed, window, 0)
+            for call in window:
+                yield call._decode(ready[call.id]) if call.id in ready else await call.aresult(_remaining(deadline))
 
     def _completed(self, window: list[TaskResult[R]], seconds: int) -> dict[str, str]:
         """Fetches the results of short tasks together. `TaskResult.result` handles the rest, and every error."""
@@ -102,3 +164,7 @@ class TaskGroup(Generic[R]):
         except HeroError:
             return {}
         return {window[index].id: found["success"] for index, found in results.items() if "success" in found}
+
+
+def _remaining(deadline: Optional[float]) -> Optional[float]:
+    return None if deadline is None else max(deadline - time.monotonic(), 0)

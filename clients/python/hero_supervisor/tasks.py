@@ -2,23 +2,28 @@
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 import functools
 import importlib
 import inspect
 import sys
 import uuid
 from collections.abc import Coroutine, Iterable, Iterator, Mapping, Sequence
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, Callable, Generic, Optional, Protocol, TypeVar, Union, overload
 
-from . import _task_json
+from . import _django_db, _task_json, _task_schedules
 from ._sync.client import Client
+from ._task_hints import Hints
+from ._task_names import Registration, qualified_name
 from .errors import RequestTooBig, rpc_error
+from .task_context import TaskContext
+from .task_options import TIMING, DefinitionOptions, TaskOptions, check_definition, check_options, job_fields
 from .task_results import TaskGroup, TaskResult
 from .types import Job
 
 if TYPE_CHECKING:
-    from typing_extensions import ParamSpec
+    from typing_extensions import ParamSpec, Unpack
 elif sys.version_info >= (3, 10):
     from typing import ParamSpec
 else:
@@ -28,6 +33,8 @@ P = ParamSpec("P")
 R = TypeVar("R")
 #: What a direct call returns: `R`, or a coroutine for an `async` function.
 D = TypeVar("D")
+StartHook = TypeVar("StartHook", bound=Callable[[], Any])
+TaskHook = TypeVar("TaskHook", bound=Callable[[TaskContext], Any])
 
 #: The executor of every task's job.
 EXECUTOR = "task"
@@ -40,6 +47,19 @@ class _Decorator(Protocol):
     def __call__(self, function: Callable[P, Coroutine[Any, Any, R]], /) -> Task[P, R, Coroutine[Any, Any, R]]: ...
     @overload
     def __call__(self, function: Callable[P, R], /) -> Task[P, R, R]: ...
+
+
+class _Destination(Protocol):
+    """Where calls go: to a cluster, or to a test's queue."""
+
+    def _submit(self, task: Task[Any, Any, Any], jobs: list[Job]) -> None: ...
+    async def _asubmit(self, task: Task[Any, Any, Any], jobs: list[Job]) -> None: ...
+    def _handle(self, job_id: str) -> TaskResult[Any]: ...
+    def _group(self, context_id: str, calls: list[TaskResult[Any]]) -> TaskGroup[Any]: ...
+
+
+#: The active test modes, innermost last, each with the apps that it is limited to.
+_test_modes: list[tuple[Sequence[App], _Destination]] = []
 
 
 class App:
@@ -55,6 +75,8 @@ class App:
 
     While `python -m hero_supervisor worker MODULE:app` runs, `add.submit(1, 2).result()` returns 3.
 
+    :param name: schedules are applied under `tasks-NAME`. Defaults to the runner's name.
+    :param pydantic: whether type hints convert arguments and results. Needs the `pydantic` extra.
     :param options: those of `Client`, such as `profile` or `ca_file`. Nothing connects before the first submission.
     """
 
@@ -64,11 +86,18 @@ class App:
         *,
         endpoint: Union[str, Sequence[str], None] = None,
         key: Optional[str] = None,
+        name: Optional[str] = None,
+        pydantic: bool = False,
         **options: Any,
     ) -> None:
-        self.runner = runner
+        self.runner, self.name = runner, name or runner
         self.client_options: dict[str, Any] = {"endpoint": endpoint, "key": key, **options}
         self.tasks: dict[str, Task[Any, Any, Any]] = {}
+        self._pydantic = pydantic
+        self._registrations: dict[str, Registration] = {}
+        self._schedules: dict[str, dict[str, Any]] = {}
+        self._start_hooks: list[Callable[[], Any]] = []
+        self._task_hooks: list[Callable[[TaskContext], contextlib.AbstractContextManager[Any]]] = []
 
     @functools.cached_property
     def client(self) -> Client:
@@ -79,28 +108,75 @@ class App:
     @overload
     def task(self, function: Callable[P, R], /) -> Task[P, R, R]: ...
     @overload
-    def task(self, /, *, name: Optional[str] = None, **options: Any) -> _Decorator: ...
+    def task(
+        self, /, *, name: Optional[str] = None, pydantic: Optional[bool] = None, **options: Unpack[DefinitionOptions]
+    ) -> _Decorator: ...
 
-    def task(self, function: Any = None, /, *, name: Optional[str] = None, **options: Any) -> Any:
+    def task(
+        self, function: Any = None, /, *, name: Optional[str] = None, pydantic: Optional[bool] = None, **options: Any
+    ) -> Any:
         """Registers a function, as `@app.task` or `@app.task(timeout=60)`.
 
         :param name: what workers know the task by. Defaults to `MODULE.FUNCTION`.
-        :param options: fields of `Job`, such as `timeout`, `max_attempts` or `secret_env`.
+        :param pydantic: overrides the app's setting.
+        :param options: `TaskOptions` such as `timeout` or `retry_on`, and `cron` or `every` for a periodic task.
         """
+        options = {key: value for key, value in check_definition(options).items() if value is not None}
         if function is None:
-            return functools.partial(self.task, name=name, **options)
+            return functools.partial(self.task, name=name, pydantic=pydantic, **options)
         if not callable(function):
             raise TypeError(f"expected a function, got {function!r}; to name a task, write @app.task(name=…)")
-        name = name or _default_name(function)
-        # Reloading a module registers its functions again.
-        if name in self.tasks and _default_name(self.tasks[name].function) != _default_name(function):
-            raise ValueError(f"another function is already registered as task {name!r}")
-        self.tasks[name] = Task(self, function, name, options)
-        return self.tasks[name]
+        name, registration = name or qualified_name(function), Registration(function)
+        if name in self.tasks and not registration.may_replace(self._registrations.get(name, registration)):
+            raise ValueError(
+                f"another function is already registered as task {name!r}; "
+                "pass a different name=…, or use functools.wraps in the function's decorator"
+            )
+        timing = {key: options.pop(key) for key in TIMING if key in options}
+        task: Task[Any, Any, Any] = Task(self, function, name, options)
+        self._schedules.pop(name, None)
+        if timing:
+            self._schedules[name] = _task_schedules.schedule(name, timing, options, task.job())
+        if self._pydantic if pydantic is None else pydantic:
+            task._hints = Hints(function, name)
+        self.tasks[name], self._registrations[name] = task, registration
+        return task
+
+    def on_process_start(self, hook: StartHook) -> StartHook:
+        """Registers a function, plain or `async`, that each of a worker's processes calls before its first task."""
+        self._start_hooks.append(hook)
+        return hook
+
+    def around_task(self, hook: TaskHook) -> TaskHook:
+        """Registers a generator that takes the `TaskContext` and yields once, while the task runs.
+
+        The task's exception is raised at the `yield`. The hook that was registered first is the outermost.
+        """
+        if not inspect.isgeneratorfunction(inspect.unwrap(hook)):
+            raise TypeError(f"around_task needs a function that yields once and is not async, got {hook!r}")
+        self._task_hooks.append(contextlib.contextmanager(hook) if inspect.isgeneratorfunction(hook) else hook)
+        return hook
 
     def get(self, job_id: str) -> TaskResult[Any]:
-        """Returns the handle of a task that was submitted earlier, by any process."""
-        return TaskResult(self.client, job_id)
+        """Returns the handle of a task that was submitted earlier, by any process. Its result is plain JSON."""
+        return self._destination()._handle(job_id)
+
+    def apply_schedules(self, *, dry_run: bool = False, prune: bool = False) -> dict[str, Any]:
+        """Creates or updates the schedules of the periodic tasks. Returns the `changes` and `warnings`.
+
+        :param prune: whether to delete the schedules of tasks that are no longer periodic.
+        """
+        schedules = self._schedules.values()
+        return self.client.apply_config(f"tasks-{self.name}", schedules=schedules, dry_run=dry_run, prune=prune)
+
+    def _find(self, name: str) -> Optional[Task[Any, Any, Any]]:
+        return self.tasks.get(name)
+
+    def _destination(self) -> _Destination:
+        for apps, destination in reversed(_test_modes):
+            if not apps or self in apps:
+                return destination
+        return _Cluster(self.client)
 
 
 class Task(Generic[P, R, D]):
@@ -109,9 +185,9 @@ class Task(Generic[P, R, D]):
     def __init__(self, app: App, function: Callable[P, D], name: str, options: Mapping[str, Any]) -> None:
         functools.update_wrapper(self, function)
         self.app, self.function, self.name = app, function, name
-        self._options = {"runner": app.runner, **options}
+        self._options = {"runner": app.runner, **check_options(options)}
         self._signature = inspect.signature(function, follow_wrapped=False)
-        Job(payload="", executor=EXECUTOR, **self._options)  # Rejects a misspelt option now.
+        self._hints: Optional[Hints] = None
 
     def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> D:
         return self.function(*args, **kwargs)
@@ -123,23 +199,39 @@ class Task(Generic[P, R, D]):
         """Lets `multiprocessing` pass the task by name, as it would the function."""
         return self.function.__qualname__
 
-    def options(self, **options: Any) -> Task[P, R, D]:
-        """Returns the task with other fields of `Job`: `add.options(priority=10).submit(1, 2)`."""
-        return Task(self.app, self.function, self.name, {**self._options, **options})
+    def options(self, **options: Unpack[TaskOptions]) -> Task[P, R, D]:
+        """Returns the task with other options: `add.options(priority=10).submit(1, 2)`."""
+        task: Task[P, R, D] = Task(self.app, self.function, self.name, {**self._options, **options})
+        task._hints = self._hints
+        return task
 
     def job(self, /, *args: P.args, **kwargs: P.kwargs) -> Job:
-        """Returns the job for one call without submitting it, for example for `AsyncClient`."""
-        try:
-            self._signature.bind(*args, **kwargs)
-        except TypeError as error:
-            raise TypeError(f"{self.name}: {error}") from None
-        call = {"task": self.name, "args": args, "kwargs": kwargs}
-        return Job(payload=_task_json.encode(call, f"the arguments of {self.name}"), executor=EXECUTOR, **self._options)
+        """Returns the job for one call without submitting it."""
+        return self._job(args, kwargs, job_fields(self._options))
+
+    def get(self, job_id: str) -> TaskResult[R]:
+        """Like `App.get`, but with `pydantic` the result has the function's return type."""
+        call = self.app.get(job_id)
+        call._hints = self._hints
+        return call
 
     def submit(self, /, *args: P.args, **kwargs: P.kwargs) -> TaskResult[R]:
         """Queues one call, and returns once it is durable."""
         job = self.job(*args, **kwargs)
-        return self._submit([job])[0]
+        self.app._destination()._submit(self, [job])
+        return self.get(job.id)
+
+    async def asubmit(self, /, *args: P.args, **kwargs: P.kwargs) -> TaskResult[R]:
+        """Like `submit`, without blocking the event loop. A submission that is cancelled may still take effect."""
+        job = self.job(*args, **kwargs)
+        await self.app._destination()._asubmit(self, [job])
+        return self.get(job.id)
+
+    def submit_on_commit(self, /, *args: P.args, **kwargs: P.kwargs) -> TaskResult[R]:
+        """Encodes the call now, and queues it when Django's transaction commits. Until then, its job does not exist."""
+        job, destination = self.job(*args, **kwargs), self.app._destination()
+        _django_db.on_commit(lambda: destination._submit(self, [job]))
+        return self.get(job.id)
 
     def map(self, items: Iterable[Any], *more: Iterable[Any]) -> TaskGroup[R]:
         """Queues a call for each item, under one `context_id`.
@@ -147,37 +239,86 @@ class Task(Generic[P, R, D]):
         Several iterables, which must be equally long, supply one argument each. With one iterable and a function that
         needs several arguments, each item is a tuple of them.
         """
+        return self.starmap(self._rows(items, *more))
+
+    def starmap(self, items: Iterable[Sequence[Any]]) -> TaskGroup[R]:
+        """Like `map`, with each item a tuple of arguments. The `id` option becomes the prefix of the jobs' IDs."""
+        jobs, group = self._group(items)
+        self.app._destination()._submit(self, jobs)
+        return group
+
+    async def amap(self, items: Iterable[Any], *more: Iterable[Any]) -> TaskGroup[R]:
+        """Like `map`, without blocking the event loop."""
+        return await self.astarmap(self._rows(items, *more))
+
+    async def astarmap(self, items: Iterable[Sequence[Any]]) -> TaskGroup[R]:
+        """Like `starmap`, without blocking the event loop."""
+        jobs, group = await asyncio.to_thread(self._group, list(items))
+        await self.app._destination()._asubmit(self, jobs)
+        return group
+
+    def _job(self, args: Sequence[Any], kwargs: Mapping[str, Any], fields: Mapping[str, Any]) -> Job:
+        try:
+            self._signature.bind(*args, **kwargs)
+        except TypeError as error:
+            raise TypeError(f"{self.name}: {error}") from None
+        if self._hints:
+            args, kwargs = self._hints.dump_call(args, kwargs)
+        call = {"task": self.name, "args": args, "kwargs": kwargs}
+        return Job(payload=_task_json.encode(call, f"the arguments of {self.name}"), executor=EXECUTOR, **fields)
+
+    def _rows(self, items: Iterable[Any], *more: Iterable[Any]) -> Iterable[Sequence[Any]]:
         columns = [list(column) for column in (items, *more)]
         if len({len(column) for column in columns}) > 1:
             raise ValueError(f"the iterables differ in length: {[len(column) for column in columns]}")
         parameters = inspect.signature(self.function).parameters.values()
         required = [p for p in parameters if p.default is p.empty and p.kind <= p.POSITIONAL_OR_KEYWORD]
-        return self.starmap(columns[0] if len(required) > 1 and not more else zip(*columns))
+        return columns[0] if len(required) > 1 and not more else zip(*columns)
 
-    def starmap(self, items: Iterable[Sequence[Any]]) -> TaskGroup[R]:
-        """Like `map`, with each item a tuple of arguments. The `id` option becomes the prefix of the jobs' IDs."""
+    def _group(self, items: Iterable[Sequence[Any]]) -> tuple[list[Job], TaskGroup[R]]:
         prefix = self._options.get("id") or f"map-{uuid.uuid4().hex}"
         context = self._options.get("context_id") or prefix
-        member: Task[Any, R, D] = self.options(context_id=context)
+        fields = {**job_fields(self._options), "context_id": context}
         jobs = []
         for index, item in enumerate(items, 1):
             if not isinstance(item, (tuple, list)):
                 raise TypeError(f"{self.name}: item {index} must be a tuple of arguments, got {type(item).__name__}")
-            member._options["id"] = f"{prefix}.{index}"
-            jobs.append(member.job(*item))
-        return TaskGroup(self.app.client, context, [call for batch in _batches(jobs) for call in self._submit(batch)])
+            fields["id"] = f"{prefix}.{index}"
+            jobs.append(self._job(item, {}, fields))
+        return jobs, self.app._destination()._group(context, [self.get(job.id) for job in jobs])
 
-    def _submit(self, jobs: list[Job]) -> list[TaskResult[R]]:
+
+class _Cluster:
+    """The `_Destination` outside tests."""
+
+    def __init__(self, client: Client) -> None:
+        self._client = client
+
+    def _submit(self, task: Task[Any, Any, Any], jobs: list[Job]) -> None:
+        for batch in _batches(jobs):
+            self._send(batch)
+
+    async def _asubmit(self, task: Task[Any, Any, Any], jobs: list[Job]) -> None:
+        await asyncio.to_thread(self._submit, task, jobs)
+
+    def _handle(self, job_id: str) -> TaskResult[Any]:
+        return TaskResult(self._client, job_id)
+
+    def _group(self, context_id: str, calls: list[TaskResult[Any]]) -> TaskGroup[Any]:
+        return TaskGroup(self._client, context_id, calls)
+
+    def _send(self, jobs: list[Job]) -> None:
         try:
-            outcomes = self.app.client.submit_many(jobs)
+            outcomes = self._client.submit_many(jobs)
         except RequestTooBig:
             if len(jobs) == 1:
                 raise
-            return self._submit(jobs[: len(jobs) // 2]) + self._submit(jobs[len(jobs) // 2 :])
+            self._send(jobs[: len(jobs) // 2])
+            self._send(jobs[len(jobs) // 2 :])
+            return
         for outcome in outcomes:
             if error := outcome.get("error"):
                 raise rpc_error(error["code"], f"job {outcome['id']}: {error['message']}", error.get("data"))
-        return [TaskResult(self.app.client, job.id) for job in jobs]
 
 
 def _batches(jobs: list[Job]) -> Iterator[list[Job]]:
@@ -187,15 +328,6 @@ def _batches(jobs: list[Job]) -> Iterator[list[Job]]:
         if end == len(jobs) or end - start == _SUBMIT_JOBS or size >= _SUBMIT_CHARACTERS:
             yield jobs[start:end]
             start, size = end, 0
-
-
-def _default_name(function: Callable[..., Any]) -> str:
-    module = function.__module__
-    if module == "__main__":
-        # A worker imports the script under its real name.
-        main = sys.modules[module]
-        module = main.__spec__.name if main.__spec__ else Path(getattr(main, "__file__", module)).stem
-    return f"{module}.{function.__qualname__}"
 
 
 def load_app(target: str) -> App:

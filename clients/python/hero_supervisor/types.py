@@ -194,6 +194,8 @@ class JobDetails(Record):
     artifacts: Optional[Sequence[str]] = None
     input_from: Optional[Mapping[str, str]] = None
     secret_env: Optional[Mapping[str, str]] = None
+    priority: Optional[int] = None
+    run_at: Optional[datetime] = _time()
 
 
 @dataclass(frozen=True)
@@ -372,6 +374,8 @@ class Key(Record):
     key: Optional[str] = field(default=None, repr=False)
     #: The caller ID that its jobs must have; `None` for any.
     caller_id: Optional[str] = None
+    #: Who created it, if known; in lists only.
+    created_by: Optional[str] = None
 
 
 @dataclass(frozen=True)

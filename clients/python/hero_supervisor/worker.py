@@ -40,6 +40,8 @@ _PAUSE = 1.0
 _RECENT_SECONDS = 0.01
 #: The time between uploads of a running job's output.
 _UPLOAD_SECONDS = 1.0
+#: The time between checks for stopped jobs, and the most leases that one call may name.
+_STOP_CHECK_SECONDS, _MAX_LEASES = 0.5, 1000
 #: The optional job fields that this worker handles. Nodes offer it no job that needs others.
 _FEATURES = ["args", "files", "secrets"]
 
@@ -53,6 +55,8 @@ class _Execution(Protocol):
     wants_next: bool
     #: Whether the code can see or cancel the current asyncio task, and so needs one of its own.
     needs_task: bool
+    #: What to add to the report of a refused result, so that the code does not run again.
+    never_retry: _outcome.Outcome
 
     async def run(self, job: LeasedJob) -> Optional[_outcome.Outcome]:
         """Returns the outcome, or `None` if the job should go back to its queue."""
@@ -60,8 +64,8 @@ class _Execution(Protocol):
     def cancel(self, verdict: Optional[_outcome.Outcome] = None) -> None:
         """Ends the code. The first verdict replaces its outcome."""
 
-    async def close(self) -> None:
-        """Prepares the slot for another job, after the report."""
+    def kill_after(self, seconds: float) -> None:
+        """Limits the time that cancelled code has to clean up."""
 
 
 class Worker:
@@ -111,6 +115,7 @@ class Worker:
         self._reports = Reports(self._client, self._count_recent_jobs)
         self._is_stopping = False
         self._is_cancelling = False
+        self._slot_freed: Optional[asyncio.Future[None]] = None
 
     def executor(self, name: str) -> Callable[[F], F]:
         """Returns a decorator that registers a function as the executor with this name."""
@@ -168,6 +173,7 @@ class Worker:
         with detached_forks(), contextlib.closing(Threads()) as threads:
             # Network calls run in tasks of their own: before Python 3.12, asyncio.wait_for may lose a cancellation.
             fetcher = asyncio.ensure_future(self._fetch_and_start(threads))
+            watcher = asyncio.ensure_future(self._watch_for_stops())
             try:
                 await asyncio.wait([fetcher])
                 if fetcher.exception():
@@ -178,6 +184,7 @@ class Worker:
             finally:
                 self._is_cancelling = True
                 await _cancel(fetcher)
+                await _cancel(watcher)
                 for work in self._jobs.values():
                     work.interrupt()
                     log.info("cancelling job %s", work.job.id)
@@ -187,10 +194,11 @@ class Worker:
 
     async def _fetch_and_start(self, threads: Threads) -> None:
         while not self._is_stopping:
-            free = self._concurrency - len(self._jobs)
-            if free == 0:
+            free = self._free_slots()
+            if free <= 0:
+                self._slot_freed = asyncio.get_running_loop().create_future()
                 # Time out regularly to check `_is_stopping`.
-                await asyncio.wait(self._jobs, timeout=1, return_when=asyncio.FIRST_COMPLETED)
+                await asyncio.wait([*self._jobs, self._slot_freed], timeout=1, return_when=asyncio.FIRST_COMPLETED)
                 continue
             since = time.monotonic()
             for item in await self._fetch(min(free, _MAX_FETCH)):
@@ -198,6 +206,26 @@ class Worker:
                 task = asyncio.ensure_future(self._run_slot(work, threads))
                 self._jobs[task] = work
                 task.add_done_callback(self._jobs.pop)
+
+    def _free_slots(self) -> int:
+        return self._concurrency - len(self._jobs)
+
+    def _wake(self) -> None:
+        """Tells the fetcher that `_free_slots` has grown although no job has ended."""
+        if self._slot_freed and not self._slot_freed.done():
+            self._slot_freed.set_result(None)
+
+    async def _watch_for_stops(self) -> None:
+        """Only a renewal reveals a stop. These extra ones cost one call for all jobs, and no write at the node."""
+        while True:
+            await asyncio.sleep(_STOP_CHECK_SECONDS)
+            running = {lease: work for work in self._jobs.values() if (lease := work.stoppable_lease)}
+            leases = list(running)
+            with contextlib.suppress(HeroError, LookupError, TypeError):  # Each job's own renewal handles failures.
+                for start in range(0, len(leases), _MAX_LEASES):
+                    for found in await self._client.call("work.renew", {"leases": leases[start : start + _MAX_LEASES]}):
+                        if found["state"] == "stop":
+                            running[found["lease"]].stop()
 
     async def _run_slot(self, work: _Work, threads: Threads) -> None:
         """Runs a job, and then each job that is leased with the previous one's report."""
@@ -269,6 +297,11 @@ class _Lease:
         return self._since + self._seconds * 0.9 - time.monotonic()
 
     @property
+    def cleanup_time(self) -> float:
+        """The part of the safety margin that a job may use before another worker can start it."""
+        return self._seconds * 0.07
+
+    @property
     def time_to_renewal(self) -> float:
         return self._since + self._seconds / 3 - time.monotonic()
 
@@ -332,7 +365,6 @@ class _Work:
             for task in self._renewer, self._uploader:
                 if task:
                     await _cancel(task)
-            await self._execution.close()
         return self._following
 
     def _start_upkeep(self, ended: asyncio.Future[None]) -> None:
@@ -379,6 +411,13 @@ class _Work:
         if self._is_lost or self._execution.is_cancelled and not self._execution.has_started:
             raise HeroError("the transfer was cancelled")
         return result
+
+    @property
+    def stoppable_lease(self) -> Optional[str]:
+        return None if self._is_reporting or self._execution.is_cancelled else self._lease.text
+
+    def stop(self) -> None:
+        self._execution.cancel({"error": "stopped"})
 
     def interrupt(self) -> None:
         """Cancels the function because the worker is shutting down."""
@@ -428,12 +467,13 @@ class _Work:
             state = "lost"
         if state == "lost":
             self._is_lost = True
+            self._execution.kill_after(self._lease.cleanup_time)
             if not self._is_reporting:  # Otherwise work.finish may have ended the lease.
                 log.warning("lost the lease of job %s", self.job.id)
         else:
             self._lease.renew(since)
         if state != "active":
-            self._execution.cancel({"error": "stopped"})
+            self.stop()
 
     async def _report(self, outcome: Optional[_outcome.Outcome]) -> None:
         """Reports the job's outcome, or releases the job if there is none."""
@@ -446,7 +486,7 @@ class _Work:
         except HeroError as error:
             log.warning("the node rejected the outcome of job %s: %s", self.job.id, error)
             if outcome and (smaller := _outcome.fallback(outcome, error)):
-                await self._report(smaller)
+                await self._report({**smaller, **(self._execution.never_retry if "success" in outcome else {})})
 
     async def _finish(self, outcome: _outcome.Outcome) -> None:
         usage = _outcome.usage(outcome)

@@ -1,6 +1,6 @@
 """The same jobs on their owner, on a peer, on `hero-supervisor worker` and on the Python worker.
 
-Whatever a subclass overrides or adds is a row in the table of differences in docs/guides/workers.md.
+Whatever a subclass overrides or adds is described in docs/guides/workers.md or clients/python/README.md.
 """
 
 import fcntl

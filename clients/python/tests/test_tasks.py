@@ -16,6 +16,7 @@ from task_app import add, app, double, execute
 from hero_supervisor import Client, Job, JobFailed, NotFinished, NotFound
 
 WORKER = [sys.executable, "-m", "hero_supervisor", "worker", "-c", "1"]
+WORKER += ["--stop-grace", "0.5", "--unknown-task-wait", "0"]
 PID = "import os; returned = os.getpid()"
 
 

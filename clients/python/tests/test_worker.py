@@ -150,8 +150,8 @@ class WorkerTests(unittest.TestCase):
             node.add("slow-1")
             eventually(lambda: node.ends, "it has ended")
             self.assertEqual(node.ends, {"slow-1": {"success": ""}})
-            # Every second; a machine that is busy is late.
-            self.assertIn(node.count("work.renew"), range(1, 5))
+            # A renewal and two checks for a stop every second; a machine that is busy is late.
+            self.assertIn(node.count("work.renew"), range(1, 20))
 
     def test_ends_a_job_that_was_stopped_and_says_so(self) -> None:
         ended = []

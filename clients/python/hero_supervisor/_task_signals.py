@@ -1,0 +1,70 @@
+"""How a task's process responds to signals."""
+
+from __future__ import annotations
+
+import asyncio
+import faulthandler
+import signal
+from collections.abc import Awaitable
+from typing import Any, Optional
+
+from ._isolation import STOP_SIGNALS
+from .task_context import TaskInterrupted
+
+#: The worker's request to end the task. Applications rarely use real-time signals.
+INTERRUPT = getattr(signal, "SIGRTMAX", signal.SIGUSR2)
+
+
+def _ignore(number: int, frame: object) -> None:
+    """Unlike `SIG_IGN`, a handler is not inherited by the programs that a task runs."""
+
+
+def ignore_stop_signals() -> None:
+    """A service manager may signal every process of the worker, which must still finish its tasks."""
+    for number in STOP_SIGNALS:
+        signal.signal(number, _ignore)
+        signal.siginterrupt(number, False)
+
+
+class Interruption:
+    """Within its `with` block, `INTERRUPT` raises `TaskInterrupted`, or cancels a coroutine that is suspended."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._loop = loop
+        self._is_armed = False
+        self._future: Optional[asyncio.Future[Any]] = None
+        #: Set once the signal has arrived. The process runs no further task.
+        self.error: Optional[TaskInterrupted] = None
+        signal.signal(INTERRUPT, self._on_signal)
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, [INTERRUPT])
+        # Prints the stack even if the task is stuck in C, where Python's handler cannot run.
+        faulthandler.register(INTERRUPT, file=2, all_threads=False, chain=True)
+
+    def __enter__(self) -> None:
+        self._is_armed = True
+        if self.error:
+            raise self.error
+
+    def __exit__(self, *exception: object) -> None:
+        self._is_armed = False
+
+    def resolve(self, awaitable: Awaitable[Any]) -> Any:
+        self._future = asyncio.ensure_future(awaitable, loop=self._loop)
+        try:
+            return self._loop.run_until_complete(self._future)
+        except asyncio.CancelledError as cancellation:
+            if self.error:
+                raise self.error from cancellation
+            raise
+        finally:
+            self._future = None
+
+    def _on_signal(self, number: int, frame: object) -> None:
+        self.error = TaskInterrupted("the task timed out or was stopped")
+        if not self._is_armed:
+            return
+        if self._future and (running := asyncio.current_task(self._loop)) is not self._future:
+            self._loop.call_soon_threadsafe(self._future.cancel)
+            if not running:
+                return
+        raise self.error

@@ -1,0 +1,99 @@
+"""What a running task can see and raise."""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import threading
+from collections.abc import Awaitable, Iterator
+from contextvars import ContextVar
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Any, Callable, Optional
+
+from ._durations import Duration, seconds
+
+#: Runs an awaitable to its end.
+Resolver = Callable[[Awaitable[Any]], Any]
+
+#: Its records go to the worker's log as well as the job's.
+WAIT_LOGGER = "hero_supervisor.task.wait"
+_WAIT_WARNING_SECONDS = 1
+
+
+class Retry(Exception):
+    """Raised by a task to request another attempt, which counts towards `max_attempts`.
+
+    The task's `retry_on` must contain an exception class, such as this one, or `"failed"`.
+
+    :param after: how long to wait, in addition to the backoff. The wait ends at the attempt's timeout.
+    """
+
+    def __init__(self, reason: object = "the task asked for a retry", *, after: Optional[Duration] = None) -> None:
+        super().__init__(reason)
+        self.after = None if after is None else seconds(after)
+
+
+class TaskInterrupted(BaseException):
+    """Raised inside a task that has timed out or was stopped. Catching it does not change the outcome."""
+
+
+@dataclass
+class TaskContext:
+    """One attempt of a task."""
+
+    #: The ID of the job, which is the same in every attempt.
+    id: str
+    name: str
+    #: Counts from 1.
+    attempt: int
+    runner: str
+    caller_id: str
+    context_id: str
+    worker: str
+    created_at: Optional[datetime]
+    traceparent: Optional[str]
+    #: The arguments, as JSON values.
+    args: list[Any]
+    kwargs: dict[str, Any]
+    _resolve: Resolver = field(repr=False)
+    _has_warned: bool = field(default=False, repr=False)
+    #: Whether the function has returned, but its result could not be encoded.
+    _has_bad_result: bool = field(default=False, repr=False)
+    #: An exception that a framework has logged, and the name of its logger.
+    _logged: Optional[tuple[BaseException, str]] = field(default=None, repr=False)
+
+
+CURRENT: ContextVar[Optional[TaskContext]] = ContextVar("hero_supervisor.task", default=None)
+
+
+def current_task() -> Optional[TaskContext]:
+    """Returns the attempt that is running, or `None` outside a task."""
+    return CURRENT.get()
+
+
+@contextlib.contextmanager
+def waiting_for(job_id: str) -> Iterator[None]:
+    """Warns once if a task blocks on another, which may need the very process that is waiting."""
+    task = current_task()
+    if not task or task._has_warned:
+        yield
+        return
+
+    def warn() -> None:
+        if not task._has_warned:
+            task._has_warned = True
+            logging.getLogger(WAIT_LOGGER).warning(
+                "task %s (job %s) is waiting for job %s; if every process waits, they deadlock. "
+                "Use after=[call], or another runner for subtasks",
+                task.name,
+                task.id,
+                job_id,
+            )
+
+    timer = threading.Timer(_WAIT_WARNING_SECONDS, warn)
+    timer.start()
+    try:
+        yield
+    finally:
+        timer.cancel()

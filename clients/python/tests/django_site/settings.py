@@ -1,0 +1,18 @@
+import os
+import sys
+
+INSTALLED_APPS = ["hero_supervisor.django"] + (["django_site"] if sys.version_info >= (3, 10) else [])
+USE_TZ = True
+DATABASE = {"ENGINE": "django.db.backends.postgresql", "HOST": "127.0.0.1", "PORT": os.environ["PGPORT"]}
+DATABASES = {"default": {**DATABASE, "NAME": "hero", "USER": "hero", "CONN_MAX_AGE": None}}
+OVERRIDES = {
+    "django_site.tasks.flaky": {"retry_on": [ConnectionError], "backoff": 0},
+    "django_site.tasks.today": {"retry_on": ["failed"], "cron": "0 0 1 1 *"},
+}
+TASKS = {
+    "default": {
+        "BACKEND": "hero_supervisor.django.backend.HeroBackend",
+        "QUEUES": ["default", "mail"],
+        "OPTIONS": {"runner": "site", "defaults": {"timeout": "2m"}, "tasks": OVERRIDES},
+    }
+}

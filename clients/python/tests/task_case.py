@@ -1,0 +1,61 @@
+"""A node, and workers for applications that a test writes."""
+
+import os
+import pathlib
+import subprocess
+import sys
+import tempfile
+import unittest
+import uuid
+
+from cluster import Cluster, eventually
+
+from hero_supervisor import Client
+
+HERE = pathlib.Path(__file__).resolve().parent
+
+
+class TaskCase(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cluster = Cluster(1)
+        cls.addClassCleanup(cluster.stop)
+        cls.client = Client(cluster.endpoints, cluster.key)
+        cls.addClassCleanup(cls.client.close)
+        directory = tempfile.TemporaryDirectory()
+        cls.addClassCleanup(directory.cleanup)
+        cls.directory = pathlib.Path(directory.name)
+        cls.connection = {"HERO_SECRET": cluster.key, "HERO_ENDPOINTS": cluster.endpoints[0]}
+        cls.environment = {**os.environ, **cls.connection, "PYTHONPATH": f"{HERE}:{HERE.parent}"}
+        # Many short processes import the package, so it is compiled once.
+        cls.environment.pop("PYTHONDONTWRITEBYTECODE", None)
+
+    @classmethod
+    def add_runner(cls, name):
+        cls.client.register_runner(name)
+        cls.client.update_runner(name, workers="remote", concurrency=8)
+
+    @classmethod
+    def start(cls, *arguments, cwd=None):
+        """Runs Python until the end of the class, and waits for its worker. `log()` returns the output."""
+        path = cls.directory / f"{uuid.uuid4()}.log"
+        with path.open("wb") as log:
+            options = {"cwd": cwd or cls.directory, "env": cls.environment, "stdout": log, "stderr": log}
+            worker = subprocess.Popen([sys.executable, *arguments], **options)
+        cls.addClassCleanup(worker.wait, 60)
+        cls.addClassCleanup(worker.kill)
+        worker.log = path.read_text
+        eventually(lambda: "worker ready" in worker.log() or worker.poll() is not None, "the worker starts")
+        assert worker.poll() is None, worker.log()
+        return worker
+
+    @classmethod
+    def start_worker(cls, module, runner, *options):
+        cls.add_runner(runner)
+        return cls.start("-m", "hero_supervisor", "worker", module, "--runner", runner, "-c", "1", *options)
+
+    def python(self, *arguments, cwd=None, status=0):
+        options = {"cwd": cwd or self.directory, "env": self.environment, "capture_output": True, "text": True}
+        result = subprocess.run([sys.executable, *arguments], timeout=120, **options)
+        self.assertEqual(result.returncode, status, result.stdout + result.stderr)
+        return result.stdout + result.stderr

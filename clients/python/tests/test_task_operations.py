@@ -1,0 +1,101 @@
+"""Task workers during stops, restarts and deployments."""
+
+import os
+import signal
+
+from cluster import eventually
+from hooked_app import app, execute, switch
+from task_case import TaskCase
+
+from hero_supervisor import App, JobFailed
+
+PID = "import os; returned = os.getpid()"
+SLEEP = "import time\ntry:\n print('started'); time.sleep(300)\n"
+INTRUSIVE = """
+import logging.config, os, signal, socket, sys
+from hooked_app import app
+socket.setdefaulttimeout(0.01)
+signal.signal(signal.SIGCHLD, signal.SIG_IGN)
+signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+handler = {"class": "logging.FileHandler", "filename": "errors.log"}
+logging.config.dictConfig({"version": 1, "handlers": {"file": handler}, "root": {"handlers": ["file"]}})
+os.chdir("/")
+"""
+
+
+class OperationTests(TaskCase):
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        app.client = cls.client
+        (cls.directory / "intrusive.py").write_text(INTRUSIVE)
+        cls.start_worker("intrusive", "hooked", "-c", "3", "--stop-grace", "1m")
+
+    def test_the_apps_settings_do_not_affect_the_worker(self):
+        self.assertEqual(len(execute.map([PID] * 8).result(60)), 8)
+        self.assertRaisesRegex(JobFailed, "status 7", execute.submit("import os; os._exit(7)").result, 60)
+
+    def test_a_failure_is_logged_once_and_stays_in_the_jobs_log(self):
+        call = execute.submit("raise KeyError(4711)")
+        self.assertRaises(JobFailed, call.result, 60)
+        logged = (self.directory / "errors.log").read_text()
+        self.assertIn("task hooked_app.execute failed\nTraceback", logged)
+        self.assertEqual([text.count("KeyError: 4711") for text in (logged, call.logs("stderr"))], [1, 1])
+
+    def test_a_timeout_lets_the_task_clean_up(self):
+        endings = ["except Exception: pass\nfinally: print('cleaned up')", "except BaseException: print('cleaned up')"]
+        calls = execute.options(timeout=1).map(SLEEP + ending for ending in endings).calls
+        for call in *calls, switch.options(timeout=1).submit("a", 300):
+            self.assertRaisesRegex(JobFailed, "timed out", call.result, 60)
+            self.assertEqual(call.status(), "timeout")
+            self.assertIn("cleaned up", call.logs())
+            self.assertRegex(call.logs("stderr"), r"(?s)in (execute|switch).*TaskInterrupted")
+
+    def test_a_group_stops_together_without_a_regular_renewal(self):
+        self.client.update_runner("hooked", lease_seconds=3600)
+        meeting = self.directory / "meeting"
+        meeting.mkdir()
+        code = f"{SLEEP}finally:\n import os; os.chdir({str(meeting)!r}); os.mkdir(current_task().id)\n"
+        group = execute.map([code + " while len(os.listdir()) < 3: time.sleep(0.01)\n print('met')"] * 5)
+        eventually(lambda: sum(bool(call.logs()) for call in group.calls) == 3, "three tasks run")
+        group.stop()
+        self.assertEqual(sorted(call.logs() for call in group.calls), [""] * 2 + ["started\nmet\n"] * 3)
+
+    def test_sigterm_to_every_process_lets_the_task_finish(self):
+        worker, gate = self.start_worker("intrusive", "unit"), self.directory / "gate"
+        task = execute.options(runner="unit")
+        child = task.submit(PID).result(60)
+        call = task.submit(f"import os, time; print(1)\nwhile not os.path.exists({str(gate)!r}): time.sleep(0.01)")
+        eventually(call.logs, "the task starts")
+        for pid in child, worker.pid:
+            os.kill(pid, signal.SIGTERM)
+        eventually(lambda: "stopping" in worker.log(), "the worker stops")
+        gate.touch()
+        self.assertEqual((call.result(60), worker.wait(60)), (None, 0))
+
+    def test_a_large_process_is_replaced_even_if_the_code_is_briefly_broken(self):
+        source, task = self.directory / "deployed.py", execute.options(runner="deployed")
+        source.write_text("from hooked_app import app")
+        worker = self.start_worker("deployed", "deployed", "--max-memory-per-child", "90MiB")
+        first = task.submit(f"len(b'x' * (90 << 20)); {PID}").result(60)
+        source.write_text("from hooked_app imp")
+        self.assertEqual(task.submit(f"events.append(b'x' * (90 << 20)); {PID}").result(60), first)
+        call = task.submit(PID)
+        eventually(lambda: "retrying" in worker.log(), "the import fails")
+        self.assertEqual(call.status(), "queued")
+        source.write_text("from hooked_app import app")
+        self.assertNotEqual(call.result(60), first)
+
+    def test_a_new_task_goes_to_the_worker_that_has_it(self):
+        old = self.start_worker("task_app", "mixed")
+        group = switch.options(runner="mixed", max_attempts=1).map(range(40))
+        eventually(lambda: "unknown task" in old.log(), "the old worker gets a call")
+        self.start_worker("hooked_app", "mixed")
+        self.assertEqual(group.result(60), ["none"] * 40)
+
+    def test_a_task_that_no_worker_has_fails_in_the_end(self):
+        self.start_worker("task_app", "old", "--unknown-task-wait", "500ms")
+        other = App("old")
+        other.client = self.client
+        for call in other.task(abs).map(range(20)).calls:
+            self.assertRaisesRegex(JobFailed, "unknown task 'builtins.abs'", call.result, 60)
