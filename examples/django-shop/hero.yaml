@@ -1,0 +1,5 @@
+name: shop
+runners:
+  - name: shop
+    workers: remote
+    concurrency: 16

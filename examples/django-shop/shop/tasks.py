@@ -1,0 +1,23 @@
+# mypy: disable-error-code="import-not-found"
+from .models import Order
+
+try:
+    from django.tasks import task
+except ImportError:  # Before Django 6.0.
+    from django_tasks import task
+
+
+@task
+def write_invoice(order_id: int) -> str:
+    """Safe to repeat: every attempt writes the same text."""
+    order = Order.objects.get(pk=order_id)
+    order.invoice = f"Invoice {order.pk}: {order.cents / 100:.2f} EUR"
+    order.save(update_fields=["invoice"])
+    return order.invoice
+
+
+@task
+def invoice_missed_orders() -> None:
+    """Covers a crash between an order's commit and the submission of its task."""
+    for order_id in Order.objects.filter(invoice="").values_list("pk", flat=True):
+        write_invoice.enqueue(order_id)
