@@ -7,6 +7,7 @@ that is answered with an error.
 import argparse
 import contextlib
 import functools
+import os
 import sys
 import tempfile
 
@@ -22,6 +23,8 @@ PARTS = {
     "workers": workers.measure,
     "bulk": bulk.measure,
     "tasks": tasks.measure,
+    "tasks-stops": tasks.measure_stops,
+    "tasks-package": tasks.compare_packages,
     "arrays": arrays.measure,
     **{f"large-{store}": functools.partial(large.measure, store) for store in ("sqlite", "postgres")},
     "refusals": refusals.measure,
@@ -41,6 +44,7 @@ class Run:
         self.is_quick = options.quick
         self.seconds, self.rounds = 1 if options.quick else 3, options.rounds
         self.size = options.jobs
+        self.earlier_package = options.against_package
 
     @functools.cached_property
     def postgres(self):
@@ -56,8 +60,11 @@ def main():
     command = Command("store", PARTS)
     parser = command.parser
     parser.add_argument("--jobs", type=int, default=1_000_000, help="in the big store (1000000)")
+    parser.add_argument("--against-package", metavar="DIR", help="clients/python of an earlier checkout")
     parser.add_argument("--libraries", required=True, help=argparse.SUPPRESS)
     options = command.parse()
+    if options.against_package and not os.path.isdir(f"{options.against_package}/hero_supervisor"):
+        parser.error(f"--against-package: {options.against_package} does not contain hero_supervisor")
     print("server CPU: CPU time of the database server")
     with contextlib.ExitStack() as everything:
         home = everything.enter_context(tempfile.TemporaryDirectory(prefix="hero-store-bench-"))

@@ -1,5 +1,9 @@
-"""The app that the `tasks` part serves and calls."""
-from hero_supervisor import App
+"""The app that the `tasks` parts serve and call. As a program, it prints the rates of `map` and `submit`."""
+import sys
+import time
+from collections.abc import Callable
+
+from hero_supervisor import App, TaskResult
 
 app = App("bench")
 
@@ -7,3 +11,29 @@ app = App("bench")
 @app.task
 def empty(_: object = None) -> None:
     pass
+
+
+@app.task
+def sleep(seconds: float) -> None:
+    time.sleep(seconds)
+
+
+def rate(way: Callable[[int], None], count: int) -> float:
+    started = time.monotonic()
+    way(count)
+    return count / (time.monotonic() - started)
+
+
+def with_map(count: int) -> None:
+    empty.map(range(count)).result(120)
+
+
+def with_submit(count: int) -> None:
+    calls: list[TaskResult[None]] = [empty.submit() for _ in range(count)]
+    for call in calls:
+        call.result(120)
+
+
+if __name__ == "__main__":
+    with_map(100)
+    print(rate(with_map, int(sys.argv[1])), rate(with_submit, int(sys.argv[1]) // 2))

@@ -6,19 +6,20 @@ after each task, so it is measured with two and with sixteen.
 import collections
 import contextlib
 import os
+import random
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Any
 
-from hero_supervisor import Client, TaskResult
+from hero_supervisor import Client
 
 from .. import processes
 from ..figures import row
 from ..node import Node
 from . import nodes, queues
-from .task_app import app, empty
+from .task_app import app, rate, sleep, with_map, with_submit
 
 
 def measure(run: Any, stack: contextlib.ExitStack) -> None:
@@ -40,28 +41,52 @@ def measure(run: Any, stack: contextlib.ExitStack) -> None:
         row(f"{way} / Celery", [a / b for a, b in zip(rates, theirs, strict=True)], "at least 2")
 
 
+def measure_stops(run: Any, stack: contextlib.ExitStack) -> None:
+    """The time until three running tasks have ended."""
+    node = nodes.start(run.binary, nodes.sqlite(os.path.join(run.home, "stops.db")), stack, workers="remote")
+    app.client = stack.enter_context(Client(f"{node.address}:{node.port}", node.secret))
+    times = []
+    with worker(node, 3):
+        for _ in range(run.rounds):
+            group = sleep.map([100] * 3)
+            while any(call.status() == "queued" for call in group.calls):
+                time.sleep(0.05)
+            time.sleep(random.random())  # Anywhere between two of the worker's checks.
+            started = time.monotonic()
+            group.stop()
+            times.append(1000 * (time.monotonic() - started))
+    row("stop three running tasks", times, "at most 1000 ms", " ms")
+
+
+def compare_packages(run: Any, stack: contextlib.ExitStack) -> None:
+    """This Python package beside an earlier one, each as both submitter and worker."""
+    if not run.earlier_package:
+        print("skipped without --against-package")
+        return
+    node = nodes.start(run.binary, nodes.sqlite(os.path.join(run.home, "packages.db")), stack, workers="remote")
+    current = os.environ["PYTHONPATH"]
+    earlier = f"{run.earlier_package}:{current}"
+    command = [sys.executable, "-m", "herobench.store.task_app", "200" if run.is_quick else "1500"]
+    variables = {**os.environ, "HERO_SECRET": node.secret, "HERO_ENDPOINTS": f"{node.address}:{node.port}"}
+    ratios = collections.defaultdict(list)
+    for number in range(run.rounds):
+        rates = {}
+        for path in (current, earlier) if number % 2 else (earlier, current):
+            with worker(node, 2, PYTHONPATH=path):
+                rates[path] = subprocess.check_output(command, env={**variables, "PYTHONPATH": path}).split()
+        for way, now, before in zip(["map", "submit"], rates[current], rates[earlier], strict=True):
+            ratios[way].append(float(now) / float(before))
+    for way, values in ratios.items():
+        row(f"{way}, 2 processes / earlier package", values, "at least 0.9")
+
+
 @contextlib.contextmanager
-def worker(node: Node, children: int) -> Iterator[None]:
+def worker(node: Node, children: int, **variables: str) -> Iterator[None]:
     command = [sys.executable, "-m", "hero_supervisor", "worker", "herobench.store.task_app:app"]
     command += ["--endpoint", f"{node.address}:{node.port}", "--concurrency", str(children), "--log-level", "error"]
-    process = processes.start(command, env={**os.environ, "HERO_SECRET": node.secret}, stdout=subprocess.DEVNULL)
+    environment = {**os.environ, "HERO_SECRET": node.secret, **variables}
+    process = processes.start(command, env=environment, stdout=subprocess.DEVNULL)
     try:
         yield
     finally:
         processes.end(process)
-
-
-def rate(way: Callable[[int], None], count: int) -> float:
-    started = time.monotonic()
-    way(count)
-    return count / (time.monotonic() - started)
-
-
-def with_map(count: int) -> None:
-    empty.map(range(count)).result(120)
-
-
-def with_submit(count: int) -> None:
-    calls: list[TaskResult[None]] = [empty.submit() for _ in range(count)]
-    for call in calls:
-        call.result(120)
