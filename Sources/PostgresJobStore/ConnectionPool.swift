@@ -247,6 +247,9 @@ final class ConnectionPool {
     let results = try await connection.run([.begin, .localCommit, lockFence, nextWriterNumber, .commit]).get()
     guard let number = results[3].first?.int(0) else { throw .notConnected("this node has no lease yet") }
     writerIdentity.number = number
+    if lastServer == nil || connection.server?.differs(from: lastServer) == true {
+      try await Sequences.advance(on: connection, logger: context.logger)
+    }
   }
 
   /// Sets up a reader or control connection. Throws if it leads to a different server than the writer's.

@@ -52,7 +52,7 @@ extension PostgresJobStore {
     }
     if options.isReadOnly { return try await readableSchema(connection) }
     return try await Schema.migrate(
-      connection, olderNodes: OlderNodes(connection: connection, options: options, logger: logger))
+      connection, olderNodes: OlderNodes(connection: connection, options: options, logger: logger), logger: logger)
   }
 
   /// Returns the schema's state, or throws if the database cannot be read without a migration.
@@ -83,7 +83,14 @@ extension PostgresJobStore {
         let permanent = [
           "connection string", "does not exist", "authentication failed", "pg_hba.conf", "ertificate", "SSL",
           "no password supplied", "permission denied for", "not permitted to log in", "libpq",
+          "unrecognized configuration parameter", "invalid value for parameter", "invalid command-line argument",
+          "cannot be changed", "permission denied to set", "no such database", "no such user",
         ]
+        if "\(error)".contains("unsupported startup parameter") {
+          throw .notConnected(
+            "\(error); the connection pooler does not pass it on, so remove it from the URL or PGOPTIONS and set it "
+              + "for the role, as in ALTER ROLE hero SET search_path = hero")
+        }
         guard !permanent.contains(where: "\(error)".contains) else { throw error }
         if ContinuousClock.now >= deadline {
           guard options.waitsForDatabase else { throw error }

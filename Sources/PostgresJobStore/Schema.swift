@@ -1,4 +1,5 @@
 import JobModel
+import Logging
 
 /// The tables, as an append-only list of migrations. The row in `hero_schema` counts those applied.
 ///
@@ -368,7 +369,9 @@ enum Schema {
   }
 
   /// Brings a database to the present version, if it is older.
-  static func migrate(_ connection: PostgresConnection, olderNodes: OlderNodes) async throws(PostgresError) -> State {
+  static func migrate(_ connection: PostgresConnection, olderNodes: OlderNodes, logger: Logger)
+    async throws(PostgresError) -> State
+  {
     if let state = try await read(connection), state.version >= migrations.count { return state }
     // Databases without advisory locks reject the function; the `hero_schema` row lock serializes migrations there.
     var locks = [Statement(sql: lock)]
@@ -390,6 +393,7 @@ enum Schema {
     while case .failure(let error) = await transaction([create, insert]) {
       guard error.isConflict || error.isDuplicate else { throw error }
     }
+    var tableLocks = MigrationLocks(connection, logger: logger)
     while true {
       guard let state = try await read(connection) else {
         throw .refused(state: SQLState.undefinedTable, message: "the table hero_schema does not exist")
@@ -408,8 +412,10 @@ enum Schema {
       let setVersion = Statement(
         sql: "UPDATE hero_schema SET version = $1, oldest_writer = $2 WHERE id = 1",
         parameters: [.int(version), .int(oldest)])
-      let answer = await transaction([versionFence] + next.statements.map { Statement(sql: $0) } + [setVersion])
-      if case .failure(let error) = answer, !error.isFenced, !error.isConflict, !error.isDuplicate { throw error }
+      let statements = [versionFence, tableLocks.limit] + next.statements.map { Statement(sql: $0) } + [setVersion]
+      guard case .failure(let error) = await transaction(statements) else { continue }
+      guard error.isFenced || error.isConflict || error.isDuplicate else { throw error }
+      if error.isLockTimeout { try await tableLocks.backOff() }
     }
   }
 
