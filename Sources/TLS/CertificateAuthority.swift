@@ -84,18 +84,20 @@ public struct CertificateAuthority: Sendable {
 
   /// Like `issue(_:for:days:)`, with the validity period in seconds.
   public func issue(_ name: String, for purpose: Purpose, seconds: Int) throws(Refusal) -> Issued {
-    try issue(name, for: purpose, seconds: seconds, key: nil, isBackdated: false)
+    try issue(name, for: purpose, seconds: seconds, key: nil, backdating: nil)
   }
 
   /// - Parameters:
   ///   - key: the key to certify; `nil` generates one.
-  ///   - isBackdated: whether its validity begins with the authority's.
-  func issue(_ name: String, for purpose: Purpose, seconds: Int, key: Owned?, isBackdated: Bool) throws(Refusal)
+  ///   - backdating: how many seconds ago its validity begins, but not before the authority's.
+  func issue(_ name: String, for purpose: Purpose, seconds: Int, key: Owned?, backdating: Int?) throws(Refusal)
     -> Issued
   {
     let key = key ?? Owned(hero_new_p256_key()) { EVP_PKEY_free($0) }
     let certificate = Self.unsignedCertificate(subject: name, key: key, seconds: seconds)
-    if isBackdated { X509_set1_notBefore(certificate.raw, X509_get0_notBefore(self.certificate.raw)) }
+    if let backdating {
+      ASN1_TIME_set(X509_getm_notBefore(certificate.raw), max(time(nil) - backdating, Int(self.certificate.notBefore)))
+    }
     guard notAfter > Int64(time(nil)) else { throw Refusal(description: "the CA certificate has expired") }
     if certificate.notAfter > notAfter {
       X509_set1_notAfter(certificate.raw, X509_get0_notAfter(self.certificate.raw))

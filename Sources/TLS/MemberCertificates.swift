@@ -5,15 +5,18 @@ import EventLoop
 
 extension CertificateAuthority {
   private static let memberSeconds = 365 * 86_400
+  private static let backdatingSeconds = 30 * 86_400
   /// How long before its expiry a member's certificate is renewed.
   private static let renewalSeconds: Int64 = 120 * 86_400
+  /// Apple's systems reject a server certificate with a longer validity period.
+  private static let longestSeconds: Int64 = 825 * 86_400
 
   /// The SHA-256 of the authority's certificate.
   package var fingerprint: [UInt8] { certificate.fingerprint }
 
   /// Issues a certificate for a member's name and `hosts`, followed by the authority's own for clients that pin it.
   ///
-  /// It is valid from the authority's start, so that peers accept it even if this machine's clock is ahead.
+  /// It is backdated by up to 30 days, so that peers accept it even if this machine's clock is ahead.
   /// - Parameter previous: the certificate to renew. Its key and hosts are kept, so a renewal replaces only one file.
   package func issue(
     member name: String, hosts: [String], renewing previous: TLSIdentity? = nil
@@ -23,13 +26,14 @@ extension CertificateAuthority {
     let names = [name] + hosts.filter { !addresses.contains($0) && $0 != name.lowercased() }
     let issued = try issue(
       name, for: .node(names: names, addresses: addresses), seconds: Self.memberSeconds, key: previous?.key,
-      isBackdated: true)
+      backdating: Self.backdatingSeconds)
     return (issued.certificate + certificatePEM, issued.key)
   }
 
   /// Returns when to renew a member's certificate, in seconds since 1970; `nil` if a new one would be no better.
   package func renewalTime(of identity: TLSIdentity, hosts: [String]) -> Int64? {
     guard identity.hosts.isSuperset(of: hosts.map(canonicalHost)),
+      identity.notAfter - identity.notBefore <= Self.longestSeconds,
       identity.chain.contains(where: { $0.fingerprint == fingerprint })
     else { return 0 }
     return identity.notAfter < notAfter ? identity.notAfter - Self.renewalSeconds : nil

@@ -78,18 +78,18 @@ class Machine(Node):
             with self.trust.wrap_socket(plain, server_hostname=host) as secure:
                 return (ssl.cert_time_to_seconds(secure.getpeercert()["notAfter"]) - time.time()) / DAY
 
-    def age_certificate(self, seconds_left):
+    def age_certificate(self, seconds_left, age=200 * DAY):
         """Signs the certificate again with an earlier expiry."""
         work = self.data.parent
         (work / "index").write_text("")
         (work / "ca.cnf").write_text(
             "[ca]\ndefault_ca=own\n[own]\ndatabase=index\nserial=serial\ncopy_extensions=copy\n[any]\nCN=supplied\n"
         )
-        end = time.strftime("%y%m%d%H%M%SZ", time.gmtime(time.time() + seconds_left))
+        start, end = (time.strftime("%y%m%d%H%M%SZ", time.gmtime(time.time() + by)) for by in (-age, seconds_left))
         for command in (
             "x509 -x509toreq -in data/node.pem -key data/node.key -copy_extensions copy -out request",
             "ca -batch -config ca.cnf -policy any -md sha256 -rand_serial -outdir . -notext -cert data/ca.pem "
-            f"-keyfile data/ca.key -in request -out aged -startdate 200101000000Z -enddate {end}",
+            f"-keyfile data/ca.key -in request -out aged -startdate {start} -enddate {end}",
         ):
             subprocess.run(["openssl", *command.split()], cwd=work, check=True)
         (self.data / "node.pem").write_text((work / "aged").read_text() + (self.data / "ca.pem").read_text())
