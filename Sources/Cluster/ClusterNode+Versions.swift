@@ -28,5 +28,5 @@ extension ClusterNode {
 package enum ClusterVersions {
   package static let peerProtocols = SWIM.supportedProtocols
   /// The format of the `records` file.
-  package static let records = 1
+  package static let records = 2
 }

@@ -28,7 +28,7 @@ actor DatabaseRecords {
   /// Peers push their changes. Polling covers imports, and nodes that share only the database.
   private static let pollInterval = Duration.seconds(1)
   /// Keeps an upload of large records within the database's timeout.
-  private static let uploadBatch = 500
+  static let uploadBatch = 500
   /// In each round one of the competing nodes wins, so only a fault needs this many.
   static let maximumAttempts = 64
   static let contention = RecordsUnwritable(reason: "other nodes keep changing the same record")
@@ -59,11 +59,6 @@ actor DatabaseRecords {
   }
 
   func refresh() async throws(RecordsUnwritable) { _ = try await exchange([]) }
-
-  /// Writes a record, unless the database has one that overrides `basis`. Returns whether it was written.
-  func replace(_ basis: Record?, with record: Record) async throws(RecordsUnwritable) -> Bool {
-    try await exchange([.init(record: record, basis: basis)]).contains(record)
-  }
 
   /// Returns once the database has each of these records, or one that overrides it.
   func save(_ records: [Record]) async throws(RecordsUnwritable) {
@@ -110,8 +105,8 @@ actor DatabaseRecords {
 
   // MARK: Transactions
 
-  /// Returns the records that the transaction has written.
-  private func exchange(_ proposals: [RecordMirror.Proposal]) async throws(RecordsUnwritable) -> Set<Record> {
+  /// Writes each record unless the database has one that overrides its basis, and returns those that it has written.
+  func exchange(_ proposals: [RecordMirror.Proposal]) async throws(RecordsUnwritable) -> Set<Record> {
     let round = nextRound ?? Round()
     nextRound = round
     round.proposals += proposals

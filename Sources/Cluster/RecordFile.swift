@@ -3,19 +3,30 @@ import Glibc
 import Gossip
 import TLS
 
-/// The file `records` in the data directory: a header line, the records in wire format, and a SHA-256 of both.
+/// The file `records` in the data directory: a snapshot of the records, followed by the changes since.
 ///
-/// A damaged file is an error and never treated as empty: the records include the API keys, and a node that lost those
-/// could serve its API to everyone.
+///     header line   end:u64 ~end:u64   blocks, each: length:u32 records SHA-256
 ///
-/// Each large record has a file of the same format in `records.d`, so that other changes do not rewrite it. The main
-/// file then has another header and lists their names, and replacing it commits a change.
+/// A later record replaces an earlier one of its subject. A block is committed by moving `end` past it once it is on
+/// the disk, which relies on a sector being written whole. Bytes after `end` are left from a crash and are ignored.
+///
+/// Any damage before `end` is an error: the records include the API keys, and a node that lost those could serve its
+/// API to everyone.
 package struct RecordFile: Sendable {
+  /// What a writer knows of the file.
+  package struct Extent: Sendable {
+    fileprivate let snapshotEnd: Int
+    fileprivate let end: Int
+
+    /// Whether the changes outweigh the snapshot, so that a new one costs no more than they did.
+    var needsSnapshot: Bool { end > 2 * snapshotEnd }
+  }
+
   private static let head = Array("hero-supervisor records \(ClusterVersions.records)\n".utf8)
-  private static let headWithList = Array("hero-supervisor records \(ClusterVersions.records) with records.d\n".utf8)
+  private static let headerBytes = header(end: 0).count
 
   let path: String
-  private var directory: String { "\(path).d" }
+  var damaged: RecordsUnreadable { RecordsUnreadable(path: path, reason: "it is damaged, or not a records file") }
 
   package init(path: String) { self.path = path }
 
@@ -28,72 +39,67 @@ package struct RecordFile: Sendable {
 
   /// Reads the records, also while a node writes them. A missing file counts as empty.
   package func read() throws(RecordsUnreadable) -> [Record] {
-    reading: while let bytes = try contents() {
-      var (records, largeIDs) = try decode(bytes)
-      for id in largeIDs {
-        let file = RecordFile(path: "\(directory)/\(id)")
-        guard let large = try file.contents() else {
-          if try contents() != bytes { continue reading }
-          throw RecordsUnreadable(path: path, reason: "its part \(file.path) is missing")
-        }
-        guard let part = try? file.decode(large) else {
-          throw RecordsUnreadable(path: path, reason: "its part \(file.path) is damaged")
-        }
-        records += part.records
+    while let bytes = try contents() {
+      do throws(RecordsUnreadable) {
+        return try bytes.starts(with: Self.head) ? decode(bytes) : decodeFormat1(bytes)
+      } catch {
+        if try contents() == bytes { throw error }
       }
-      return records
     }
     return []
   }
 
-  /// Replaces the file atomically and durably. Blocking.
-  package func write(_ records: [Record]) throws(UVError) {
-    let (largeIDs, present) = (records.compactMap(\.largeID), largeFiles())
-    // Parts without a main file are left from deleted records, which may have been damaged.
-    let reusable = access(path, F_OK) == 0 ? present : []
-    if !largeIDs.isEmpty, mkdir(directory, 0o700) != 0, errno != EEXIST {
-      throw UVError(errno: errno, operation: "create \(directory)")
-    }
-    for record in records {
-      guard let id = record.largeID, !reusable.contains(id) else { continue }
-      try Self.write(Self.head + Record.encoded([record]), to: "\(directory)/\(id)")
-    }
-    let head = largeIDs.isEmpty ? Self.head : Self.headWithList + largeIDs.wireBytes
-    try Self.write(head + Record.encoded(records.filter { $0.largeID == nil }), to: path)
-    for name in present.subtracting(largeIDs) { unlink("\(directory)/\(name)") }
+  /// Replaces the file with a snapshot, atomically and durably. Blocking.
+  @discardableResult
+  package func write(_ records: [Record]) throws(UVError) -> Extent {
+    let block = Self.block(records)
+    let end = Self.headerBytes + block.count
+    try DurableFile.write(Self.header(end: end) + block, to: path)
+    removeFormat1Parts()
+    return Extent(snapshotEnd: end, end: end)
   }
 
-  private static func write(_ bytes: [UInt8], to path: String) throws(UVError) {
-    try DurableFile.write(bytes + SHA256.digest(bytes), to: path)
+  /// Adds changes atomically and durably. Blocking. It fails if the file is not as the last write left it.
+  func append(_ records: [Record], after extent: Extent) throws(UVError) -> Extent {
+    let operation = "write \(path)"
+    let descriptor = open(path, O_WRONLY | O_CLOEXEC)
+    guard descriptor >= 0 else { throw UVError(errno: errno, operation: operation) }
+    defer { close(descriptor) }
+    guard lseek(descriptor, 0, SEEK_END) == extent.end else { throw UVError(errno: EINVAL, operation: operation) }
+    let block = Self.block(records)
+    let end = extent.end + block.count
+    for (offset, bytes) in [(extent.end, block), (0, Self.header(end: end))] {
+      guard lseek(descriptor, offset, SEEK_SET) == offset else { throw UVError(errno: errno, operation: operation) }
+      try WholeWrite.write(bytes, to: descriptor, operation)
+      guard fdatasync(descriptor) == 0 else { throw UVError(errno: errno, operation: operation) }
+    }
+    return Extent(snapshotEnd: extent.snapshotEnd, end: end)
   }
 
-  private func decode(_ bytes: [UInt8]) throws(RecordsUnreadable) -> (records: [Record], largeIDs: [String]) {
-    let damaged = RecordsUnreadable(path: path, reason: "it is damaged, or not a records file")
-    let content = Array(bytes.dropLast(SHA256.digestBytes))
-    guard let head = [Self.head, Self.headWithList].first(where: { content.starts(with: $0) }),
-      SHA256.digest(content) == Array(bytes.suffix(SHA256.digestBytes))
+  private static func header(end: Int) -> [UInt8] { head + end.wireBytes + (~end).wireBytes }
+
+  private static func block(_ records: [Record]) -> [UInt8] {
+    let bytes = Record.encoded(records)
+    return WireBytes(bytes).wireBytes + SHA256.digest(bytes)
+  }
+
+  private func decode(_ bytes: [UInt8]) throws(RecordsUnreadable) -> [Record] {
+    var reader = WireReader(bytes, from: Self.head.count)
+    guard let end = try? reader.value(Int.self), bytes.starts(with: Self.header(end: end)), end > Self.headerBytes,
+      end <= bytes.count
     else { throw damaged }
-    var reader = WireReader(content, from: head.count)
-    guard let largeIDs = head == Self.head ? [] : try? reader.value([String].self) else { throw damaged }
-    do throws(MalformedPacket) {
-      return (try Record.decode(Array(content.suffix(reader.remaining))), largeIDs)
-    } catch {
-      throw RecordsUnreadable(path: path, reason: error.reason)
+    reader = WireReader(Array(bytes[..<end]), from: Self.headerBytes)
+    var latest: [Record.Subject: Record] = [:]
+    while reader.remaining > 0 {
+      guard let block = try? reader.value(WireBytes.self).bytes, let digest = try? reader.raw(SHA256.digestBytes),
+        digest.elementsEqual(SHA256.digest(block)), let records = try? Record.decode(block)
+      else { throw damaged }
+      for record in records { latest[record.subject] = record }
     }
+    return latest.values.sorted { $0.subject < $1.subject }
   }
 
-  private func largeFiles() -> Set<String> {
-    guard let listing = opendir(directory) else { return [] }
-    defer { closedir(listing) }
-    var names: Set<String> = []
-    while let entry = readdir(listing) {
-      names.insert(
-        withUnsafeBytes(of: &entry.pointee.d_name) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) })
-    }
-    return names.subtracting([".", ".."])
-  }
-
-  private func contents() throws(RecordsUnreadable) -> [UInt8]? {
+  func contents() throws(RecordsUnreadable) -> [UInt8]? {
     func failure(_ code: Int32) -> RecordsUnreadable {
       RecordsUnreadable(path: path, reason: UVError(errno: code, operation: "read").message)
     }

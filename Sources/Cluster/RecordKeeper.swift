@@ -32,6 +32,11 @@ public actor RecordKeeper {
   /// Changes so far, and how many of them are on the disk.
   private var changeCount: UInt64 = 0
   private var writtenCount: UInt64 = 0
+  /// The subjects that have changed since the last write began.
+  private var unwritten: Set<Record.Subject> = []
+  /// Where changes are appended; `nil` if the next write must be a snapshot.
+  private var extent: RecordFile.Extent?
+  private var nextSnapshot = Duration.zero
   private var isWriting = false
   private var writer: Task<Void, Never>?
   private var isClosed = false
@@ -78,6 +83,9 @@ public actor RecordKeeper {
   /// A date that disables expiry in `merge`. Only `dropExpired` expires records, because the clock may be wrong.
   private static let noExpiryDate: UInt64 = 0
 
+  /// Only a snapshot drops expired and replaced records, so the first write after this time is one.
+  private static let snapshotInterval = Duration.seconds(3600)
+
   /// What to write for a subject: a new value or a tombstone.
   public enum Change: Sendable {
     /// A new value.
@@ -96,8 +104,23 @@ public actor RecordKeeper {
     _ subject: Record.Subject,
     _ decide: @Sendable (Record?, RecordMap) throws(Refusal) -> Change?
   ) async throws(RecordsUnwritable) -> Result<Record?, Refusal> {
-    if let database, database.holds(subject.kind) { return try await change(subject, in: database, decide) }
-    return try await changeOnDisk(subject, decide)
+    try await change(each: [subject]) { (_, known, all) throws(Refusal) in try decide(known, all) }.map(\.first)
+  }
+
+  /// Changes the records of distinct subjects together, each as `change` would.
+  ///
+  /// `decide` sees the records as they were before the batch, and a refusal ends it. On disk, a batch is one atomic
+  /// write. In a database it can take several transactions, so a part may remain after a failure or a late refusal.
+  /// - Returns: the new records, or the error that `decide` threw.
+  package func change<Refusal: Error>(
+    each subjects: [Record.Subject],
+    _ decide: @Sendable (Record.Subject, Record?, RecordMap) throws(Refusal) -> Change?
+  ) async throws(RecordsUnwritable) -> Result<[Record], Refusal> {
+    guard let database, subjects.contains(where: { database.holds($0.kind) }) else {
+      return try await changeOnDisk(each: subjects, decide)
+    }
+    precondition(subjects.allSatisfy { database.holds($0.kind) }, "a batch mixes shared and local kinds")
+    return try await change(subjects, in: database, decide)
   }
 
   /// Like `change`, but works while the database is down: the record is uploaded in the background.
@@ -105,37 +128,40 @@ public actor RecordKeeper {
     _ subject: Record.Subject,
     _ decide: @Sendable (Record?, RecordMap) throws(Refusal) -> Change?
   ) async throws(RecordsUnwritable) -> Result<Record?, Refusal> {
-    // Wait while an earlier change of this subject is being written. It may still be rolled back, so `decide` must not
-    // see it yet.
-    await writeWaiters.wait(while: { fallbacks[subject] != nil })
-    let change: Change?
-    do throws(Refusal) { change = try decide(map[subject], map) } catch { return .failure(error) }
-    guard let change else {
-      // Nothing changes, but the current state may not be on disk yet.
-      try await write()
-      return .success(nil)
-    }
-    let record = try nextVersion(subject, change)
-    do throws(RecordsUnwritable) { try await commit(record) } catch {
-      // A removal is not rolled back when the write fails. It stays in effect, so the peers must learn of it too.
-      if map[subject] == record { await cluster?.announce([record]) }
-      throw error
-    }
-    await cluster?.announce([record])
-    return .success(record)
+    try await changeOnDisk(each: [subject]) { (_, known, all) throws(Refusal) in try decide(known, all) }.map(\.first)
   }
 
-  /// Applies a record and writes it. If the write fails, it is rolled back unless it is a removal.
-  private func commit(_ record: Record) async throws(RecordsUnwritable) {
-    let subject = record.subject
-    fallbacks[subject] = map[subject].map { [$0] } ?? []
+  private func changeOnDisk<Refusal: Error>(
+    each subjects: [Record.Subject],
+    _ decide: @Sendable (Record.Subject, Record?, RecordMap) throws(Refusal) -> Change?
+  ) async throws(RecordsUnwritable) -> Result<[Record], Refusal> {
+    // Wait while an earlier change of a subject is being written. It may still be rolled back, so `decide` must not
+    // see it yet.
+    await writeWaiters.wait(while: { subjects.contains { fallbacks[$0] != nil } })
+    let decision = try nextVersions(subjects, decide)
+    guard case .success(let records) = decision else { return decision }
+    // Even if nothing changes, the current state may not be on disk yet.
+    do throws(RecordsUnwritable) { try await commit(records) } catch {
+      // A removal is not rolled back when the write fails. It stays in effect, so the peers must learn of it too.
+      await announce(records.filter { map[$0.subject] == $0 })
+      throw error
+    }
+    await announce(records)
+    return decision
+  }
+
+  /// Applies records and writes them. If the write fails, all but removals are rolled back.
+  private func commit(_ records: [Record]) async throws(RecordsUnwritable) {
+    for record in records {
+      fallbacks[record.subject] = map[record.subject].map { [$0] } ?? []
+      merge(record)
+    }
     defer {
-      fallbacks[subject] = nil
+      for record in records { fallbacks[record.subject] = nil }
       writeWaiters.resumeAll()
     }
-    merge(record)
     do throws(RecordsUnwritable) { try await write() } catch {
-      if !record.isRemoved, map[subject] == record { rollBack(record) }
+      for record in records where !record.isRemoved && map[record.subject] == record { rollBack(record) }
       scheduleWrite()
       throw error
     }
@@ -153,17 +179,30 @@ public actor RecordKeeper {
     for candidate in former { merge(candidate) }
   }
 
-  private func nextVersion(_ subject: Record.Subject, _ change: Change) throws(RecordsUnwritable) -> Record {
-    let record =
-      switch change {
-      case .set(let body): nextVersion(subject, body, isRemoved: false)
-      case .remove(let body): nextVersion(subject, body, isRemoved: true)
+  private func nextVersions<Refusal: Error>(
+    _ subjects: [Record.Subject],
+    _ decide: @Sendable (Record.Subject, Record?, RecordMap) throws(Refusal) -> Change?
+  ) throws(RecordsUnwritable) -> Result<[Record], Refusal> {
+    var records: [Record] = []
+    var added = 0
+    for subject in subjects {
+      let known = map[subject]
+      let change: Change?
+      do throws(Refusal) { change = try decide(subject, known, map) } catch { return .failure(error) }
+      guard let change else { continue }
+      let record =
+        switch change {
+        case .set(let body): nextVersion(subject, body, isRemoved: false)
+        case .remove(let body): nextVersion(subject, body, isRemoved: true)
+        }
+      guard map.accepts(record, after: added) else {
+        throw RecordsUnwritable(
+          reason: known == nil ? "the record limit is reached" : "the existing record takes precedence")
       }
-    guard map.accepts(record) else {
-      throw RecordsUnwritable(
-        reason: map[subject] == nil ? "the record limit is reached" : "the existing record takes precedence")
+      if known == nil { added += 1 }
+      records.append(record)
     }
-    return record
+    return .success(records)
   }
 
   private func nextVersion(_ subject: Record.Subject, _ body: [UInt8], isRemoved: Bool) -> Record {
@@ -192,6 +231,7 @@ public actor RecordKeeper {
   package func confirmDatabase() async {
     guard withoutDatabase.take() != nil else { return }
     changeCount += 1
+    nextSnapshot = .zero
     scheduleWrite()
     await cluster?.spread(map.all)
     await database?.start()
@@ -204,47 +244,64 @@ public actor RecordKeeper {
     await cluster?.spread(new)
   }
 
-  /// Changes a record by compare-and-swap, so that concurrent changes at different nodes build on each other.
+  /// Changes records by compare-and-swap, so that concurrent changes at different nodes build on each other.
   private func change<Refusal: Error>(
-    _ subject: Record.Subject, in database: DatabaseRecords,
-    _ decide: @Sendable (Record?, RecordMap) throws(Refusal) -> Change?
-  ) async throws(RecordsUnwritable) -> Result<Record?, Refusal> {
-    await writeWaiters.wait(while: { changing.contains(subject) })
-    changing.insert(subject)
+    _ subjects: [Record.Subject], in database: DatabaseRecords,
+    _ decide: @Sendable (Record.Subject, Record?, RecordMap) throws(Refusal) -> Change?
+  ) async throws(RecordsUnwritable) -> Result<[Record], Refusal> {
+    await writeWaiters.wait(while: { !changing.isDisjoint(with: subjects) })
+    changing.formUnion(subjects)
     defer {
-      changing.remove(subject)
+      changing.subtract(subjects)
       writeWaiters.resumeAll()
     }
+    var pending = subjects
+    var changed: [Record] = []
     for _ in 0..<DatabaseRecords.maximumAttempts {
-      let known = map[subject]
-      switch Result(catching: { () throws(Refusal) in try decide(known, map) }) {
+      var known: [Record.Subject: Record] = [:]
+      for subject in pending { known[subject] = map[subject] }
+      switch try nextVersions(pending, decide) {
       case .failure(let refusal):
         try? await database.refresh()
-        if map[subject] == known { return .failure(refusal) }
-      case .success(nil):
-        try await database.refresh()
-        if let known { try await database.save([known]) }
-        if map[subject] == known { return .success(nil) }
-      case .success(let change?):
-        let record = try nextVersion(subject, change)
-        if record.isRemoved {
-          try await remove(record, in: database)
-          if map[subject]?.isRemoved != false { return .success(record) }
-        } else if try await database.replace(known, with: record) {
-          await cluster?.announce([record])
-          return .success(record)
+        if pending.allSatisfy({ map[$0] == known[$0] }) { return .failure(refusal) }
+      case .success(let records):
+        let stored = try await store(records, over: known, in: database)
+        let kept = Set(pending).subtracting(records.map(\.subject))
+        if !kept.isEmpty {
+          try await database.refresh()
+          try await database.save(kept.compactMap { known[$0] })
         }
+        changed += stored
+        let settled = kept.filter { map[$0] == known[$0] }.union(stored.map(\.subject))
+        pending.removeAll(where: settled.contains)
+        if pending.isEmpty { return .success(changed) }
       }
     }
     throw DatabaseRecords.contention
   }
 
-  /// Applies a removal here and at the peers first, so that a key is revoked even while the database is down.
-  private func remove(_ record: Record, in database: DatabaseRecords) async throws(RecordsUnwritable) {
+  /// Writes and announces records, and returns those that no other node's change has preempted.
+  private func store(
+    _ records: [Record], over known: [Record.Subject: Record], in database: DatabaseRecords
+  ) async throws(RecordsUnwritable) -> [Record] {
+    let removals = records.filter(\.isRemoved)
+    if !removals.isEmpty { try await remove(removals, in: database) }
+    var stored = removals.filter { map[$0.subject]?.isRemoved != false }
+    for batch in Self.batches(records.filter { !$0.isRemoved }) {
+      let written = try await database.exchange(batch.map { .init(record: $0, basis: known[$0.subject]) })
+      let own = batch.filter(written.contains)
+      await announce(own)
+      stored += own
+    }
+    return stored
+  }
+
+  /// Applies removals here and at the peers first, so that a key is revoked even while the database is down.
+  private func remove(_ records: [Record], in database: DatabaseRecords) async throws(RecordsUnwritable) {
     // A failed write of the cache is logged and repeated in the background.
-    try? await commit(record)
-    await cluster?.announce([record])
-    do throws(RecordsUnwritable) { try await database.save([record]) } catch {
+    try? await commit(records)
+    await announce(records)
+    do throws(RecordsUnwritable) { try await database.save(records) } catch {
       throw RecordsUnwritable(
         reason: "\(error.reason); it is in effect on the reachable nodes, which save it when the database is back")
     }
@@ -254,6 +311,16 @@ public actor RecordKeeper {
 
   /// Sets the cluster to which subsequent changes are announced.
   func attach(_ cluster: ClusterNode) { self.cluster = cluster }
+
+  private func announce(_ records: [Record]) async {
+    for batch in Self.batches(records) { await cluster?.announce(batch) }
+  }
+
+  /// Splits records into parts that fit one transaction or one message.
+  private static func batches(_ records: [Record]) -> [[Record]] {
+    let size = DatabaseRecords.uploadBatch
+    return stride(from: 0, to: records.count, by: size).map { Array(records[$0...].prefix(size)) }
+  }
 
   /// Merges a record from gossip and schedules a write if it wins.
   func learned(_ record: Record) {
@@ -274,6 +341,7 @@ public actor RecordKeeper {
   private func apply(_ record: Record) -> Bool {
     guard map.merge(record, date: Self.noExpiryDate) else { return false }
     changeCount += 1
+    unwritten.insert(record.subject)
     onChange(record)
     return true
   }
@@ -327,16 +395,32 @@ public actor RecordKeeper {
         continue
       }
       isWriting = true
-      dropExpired()
-      let (records, upTo) = (confirmedRecords, changeCount)
       defer {
         isWriting = false
         writeWaiters.resumeAll()
       }
-      do { try await loop.blocking { [file] in try file.write(records) } } catch {
-        throw RecordsUnwritable(reason: "cannot write to the disk of this node: \(error)")
-      }
+      let upTo = changeCount
+      if await !appendChanges() { try await writeSnapshot() }
       writtenCount = upTo
+    }
+  }
+
+  /// - Returns: `false` if a snapshot is due, or has to repair the file.
+  private func appendChanges() async -> Bool {
+    guard let last = extent.take(), !last.needsSnapshot, MonotonicClock.now < nextSnapshot else { return false }
+    let records = unwritten.compactMap { (withoutDatabase ?? map)[$0] }
+    unwritten = []
+    extent = try? await loop.blocking { [file] in try file.append(records, after: last) }
+    return extent != nil
+  }
+
+  private func writeSnapshot() async throws(RecordsUnwritable) {
+    dropExpired()
+    let records = confirmedRecords
+    unwritten = []
+    nextSnapshot = MonotonicClock.now + Self.snapshotInterval
+    do { extent = try await loop.blocking { [file] in try file.write(records) } } catch {
+      throw RecordsUnwritable(reason: "cannot write to the disk of this node: \(error)")
     }
   }
 }

@@ -32,7 +32,7 @@ public struct Record: Hashable, Sendable {
   public let isRemoved: Bool
   /// At most 32 KiB, in a form that the kind defines.
   public let body: [UInt8]
-  /// Identifies this version of a large record, and is a valid file name; `nil` if the record is not large.
+  /// Identifies this version of a large record; `nil` if the record is not large.
   package private(set) var largeID: String?
 
   /// Creates a record without publishing it.

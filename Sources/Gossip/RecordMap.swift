@@ -8,6 +8,7 @@ public struct RecordMap: Sendable {
 
   private var entries: FactMap<Record>
   private var counts: [RecordKind: Int] = [:]
+  private var liveCounts: [RecordKind: Int] = [:]
   private var countOfUnknownKinds = 0
   private let rules: RecordRules
   /// An order-independent hash of the records; 0 if there are none.
@@ -26,11 +27,19 @@ public struct RecordMap: Sendable {
   public var all: [Record] { entries.all }
 
   /// Returns the records of one kind, including tombstones, sorted by name.
-  public func all(of kind: RecordKind) -> [Record] { all.filter { $0.kind == kind } }
+  public func all(of kind: RecordKind) -> [Record] {
+    entries.winners.values.filter { $0.kind == kind }.sorted { $0.name < $1.name }
+  }
 
-  /// Whether `merge` would store a record that has not expired.
-  package func accepts(_ record: Record) -> Bool {
-    entries[record.subject].map { rules.prefers(record, to: $0) } ?? hasCapacity(for: record.kind)
+  /// The number of records of one kind, including tombstones.
+  package func count(of kind: RecordKind) -> Int { counts[kind, default: 0] }
+
+  /// The number of records of one kind that are not tombstones.
+  package func liveCount(of kind: RecordKind) -> Int { liveCounts[kind, default: 0] }
+
+  /// Whether `merge` would store a record that has not expired, after `added` other new ones.
+  package func accepts(_ record: Record, after added: Int = 0) -> Bool {
+    entries[record.subject].map { rules.prefers(record, to: $0) } ?? (room(for: record.kind) > added)
   }
 
   /// Stores a record if it overrides the stored one, or is new and within the limit of its kind.
@@ -38,11 +47,15 @@ public struct RecordMap: Sendable {
   /// - Returns: whether the record was stored.
   public mutating func merge(_ record: Record, date: UInt64) -> Bool {
     guard !hasExpired(record, at: date) else { return false }
-    if entries[record.subject] == nil {
-      guard hasCapacity(for: record.kind) else { return false }
+    let known = entries[record.subject]
+    if known == nil {
+      guard room(for: record.kind) > 0 else { return false }
       adjustCount(of: record.kind, by: 1)
     }
-    return entries.merge(record)
+    guard entries.merge(record) else { return false }
+    if known?.isRemoved == false { liveCounts[record.kind, default: 0] -= 1 }
+    if !record.isRemoved { liveCounts[record.kind, default: 0] += 1 }
+    return true
   }
 
   /// Drops the records that have expired by `date`, in milliseconds since 1970.
@@ -65,6 +78,7 @@ public struct RecordMap: Sendable {
   /// Drops the record of a subject without leaving a tombstone, so that any record of it can be merged again.
   public mutating func remove(_ subject: Record.Subject) {
     if entries[subject] != nil { adjustCount(of: subject.kind, by: -1) }
+    if entries[subject]?.isRemoved == false { liveCounts[subject.kind, default: 0] -= 1 }
     entries.remove(subject)
   }
 
@@ -72,8 +86,8 @@ public struct RecordMap: Sendable {
     rules[record.kind].droppedAt(record).map { $0 <= date } ?? false
   }
 
-  private func hasCapacity(for kind: RecordKind) -> Bool {
-    rules.knows(kind) ? counts[kind, default: 0] < Self.maximumOfKind : countOfUnknownKinds < Self.maximumOfUnknownKinds
+  private func room(for kind: RecordKind) -> Int {
+    rules.knows(kind) ? Self.maximumOfKind - count(of: kind) : Self.maximumOfUnknownKinds - countOfUnknownKinds
   }
 
   private mutating func adjustCount(of kind: RecordKind, by change: Int) {

@@ -12,10 +12,20 @@ extension SupervisorAPI {
     _ kind: RecordKind, _ name: String,
     _ decide: @escaping @Sendable (Record?, RecordMap) throws(JSONRPCError) -> RecordKeeper.Change?
   ) async throws(JSONRPCError) {
+    try await changeRecords([Record.Subject(kind: kind, name: ExactText(name))]) {
+      (_, known, all) throws(JSONRPCError) in try decide(known, all)
+    }
+  }
+
+  /// Like `changeRecord`, for several records in one write.
+  func changeRecords(
+    _ subjects: [Record.Subject],
+    _ decide: @escaping @Sendable (Record.Subject, Record?, RecordMap) throws(JSONRPCError) -> RecordKeeper.Change?
+  ) async throws(JSONRPCError) {
     guard let records else { throw .wrongState("This node keeps no records", data: [:]) }
-    let result: Result<Record?, JSONRPCError>
+    let result: Result<[Record], JSONRPCError>
     do throws(RecordsUnwritable) {
-      result = try await records.change(Record.Subject(kind: kind, name: ExactText(name)), decide)
+      result = try await records.change(each: subjects, decide)
     } catch {
       throw .unavailable(
         "the change cannot be saved: \(error.reason)", retryAfterMilliseconds: 1000)

@@ -74,7 +74,7 @@ extension SupervisorAPI {
         return nil
       }
       guard isNew else { throw .unavailable("the schedule is being deleted", retryAfterMilliseconds: 100) }
-      guard all.all(of: Schedule.kind).count(where: { !$0.isRemoved }) < Self.maximumSchedules else {
+      guard all.liveCount(of: Schedule.kind) < Self.maximumSchedules else {
         throw .wrongState("The limit of \(Self.maximumSchedules) schedules is reached", data: [:])
       }
       return .set(body: try wanted.checkedBody())

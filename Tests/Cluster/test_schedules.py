@@ -14,18 +14,16 @@ def test_a_large_schedule_reaches_all_nodes_and_a_firing_does_not_rewrite_it(san
     too_large = template | {"payload": "x" * 16385}
     assert error_code(n1, "schedule.create", name="s", every_seconds=1, job=too_large) == -32602
     n1.call("schedule.create", name="s", every_seconds=1, job=template)
-    [part] = wait_for("its file", lambda: [path for path in n2.data.glob("records.d/*") if not path.suffix])
-    written = part.stat().st_mtime_ns
     last = wait_for("a firing", lambda: n1.call("schedule.get", name="s")["last"])
     assert n1.call("job.result", job_id=last["job_id"]) == {"success": template["payload"]}
     n3 = cluster.add()
     cluster.start(n3)
     wait_for("the schedule at a new member", lambda: n3.call("schedule.list"))
     n2.stop()
-    assert part.stat().st_mtime_ns == written and (n2.data / "records").stat().st_size < 4096
+    assert template["payload"].encode() in (n2.data / "records").read_bytes()
     n3.call("schedule.pause", name="s")
     cluster.start(n2)
-    wait_for("the change that n2 missed", lambda: n2.call("schedule.get", name="s")["paused"] and not part.exists())
+    wait_for("the change that n2 missed", lambda: n2.call("schedule.get", name="s")["paused"])
 
 
 def test_overlap_policies_and_single_firings_survive_moves(sandbox, store):

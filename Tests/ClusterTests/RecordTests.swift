@@ -113,6 +113,25 @@ struct RecordTests {
     }
   }
 
+  @Test func `a batch is written whole, or not at all if a part is refused`() async throws {
+    try await withDirectory { directory in
+      try await withLoop { loop in
+        let keeper = try keeper(directory, on: loop)
+        let subjects = ["r", "s", "t"].map(Self.subject)
+        let written = try await keeper.change(each: subjects) { (subject, _, _) throws(Refused) in
+          subject.name == "s" ? .remove(body: []) : .set(body: [1])
+        }.get()
+        let refused = try await keeper.change(each: subjects) { (subject, _, all) throws(Refused) in
+          if subject.name == "t", all.liveCount(of: Self.kind) == 2 { throw Refused() }
+          return .set(body: [2])
+        }
+        #expect(refused == .failure(Refused()) && written.map(\.subject) == subjects)
+        #expect(await keeper.records == written)
+        #expect(try await self.keeper(directory, on: loop).records == written)
+      }
+    }
+  }
+
   @Test func `what cannot be written is taken back, but a removal is in force`() async throws {
     try await withDirectory { directory in
       try await withLoop { loop in

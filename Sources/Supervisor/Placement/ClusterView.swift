@@ -9,6 +9,8 @@ final class ClusterView: Sendable {
   private struct State: Sendable {
     var ownership: Ownership
     var changeCount: UInt64 = 0
+    /// The schedules that the latest changes were about, back to the last change of anything else.
+    var changedSchedules: [ScheduleName] = []
     /// The peers as `peerChange` knows them.
     var peers: [NodeName] = []
     var cluster: ClusterNode?
@@ -94,9 +96,32 @@ final class ClusterView: Sendable {
 
   /// Wakes the waiters after a change of owners or members. Call on the loop.
   func changed() {
-    state.withLock { $0.changeCount += 1 }
+    state.withLock {
+      $0.changeCount += 1
+      $0.changedSchedules = []
+    }
     changes.resumeAll()
     if !peerChanges.isEmpty { notePeers() }
+  }
+
+  /// Wakes the waiters after a change that concerns only one schedule. Call on the loop.
+  func changed(schedule name: ScheduleName) {
+    state.withLock {
+      if $0.changedSchedules.count == Self.rememberedChanges { $0.changedSchedules = [] }
+      $0.changeCount += 1
+      $0.changedSchedules.append(name)
+    }
+    changes.resumeAll()
+  }
+
+  private static let rememberedChanges = 4096
+
+  /// The schedules that have changed since `changeCount` had this value; `nil` if anything else may have changed too.
+  func schedules(changedSince count: UInt64) -> Set<ScheduleName>? {
+    state.withLock {
+      let missed = Int($0.changeCount - count)
+      return missed <= $0.changedSchedules.count ? Set($0.changedSchedules.suffix(missed)) : nil
+    }
   }
 
   private func notePeers() {

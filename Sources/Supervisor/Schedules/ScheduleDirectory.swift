@@ -19,7 +19,7 @@ public final class ScheduleDirectory: Sendable {
     var notes: [ScheduleName: ScheduleNotes] = [:]
     var firingErrors: [ScheduleName: String] = [:]
     var problems: [ScheduleName: String] = [:]
-    var observer: (@Sendable () -> Void)?
+    var observer: (@Sendable (ScheduleName) -> Void)?
   }
   // Needs a lock: at startup, `RecordKeeper` calls `learn` for the records on disk from outside the event loop.
   private let state = Mutex(State())
@@ -77,9 +77,9 @@ public final class ScheduleDirectory: Sendable {
       }
       return state.observer
     }
-    if record.kind == Schedule.kind || record.kind == ScheduleNotes.problemKind { observer?() }
+    if record.kind == Schedule.kind || record.kind == ScheduleNotes.problemKind { observer?(name) }
   }
 
   /// - Parameter observer: called whenever a schedule or its problem has changed.
-  func observe(_ observer: @escaping @Sendable () -> Void) { state.withLock { $0.observer = observer } }
+  func observe(_ observer: @escaping @Sendable (ScheduleName) -> Void) { state.withLock { $0.observer = observer } }
 }

@@ -25,19 +25,25 @@ actor ScheduleMonitor {
 
   /// Checks after each change of the cluster, until it is cancelled.
   func run() async {
+    var (seen, nextFullCheck) = (registry.view.changeCount, ContinuousClock.now)
     repeat {
-      let seen = registry.view.changeCount
+      let changed = nextFullCheck > .now ? registry.view.schedules(changedSince: seen) : nil
+      if changed == nil { nextFullCheck = .now + .seconds(30) }
+      seen = registry.view.changeCount
       checkClock()
-      await checkSchedules()
-      if registry.view.changeCount == seen, await !registry.view.change(within: .seconds(30)) { return }
+      await check(changed ?? Set(registry.schedules.definitions.keys).union(registry.schedules.problems.keys))
+      let pause = max(.zero, ContinuousClock.now.duration(to: nextFullCheck))
+      if registry.view.changeCount == seen, await !registry.view.change(within: pause) { return }
     } while (try? await registry.loop.sleep(for: Self.settlingTime)) != nil
   }
 
-  private func checkSchedules() async {
+  private func check(_ names: Set<ScheduleName>) async {
     let former = registry.schedules.problems
-    var problems: [ScheduleName: String] = [:]
-    for (index, schedule) in registry.schedules.definitions.values.enumerated() {
+    var problems = former
+    for (index, name) in names.enumerated() {
       await registry.yieldBetweenBatches(at: index)
+      problems[name] = nil
+      guard let schedule = registry.schedules[name]?.schedule else { continue }
       // Leaves room in the record for the ellipsis.
       let problem = await registry.problem(of: schedule)?.shortened(toBytes: 1000)
       problems[schedule.name] = problem

@@ -23,6 +23,8 @@ public actor Scheduler {
   /// Caches each schedule's next due time, which is valid while its entry is unchanged. The scheduler wakes on every
   /// change of the cluster view, and most of those do not concern schedules.
   private var nextDue: [ScheduleName: (entry: ScheduleDirectory.Entry, until: Int64)] = [:]
+  /// The view's change count at the last check, and the seconds in which no unchanged schedule becomes due.
+  private var checked: (changeCount: UInt64, quiet: Range<Int64>) = (0, 0..<0)
 
   /// Bounds each sleep, because the wall clock can jump.
   private static var longestSleep: Duration { .seconds(30) }
@@ -41,7 +43,7 @@ public actor Scheduler {
   public func start() {
     let loop = registry.loop
     // `run` sleeps until the cluster view changes, so signalling the view wakes it.
-    directory.observe { [view = registry.view] in loop.execute { view.changed() } }
+    directory.observe { [view = registry.view] name in loop.execute { view.changed(schedule: name) } }
     let monitor = ScheduleMonitor(registry, records, logger: logger)
     tasks.append(Task(executorPreference: loop) { await self.run() })
     tasks.append(Task(executorPreference: loop) { await monitor.run() })
@@ -69,12 +71,14 @@ public actor Scheduler {
     if registry.overrides.isHeld { return Self.longestSleep }
     let now = registry.store.time.now
     let second = now.milliseconds / 1000
-    var next = second + Int64(Self.longestSleep / .seconds(1))
+    let changed = checked.quiet.contains(second) ? registry.view.schedules(changedSince: checked.changeCount) : nil
+    var next = changed == nil ? second + Int64(Self.longestSleep / .seconds(1)) : checked.quiet.upperBound
     let isStoreShared = if case .shared = registry.store.kind { true } else { false }
-    let former = nextDue
-    nextDue = [:]
-    for entry in directory.all where firingTasks[entry.schedule.name] == nil {
+    if changed == nil { nextDue = nextDue.filter { directory[$0.key] != nil } }
+    let entries = changed?.sorted().compactMap { directory[$0] } ?? directory.all
+    for entry in entries where firingTasks[entry.schedule.name] == nil {
       let schedule = entry.schedule
+      let known = nextDue.removeValue(forKey: schedule.name)
       let isOwner = registry.isOwner(of: schedule.job.runner)
       // Whether this node may complete a firing that was announced but is not done. The node that announced it may.
       // The runner's owner may too if it can find that node's job, because a second job with the same id is rejected.
@@ -91,7 +95,7 @@ public actor Scheduler {
         // A wrong clock recorded the last firing in the future. Reset it to now, or nothing would fire until then.
         // If now is before the schedule's creation, it is this clock that is wrong, as after a boot in 1970.
         fire([second], entry, makesJobs: false)
-      } else if let known = former[schedule.name], second < known.until, known.entry == entry {
+      } else if let known, second < known.until, known.entry == entry {
         nextDue[schedule.name] = known
         next = min(next, known.until)
       } else if let due = schedule.due(after: entry.last, at: second) {
@@ -104,6 +108,7 @@ public actor Scheduler {
         nextDue[schedule.name] = (entry, second + 60)
       }
     }
+    checked = (registry.view.changeCount, second..<max(second, next))
     return .milliseconds(max(next * 1000 - now.milliseconds, 1))
   }
 
@@ -149,7 +154,7 @@ public actor Scheduler {
 
   private func firingEnded(_ name: ScheduleName) {
     firingTasks[name] = nil
-    registry.view.changed()
+    registry.view.changed(schedule: name)
   }
 
   /// Carries out one firing: announces it, creates its job, and records it as done.

@@ -61,7 +61,7 @@ extension SupervisorAPI {
     }
     try await mapErrors { () async throws(SupervisorError) in try await registry.require(.secrets) }
     try await changeRecord(StoredSecret.kind, secret.recordName) { (known, all) throws(JSONRPCError) in
-      let count = all.all(of: StoredSecret.kind).count { !$0.isRemoved }
+      let count = all.liveCount(of: StoredSecret.kind)
       guard known?.isRemoved == false || count < Self.maximumSecrets else {
         throw .wrongState(
           "The limit of \(Self.maximumSecrets) secrets is reached; delete unused ones",
