@@ -1,5 +1,6 @@
 import ArgumentParser
 import Configuration
+import ExactText
 import Glibc
 import JSONRPC
 import SupervisorAPI
@@ -25,8 +26,9 @@ struct SecretSet: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "set", abstract: "Create or replace a secret, from standard input.",
     discussion: """
-      The value is UTF-8 text of up to 30 KiB. One final line ending is removed. On a
-      terminal, the command prompts for one line and does not echo it.
+      The value is UTF-8 text of up to 30 KiB. A byte order mark and one final line
+      ending are removed. On a terminal, the command prompts for one line and does not
+      echo it.
 
       EXAMPLES
         hero-supervisor secret set db-password --runner backups
@@ -39,7 +41,8 @@ struct SecretSet: AsyncParsableCommand {
   @Flag(help: "Keep the final line ending of a file or pipe.") var keepNewline = false
 
   func run() async throws {
-    let bytes = try isatty(STDIN_FILENO) == 1 ? prompt() : readInput()
+    var bytes = try isatty(STDIN_FILENO) == 1 ? SecretPrompt.readLine() : readInput()
+    if bytes.beginsWithByteOrderMark { bytes.removeFirst(3) }
     guard !bytes.isEmpty else { throw CommandFailure.usage("the value on standard input is empty") }
     guard bytes.count <= StoredSecret.maximumValueBytes else { throw Self.tooLarge }
     guard let value = String(validating: bytes, as: UTF8.self), !bytes.contains(0) else {
@@ -48,28 +51,19 @@ struct SecretSet: AsyncParsableCommand {
     try await client.perform(
       "secret.set", ["runner": .string(runner), "name": .string(name), "value": .string(value)],
       confirmation: "set \(name)")
+    let last = keepNewline ? value.last { !$0.isNewline } : value.last
+    for (verb, character) in [("begins", value.first), ("ends", last)] where character?.isWhitespace == true {
+      StandardStreams.error("warning: the value \(verb) with whitespace, which is part of the secret\n")
+    }
   }
 
   private static var tooLarge: CommandFailure { .usage("the value exceeds \(StoredSecret.maximumValueBytes) bytes") }
 
-  /// Linux drops the rest of a longer line (termios(3)).
-  private static let terminalLineBytes = 4095
-
-  private func prompt() throws(CommandFailure) -> [UInt8] {
-    guard let line = getpass("Value (one line): ") else { throw .failed("cannot read from the terminal") }
-    let bytes = Array(UnsafeRawBufferPointer(start: line, count: strlen(line)))
-    // The prompt passes Ctrl-C on as a character.
-    if bytes.contains(0x03) { throw .failed("cancelled") }
-    guard bytes.count < Self.terminalLineBytes else {
-      throw .usage("the value is too long for a terminal", hints: ["redirect standard input from a file"])
-    }
-    return bytes
-  }
-
   private func readInput() throws(CommandFailure) -> [UInt8] {
     let bytes: [UInt8]
     do throws(FileBytes.Failure) {
-      bytes = try FileBytes.readAll(STDIN_FILENO, named: "standard input", limit: StoredSecret.maximumValueBytes + 2)
+      // Leaves room for a byte order mark and CRLF.
+      bytes = try FileBytes.readAll(STDIN_FILENO, named: "standard input", limit: StoredSecret.maximumValueBytes + 5)
     } catch {
       throw error.code == EFBIG ? Self.tooLarge : .usage("cannot read standard input: \(error.reason)")
     }

@@ -12,18 +12,24 @@ struct CrontabConversion {
   private let name: String
   private let user: String
   private let zone: String
-  private let hasUserColumn: Bool
+  private let executor: String?
+  /// `nil` if nothing says whether lines have one. They are then read without.
+  private let hasUserColumn: Bool?
   private var variables: JSONObject
   private var names: Set<String> = []
   private(set) var output: [String]
   /// One message for each line whose meaning is not kept.
   private(set) var problems: [String] = []
+  /// What is converted, but may not run as it did.
+  private(set) var warnings: [String] = []
 
   private static let unsupportedVariables = [
     "MAILTO": "output is stored, not mailed; use a webhook", "RANDOM_DELAY": "jobs are not delayed; set jitter_seconds",
   ]
 
-  init(name: String, user: String, home: String?, zone: String, node: String?, hasUserColumn: Bool) {
+  init(name: String, user: String, home: String?, zone: String, node: String?, executor: String?, hasUserColumn: Bool?)
+  {
+    self.executor = executor
     (self.name, self.user, self.zone, self.hasUserColumn) = (name, user, zone, hasUserColumn)
     variables = ["LOGNAME": .string(user), "SHELL": "/bin/sh"]
     variables["HOME"] = home.map { .string($0) }
@@ -33,6 +39,15 @@ struct CrontabConversion {
     ]
     if let node { output.append("    require: [\(Self.scalar("node=\(node)"))]") }
     output.append("schedules:")
+    guard executor == nil else { return }
+    warn(
+      "the jobs run as the node's user, which may not be \(quoted(user)); to keep the user, configure an executor "
+        + "with `user` and pass --executor")
+  }
+
+  private mutating func warn(_ message: String) {
+    warnings.append(message)
+    output.append("  # Warning: \(message.printable())")
   }
 
   mutating func add(_ text: String, number: Int) {
@@ -42,7 +57,12 @@ struct CrontabConversion {
         guard (try? VariableName(key)) != nil else { throw Unconvertible(reason: "invalid variable \(quoted(key))") }
         if key != "LOGNAME" { variables[key] = .string(value) }
         if !value.isEmpty, let reason = Self.unsupportedVariables[key] { throw Unconvertible(reason: reason) }
-      case .entry(let fields, let rest): try addSchedule(fields, command(in: rest))
+      case .entry(let fields, let rest):
+        if hasUserColumn == nil, let word = CrontabCommand.possibleUser(in: rest, path: variables["PATH"]?.stringValue)
+        {
+          warn("line \(number): \(quoted(word)) is not a command here; pass --system if it is a user, or --no-system")
+        }
+        try addSchedule(fields, command(in: rest))
       }
     } catch {
       problems.append("line \(number): \(error.reason)")
@@ -52,10 +72,13 @@ struct CrontabConversion {
 
   private func command(in rest: Substring) throws(Unconvertible) -> Substring {
     var command = rest
+    let hasUserColumn = hasUserColumn == true
     let owner = hasUserColumn ? CrontabLine.takeWord(from: &command) : user
     guard !command.isEmpty, command.first != "*", command.first != "?" else {
       throw Unconvertible(reason: "expected five time fields\(hasUserColumn ? ", a user" : "") and a command")
     }
+    if owner != user { try CrontabCommand.refuseOtherDialects(rest) }
+    try CrontabCommand.refuseOtherDialects(command)
     guard owner == user else {
       throw Unconvertible(reason: "runs as \(quoted(owner)), not \(quoted(user)); import it separately with --user")
     }
@@ -65,10 +88,12 @@ struct CrontabConversion {
   private mutating func addSchedule(_ fields: [String], _ command: Substring) throws(Unconvertible) {
     let ownZone = variables["CRON_TZ"]?.stringValue ?? ""
     let script = try CrontabLine.script(command, shell: variables["SHELL"]?.stringValue ?? "/bin/sh")
+    var job: JSONObject = ["runner": .string(name), "payload": .string(script), "env_vars": .object(variables)]
+    job["executor"] = executor.map { .string($0) }
     let schedule: JSON = [
       "name": .string(newName(for: command)), "cron": .string(try CrontabLine.expression(fields).text),
       "time_zone": .string(ownZone.isEmpty ? zone : ownZone), "overlap": "allow", "catch_up": "none",
-      "job": ["runner": .string(name), "payload": .string(script), "env_vars": .object(variables)],
+      "job": .object(job),
     ]
     let parsed: Schedule
     do throws(JSONRPCError) { parsed = try Schedule(configured: schedule, path: "schedule") } catch {

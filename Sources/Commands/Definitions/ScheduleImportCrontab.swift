@@ -22,6 +22,7 @@ struct ScheduleImportCrontab: ParsableCommand {
   @Option(help: "The user whose lines and home directory to use. (default: you)") var user: String?
   @Option(help: "The time zone of lines without CRON_TZ. (default: this machine's)") var timeZone: String?
   @Option(help: "Run the jobs only on this node.") var node: String?
+  @Option(help: "The jobs' executor, such as a shell that runs as the user. (default: shell)") var executor: String?
   @Flag(inversion: .prefixedNo, help: "Whether lines have a user column. (default: in /etc/crontab and cron.d)")
   var system: Bool?
 
@@ -37,20 +38,21 @@ struct ScheduleImportCrontab: ParsableCommand {
     let user = user ?? JobFields.userName()
     let home = getpwnam(user)?.pointee.pw_dir.map { String(cString: $0) }
     var conversion = CrontabConversion(
-      name: name, user: user, home: home, zone: try zone(), node: node,
+      name: name, user: user, home: home, zone: try zone(), node: node, executor: executor,
       hasUserColumn: try hasUserColumn(lines.map(\.text)))
     for line in lines { conversion.add(line.text, number: line.number) }
     StandardStreams.out(Array((conversion.output.joined(separator: "\n") + "\n").utf8))
     if home == nil {
       StandardStreams.error("warning: this machine has no user \(quoted(user)); check the jobs' HOME\n")
     }
+    for warning in conversion.warnings { StandardStreams.error("warning: \(input.name): \(warning)\n") }
     for problem in conversion.problems { StandardStreams.error("\(input.name): \(problem)\n") }
     guard conversion.problems.isEmpty else {
       throw CommandFailure.failed("could not convert \(counted(conversion.problems.count, "line"))")
     }
   }
 
-  private func hasUserColumn(_ lines: [String]) throws(CommandFailure) -> Bool {
+  private func hasUserColumn(_ lines: [String]) throws(CommandFailure) -> Bool? {
     if let system { return system }
     let path = Self.resolved(file).split(separator: "/").suffix(2)
     if path == ["etc", "crontab"] || path.first == "cron.d" { return true }
@@ -62,7 +64,7 @@ struct ScheduleImportCrontab: ParsableCommand {
         "\(quoted(word)) may be a user or a command",
         hints: ["pass --system if lines have a user column, or --no-system"])
     }
-    return false
+    return nil
   }
 
   private func zone() throws(CommandFailure) -> String {
