@@ -5,7 +5,8 @@ import TLS
 /// Runs the handshake on a new connection, with a timeout.
 ///
 /// TLS authenticates both ends by a cluster key or certificate (`LinkSecurity`). Then each sends its hello, the dialler
-/// first. The listener sends its own only after verifying the dialler's identity.
+/// first. The listener sends its own only after verifying the dialler's identity. With certificates, each answers
+/// the other's hello with a `KeyProof`.
 actor Handshake {
   nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
@@ -25,6 +26,8 @@ actor Handshake {
   private let hello: Hello
   private let security: LinkSecurity
   private var buffer: [UInt8] = []
+  /// Set between the peer's hello and its key proof.
+  private var unproven: (peer: Hello, certificate: PeerCertificate, proof: KeyProof)?
   private let result: Promise<Result<Outcome, LinkRefusal>>
 
   init(_ tcp: TCPStream, _ role: Role, _ hello: Hello, _ security: LinkSecurity, on loop: EventLoop) {
@@ -72,16 +75,33 @@ actor Handshake {
 
   private func received(_ bytes: UnsafeRawBufferPointer) {
     buffer += bytes
+    guard unproven == nil else { return checkProof() }
     do throws(MalformedWire) {
       // Bytes after the hello stay in the buffer; they belong to frames.
       guard result.current == nil, let peer = try Hello.take(from: &buffer) else { return }
       guard let credential = security.credential(of: stream) else { return end(.failure(.notOfThisCluster)) }
       if let refusal = security.refusal(of: credential, by: peer.name) { return end(.failure(refusal)) }
       if role == .listener { stream.write(hello.framed) }
-      end(.success(Outcome(peer: peer, credential: credential, rest: buffer)))
+      guard case .certificate(let certificate, _) = credential, hello.profile.supports(.keyedLinks),
+        peer.profile.supports(.keyedLinks)
+      else { return end(.success(Outcome(peer: peer, credential: credential, rest: buffer))) }
+      guard let binding = stream.channelBinding else { return end(.failure(.connection("the peer closed it"))) }
+      let proof = KeyProof(keyring: security.keyring, channelBinding: binding)
+      unproven = (peer, certificate, proof)
+      stream.write(proof.framed(by: role))
+      checkProof()
     } catch {
       end(.failure(.notOfThisCluster))
     }
+  }
+
+  private func checkProof() {
+    guard let (peer, certificate, proof) = unproven,
+      let shared = proof.take(from: &buffer, by: role == .dialler ? .listener : .dialler)
+    else { return }
+    guard !shared.isEmpty else { return end(.failure(.notOfThisCluster)) }
+    let credential = LinkCredential.certificate(certificate, keys: shared.map { security.identities[$0] })
+    end(.success(Outcome(peer: peer, credential: credential, rest: buffer)))
   }
 
   private func end(_ result: Result<Outcome, LinkRefusal>) {

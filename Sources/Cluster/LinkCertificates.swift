@@ -24,11 +24,12 @@ public final class LinkCertificates: Sendable {
 enum LinkCredential: Sendable {
   /// A cluster key, given by its pre-shared key identity.
   case key([UInt8])
-  case certificate(PeerCertificate)
+  /// `keys` identifies the cluster keys that both ends have; it is `nil` for a peer too old to send a `KeyProof`.
+  case certificate(PeerCertificate, keys: [[UInt8]]?)
 
   /// Returns an error message if the certificate has expired at `date` (seconds since 1970). Keys never expire.
   func expiry(at date: Int64) -> String? {
-    guard case .certificate(let certificate) = self else { return nil }
+    guard case .certificate(let certificate, _) = self else { return nil }
     return certificate.expiry(at: date).map { TLSError.untrusted($0).description }
   }
 }

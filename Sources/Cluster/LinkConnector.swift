@@ -25,6 +25,7 @@ actor LinkConnector {
 
   private var hello: Hello
   private var security: LinkSecurity
+  private var olderPeers: OlderPeers?
   private let limits: LinkLimits
   private let tasks: BackgroundTasks
   private let server: PeerLink.Server
@@ -51,6 +52,7 @@ actor LinkConnector {
 
   func use(_ hello: Hello) { self.hello = hello }
   func use(_ security: LinkSecurity) { self.security = security }
+  func use(_ olderPeers: OlderPeers) { self.olderPeers = olderPeers }
 
   /// Stops listening and aborts all connection attempts and handshakes.
   func close() {
@@ -149,6 +151,12 @@ actor LinkConnector {
     switch await handshake.run(within: limits.handshakeTimeout) {
     case .failure(let refusal): return .failure(refusal)
     case .success(let outcome):
+      if case .certificate(_, keys: nil) = outcome.credential, refusal(of: outcome.peer) == nil,
+        await olderPeers?.admits(outcome.peer) != true
+      {
+        handshake.stream.close()
+        return .failure(.untrusted("it runs an older version, and has another cluster key or is unreachable by UDP"))
+      }
       // Check the credential again: the keyring may have changed during the handshake.
       if let refusal = security.refusal(of: outcome.credential, by: outcome.peer.name) ?? refusal(of: outcome.peer) {
         handshake.stream.close()

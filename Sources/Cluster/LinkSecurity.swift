@@ -6,24 +6,20 @@ import TLS
 ///
 /// It uses either a pre-shared key derived from the keyring (RFC 8446, section 4.2.11), or certificates from the
 /// cluster's authority, which identify each member and can be revoked individually. Both use ephemeral Diffie-Hellman
-/// for forward secrecy.
+/// for forward secrecy. Peers with certificates also exchange a `KeyProof`.
 ///
 /// Immutable; changing the keyring or the certificates creates a new value.
 struct LinkSecurity: Sendable {
   private let listener: TLSContext
   private let dialler: TLSContext
-  /// The pre-shared key identities, in keyring order; empty when certificates are used.
-  private let identities: [[UInt8]]
+  let keyring: Keyring
+  /// The identities of the cluster keys, in keyring order.
+  let identities: [[UInt8]]
   private let authorities: TrustedAuthorities?
 
   init(_ keyring: Keyring, _ certificates: LinkCertificates? = nil) {
     authorities = certificates?.authorities
-    if let certificates {
-      identities = []
-      listener = certificates.listener
-      dialler = certificates.dialler
-      return
-    }
+    self.keyring = keyring
     // The labels are inputs to the key derivation, so all nodes must use the same ones.
     let keys = (0..<keyring.count).map { number in
       PreSharedKey(
@@ -31,9 +27,9 @@ struct LinkSecurity: Sendable {
         key: keyring.derivedKey(number, label: "hero link 2 key"))
     }
     identities = keys.map(\.identity)
-    listener = .server(keys: keys, protocols: Self.protocols)
+    listener = certificates?.listener ?? .server(keys: keys, protocols: Self.protocols)
     // The dialler offers its first key; the listener accepts any key in its ring.
-    dialler = .client(key: keys[0], protocols: Self.protocols)
+    dialler = certificates?.dialler ?? .client(key: keys[0], protocols: Self.protocols)
   }
 
   /// The protocol names offered by ALPN (RFC 7301).
@@ -45,14 +41,14 @@ struct LinkSecurity: Sendable {
   /// Returns the peer's credential, or `nil` if it presented none of the required kind.
   func credential(of stream: TLSStream) -> LinkCredential? {
     guard authorities != nil else { return stream.keyIdentity.map { .key($0) } }
-    return stream.peerCertificate.map { .certificate($0) }
+    return stream.peerCertificate.map { .certificate($0, keys: nil) }
   }
 
   /// Returns why the credential is not currently valid for the named member, or `nil` if it is.
   func refusal(of credential: LinkCredential, by name: MemberName) -> LinkRefusal? {
     switch credential {
-    case .key(let identity): return identities.contains(identity) ? nil : .notOfThisCluster
-    case .certificate(let certificate):
+    case .key(let identity): return authorities == nil && identities.contains(identity) ? nil : .notOfThisCluster
+    case .certificate(let certificate, let keys):
       guard let authorities else { return .notOfThisCluster }
       if let distrust = certificate.distrust(by: authorities) {
         return .untrusted(TLSError.untrusted(distrust).description)
@@ -61,7 +57,7 @@ struct LinkSecurity: Sendable {
         let names = certificate.names.isEmpty ? "no member" : certificate.names
         return .untrusted("its certificate is for \(names), and not for \(name)")
       }
-      return nil
+      return keys?.contains(where: identities.contains) == false ? .notOfThisCluster : nil
     }
   }
 
@@ -81,9 +77,11 @@ struct LinkSecurity: Sendable {
     }
   }
 
-  /// Whether a link dialled now would use the same key. Always true for certificates.
+  /// Whether the credential covers the first key, which outlasts a rotation.
   func prefers(_ credential: LinkCredential) -> Bool {
-    if case .key(let identity) = credential { return identities.first == identity }
-    return true
+    switch credential {
+    case .key(let identity): identities[0] == identity
+    case .certificate(_, let keys): keys?.contains(identities[0]) ?? true
+    }
   }
 }

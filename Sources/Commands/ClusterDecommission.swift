@@ -33,5 +33,12 @@ struct ClusterDecommission: AsyncParsableCommand {
       status["state"] == "decommissioned"
     }
     StandardStreams.out(client.json ? status.pretty() : "decommissioned \(node)\n")
+    StandardStreams.error(
+      """
+      \(node.printable()) still has the cluster's credentials. Wipe its data directory and configuration, including any of:
+        cluster.keys ca.key node.key admin.secret secrets.keys postgres.url recovery.json
+      If you cannot, rotate them on the remaining nodes.
+
+      """)
   }
 }

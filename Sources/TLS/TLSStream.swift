@@ -162,6 +162,16 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
   /// The peer's certificate; `nil` before the handshake completes, after a failure, or if it presented none.
   public var peerCertificate: PeerCertificate? { isOpen ? PeerCertificate(of: ssl) : nil }
 
+  /// A value that only the two ends of this connection share (RFC 9266); `nil` before the handshake completes.
+  package var channelBinding: [UInt8]? {
+    let (label, count) = ("EXPORTER-Channel-Binding", 32)
+    var bytes = [UInt8](repeating: 0, count: count)
+    guard isOpen, SSL_export_keying_material(ssl, &bytes, count, label, label.utf8.count, nil, 0, 0) == 1 else {
+      return nil
+    }
+    return bytes
+  }
+
   /// Whether the session of an earlier connection was resumed. OpenSSL also counts a pre-shared key as resumption.
   public var isResumed: Bool { SSL_session_reused(ssl) == 1 }
 
