@@ -111,10 +111,11 @@ struct KeyList: AsyncParsableCommand {
     }
     let rows = result.elements.map { key in
       let access = [list(key["scopes"], none: "-"), list(key["runners"], none: "all")]
-      return key.cells("name", "state") + access + key.cells("created_at", "expires_at")
+      return key.cells("name", "state") + access + key.cells("created_at", "expires_at", "created_by")
     }
-    let table = Table(["NAME", "STATE", "SCOPES", "RUNNERS", "CREATED", "EXPIRES"], rows: rows)
-    StandardStreams.out(table: lists.isWide ? table.rendered : table.rendered(dropping: ["CREATED", "RUNNERS"]))
+    let table = Table(["NAME", "STATE", "SCOPES", "RUNNERS", "CREATED", "EXPIRES", "CREATOR"], rows: rows)
+    StandardStreams.out(
+      table: lists.isWide ? table.rendered : table.rendered(dropping: ["CREATED", "CREATOR", "RUNNERS"]))
   }
 }
 
@@ -123,7 +124,8 @@ struct KeyRevoke: AsyncParsableCommand {
     commandName: "revoke", abstract: "Revoke a created key on all nodes.",
     discussion: """
       Revoking a key twice is harmless. Its name may be used again, for a key
-      that does not expire before the revoked one would have.
+      that does not expire before the revoked one would have. The keys and join tokens
+      that it has created stay valid, and are named on standard error.
 
       EXAMPLES
         hero-supervisor key revoke ci
@@ -132,5 +134,30 @@ struct KeyRevoke: AsyncParsableCommand {
   @OptionGroup var client: ClientOptions
   @Argument(help: "The key's name.", completion: .keyName) var name: String
 
-  func run() async throws { try await client.change(name, by: "key.revoke", "revoked") }
+  func run() async throws {
+    let node = try NodeConnection.open(client)
+    // A key that revokes itself can list nothing afterwards.
+    let before = try? await warnings(node)
+    let result = try await node.call("key.revoke", ["name": .string(name)])
+    StandardStreams.out(client.json ? result.pretty() : "revoked \(name)\n")
+    let unknown = ["cannot list the keys and join tokens that it has created"]
+    for warning in (try? await warnings(node)) ?? before ?? unknown { StandardStreams.error("warning: \(warning)\n") }
+  }
+
+  /// Names the valid keys and tokens that the key has created.
+  private func warnings(_ node: NodeConnection) async throws -> [String] {
+    var warnings: [String] = []
+    for (method, field, noun, command) in [
+      ("token.list", "id", "join token", "cluster token"), ("key.list", "name", "key", "key"),
+    ] {
+      for entry in try await node.call(method, .object([:])).elements
+      where entry["state"] == "valid" && entry["created_by"] == .string("key \"\(name)\"") {
+        let id = entry[cell: field].printable()
+        warnings.append(
+          "the \(noun) \(id), which it created, is still valid; run `hero-supervisor \(command) revoke \(shellWord(id))`"
+        )
+      }
+    }
+    return warnings
+  }
 }

@@ -96,8 +96,9 @@ public struct AuditTrail: Sendable {
     Params.jobFilters.map { (["filter", $0], $0) } + [(["dry_run"], "dry_run")]
 
   /// Methods that block until a job ends. Their calls are recorded on acceptance (`accepted`), so that the caller is
-  /// known while the job runs, and again only if they fail. So is an export, whose first call stands for all.
-  private static let longRunning: Set = ["job.run", "store.export"]
+  /// known while the job runs, and again only if they fail. So is an export, whose first call stands for all,
+  /// and a new token, whose id only its method knows.
+  private static let longRunning: Set = ["job.run", "store.export", "token.create"]
 
   /// Returns the method with auditing attached.
   func auditing(_ method: Method<APICall>, named name: String, _ keys: Authenticator) -> Method<APICall> {

@@ -58,6 +58,7 @@ public struct SupervisorAPI: Sendable {
     StoredSecret.kind: StoredSecret.rule, Login.kind: Login.rule,
     AppliedKind.runner.recordKind: RunnerDirectory.rule, AppliedKind.schedule.recordKind: RunnerDirectory.rule,
     IssuedToken.kind: IssuedToken.rule, NameReservation.kind: NameReservation.rule,
+    Creator.keyKind: Creator.rule, Creator.tokenKind: Creator.rule,
     CreatedKey.kind: CreatedKey.rule, RestoreHold.subject.kind: RecordRule(),
     RunnerDirectory.kind: RunnerDirectory.rule, Schedule.kind: Schedule.rule,
     Schedule.firingKind: Schedule.rule, LabelDirectory.kind: LabelDirectory.rule,

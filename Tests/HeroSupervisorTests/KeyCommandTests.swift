@@ -84,9 +84,9 @@ struct KeyCommandTests {
     let table = try await CommandLineTool.run("key", "list", "--endpoint", node.endpoint)
     #expect(
       table.output == """
-        NAME  STATE    SCOPES     RUNNERS       CREATED                   EXPIRES
-        ci    valid    user,read  builds,tests  2026-11-24T08:00:00.000Z  2027-01-01T00:00:00.000Z
-        old   revoked  admin      all           2026-11-24T08:00:00.000Z  -
+        NAME  STATE    SCOPES     RUNNERS       CREATED                   EXPIRES                   CREATOR
+        ci    valid    user,read  builds,tests  2026-11-24T08:00:00.000Z  2027-01-01T00:00:00.000Z  -
+        old   revoked  admin      all           2026-11-24T08:00:00.000Z  -                         -
 
         """)
     let names = try await CommandLineTool.run("key", "list", "-q", "--endpoint", node.endpoint)

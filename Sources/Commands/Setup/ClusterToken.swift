@@ -66,8 +66,8 @@ struct ClusterToken: ParsableCommand {
     func run() async throws {
       let result = try await client.call("token.list", .object([:]))
       if lists.print(result, client, name: { $0["id"] }) { return }
-      let rows = result.elements.map { $0.cells("id", "state", "created_at", "expires_at") }
-      StandardStreams.out(table: Table(["ID", "STATE", "CREATED", "EXPIRES"], rows: rows).rendered)
+      let rows = result.elements.map { $0.cells("id", "state", "created_at", "expires_at", "created_by") }
+      StandardStreams.out(table: Table(["ID", "STATE", "CREATED", "EXPIRES", "CREATOR"], rows: rows).rendered)
     }
   }
 

@@ -9,10 +9,7 @@ import TLS
 /// The record's name is the token's id. Its body is the SHA-256 and two big-endian times in milliseconds.
 package struct IssuedToken: Sendable {
   package static let kind = RecordKind(rawValue: 13)
-  /// A record outlives its token by a week, so that a revocation also holds at a node whose clock is behind.
-  static let rule = RecordRule(droppedAt: { record in
-    IssuedToken(record).map { UInt64(clamping: $0.expiresAt.milliseconds) + 7 * 86_400_000 }
-  })
+  static let rule = RecordRule(droppedAt: { IssuedToken($0)?.droppedAt })
 
   enum State: String { case valid, expired, revoked }
 
@@ -42,6 +39,9 @@ package struct IssuedToken: Sendable {
 
   var id: String { Self.id(hash: hash) }
   static func id(hash: [UInt8]) -> String { Array(hash.prefix(6)).hexadecimal }
+
+  /// A record outlives its token by a week, so that a revocation also holds at a node whose clock is behind.
+  var droppedAt: UInt64 { UInt64(clamping: expiresAt.milliseconds) + 7 * 86_400_000 }
 
   var state: State { isRevoked ? .revoked : expiresAt <= .now ? .expired : .valid }
 

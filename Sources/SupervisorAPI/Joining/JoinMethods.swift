@@ -21,21 +21,24 @@ extension SupervisorAPI {
   var joinMethods: [String: Method<APICall>] {
     [
       "token.create": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        _ = try authenticator.require([.admin], params, call, fields: ["secret", "expires_in_seconds"])
+        let grant = try authenticator.require([.admin], params, call, fields: ["secret", "expires_in_seconds"])
         let seconds = try params.wholeSeconds("expires_in_seconds", in: 1...31_536_000) ?? JoinToken.defaultSeconds
         let fingerprint = try await invitation().fingerprint
         try await requireMembership()
         let addresses = await contacts().map { String($0.api.trimmingPrefix("https://")) }
         let token = JoinToken(addresses: addresses, fingerprint: fingerprint)
         let issued = IssuedToken(token, seconds: seconds)
-        try await changeRecord(IssuedToken.kind, issued.id) { (_, _) throws(JSONRPCError) in .set(body: issued.body) }
+        try await createCredential(
+          IssuedToken.kind, issued.id, body: issued.body, droppedAt: issued.droppedAt, by: grant,
+          check: { (_, _) throws(JSONRPCError) in })
+        audit?.changedInPart("token.create", ["token": issued.id], params, call, authenticator)
         var answer = issued.json
         answer["token"] = .string(token.text)
         return .object(answer)
       },
       "token.list": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.require([.admin], params, call, fields: ["secret"])
-        return .array(await issuedTokens().sorted { $0.createdAt < $1.createdAt }.map { .object($0.json) })
+        return .array(await listedTokens())
       },
       "token.revoke": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.require([.admin], params, call, fields: ["secret", "id"])
@@ -84,7 +87,16 @@ extension SupervisorAPI {
     return (members.filter { $0.name == joinSource?.node } + peers).prefix(Self.contactCount)
   }
 
-  private func issuedTokens() async -> [IssuedToken] { await records?.records.compactMap { IssuedToken($0) } ?? [] }
+  private func listedTokens() async -> [JSON] {
+    var listed: [(createdAt: Timestamp, json: JSON)] = []
+    for record in await records?.records ?? [] {
+      guard let token = IssuedToken(record) else { continue }
+      var object = token.json
+      object["created_by"] = await creator(of: record)
+      listed.append((token.createdAt, .object(object)))
+    }
+    return listed.sorted { $0.createdAt < $1.createdAt }.map(\.json)
+  }
 
   private func requireToken(_ secret: String, _ call: APICall) async throws(JSONRPCError) {
     let hash = CreatedKey.hash(of: secret)

@@ -16,12 +16,12 @@ extension SupervisorAPI {
   var keyMethods: [String: Method<APICall>] {
     [
       "key.create": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        _ = try authenticator.require(
+        let grant = try authenticator.require(
           [.admin], params, call, fields: ["secret", "name", "scopes", "runners", "expires_at", "caller_id"])
         let name: KeyName = try params.name("name")
         let secret = Authenticator.makeSecret()
         let key = try params.createdKey(hash: CreatedKey.hash(of: secret))
-        try await create(name, key)
+        try await create(name, key, by: grant)
         var answer: JSONObject = ["name": .string(name.rawValue), "key": .string(secret)]
         key.describe(in: &answer)
         return .object(answer)
@@ -29,7 +29,11 @@ extension SupervisorAPI {
       "key.list": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.require([.admin], params, call, fields: ["secret"])
         let now = Timestamp.now
-        return .array(await records?.records.compactMap { JSON.key($0, at: now) } ?? [])
+        var keys: [JSON] = []
+        for record in await records?.records ?? [] where record.kind == CreatedKey.kind {
+          if let key = JSON.key(record, by: await creator(of: record), at: now) { keys.append(key) }
+        }
+        return .array(keys)
       },
       "key.current": Method(byName: ["secret"]) { (params, call) throws(JSONRPCError) in
         let secret = try params.optionalString("secret")
@@ -50,10 +54,12 @@ extension SupervisorAPI {
     ]
   }
 
-  private func create(_ name: KeyName, _ key: CreatedKey) async throws(JSONRPCError) {
+  private func create(_ name: KeyName, _ key: CreatedKey, by grant: Grant) async throws(JSONRPCError) {
     // Until it has joined the cluster, a node does not know which names are taken.
     if let reason = await registry.unreadiness { throw .unavailable(reason, retryAfterMilliseconds: 500) }
-    try await changeRecord(CreatedKey.kind, name.rawValue) { (known, all) throws(JSONRPCError) in
+    let droppedAt = key.forgottenAt.map { UInt64(clamping: $0.milliseconds) }
+    try await createCredential(CreatedKey.kind, name.rawValue, body: key.body, droppedAt: droppedAt, by: grant) {
+      (known, all) throws(JSONRPCError) in
       let now = Timestamp.now
       if let known, !known.isRemoved, CreatedKey(body: known.body)?.hasExpired(at: now) != true {
         throw .conflict("Key \"\(name)\" already exists", data: ["key": .string(name.rawValue)])
@@ -64,6 +70,10 @@ extension SupervisorAPI {
         throw .conflict(
           "The name \"\(name)\" belongs to a revoked key with a later expiry; use another name",
           data: ["key": .string(name.rawValue)])
+      }
+      if all.liveCount(of: CreatedKey.kind) < Self.maximumKeys, all.count(of: CreatedKey.kind) < Self.maximumKeyRecords
+      {
+        return
       }
       let records = all.all(of: CreatedKey.kind)
       let valid = records.count { !$0.isRemoved && CreatedKey(body: $0.body)?.hasExpired(at: now) != true }
@@ -78,7 +88,6 @@ extension SupervisorAPI {
             + "their names can be forgotten",
           data: ["limit": .int(Int64(Self.maximumKeyRecords))])
       }
-      return .set(body: key.body)
     }
   }
 
@@ -105,11 +114,12 @@ extension CreatedKey {
 
 extension JSON {
   /// - Returns: `nil` for a record of another kind, or one that this version does not understand.
-  fileprivate static func key(_ record: Record, at now: Timestamp) -> JSON? {
+  fileprivate static func key(_ record: Record, by creator: JSON, at now: Timestamp) -> JSON? {
     guard record.kind == CreatedKey.kind, let key = CreatedKey(body: record.body) else { return nil }
     var object: JSONObject = ["name": .string(record.name.rawValue)]
     object["state"] = record.isRemoved ? "revoked" : key.hasExpired(at: now) ? "expired" : "valid"
     key.describe(in: &object)
+    object["created_by"] = creator
     object["node"] = .string(record.author.rawValue)
     return .object(object)
   }
