@@ -1,12 +1,78 @@
+{{/* `helm upgrade --reuse-values` omits the defaults of newer values, so templates must work without them. */}}
+
+{{- define "hero.fullname" -}}
+{{ .Values.fullnameOverride | default .Release.Name }}
+{{- end }}
+
 {{- define "hero.selector" -}}
-app.kubernetes.io/name: {{ .Chart.Name }}
+app.kubernetes.io/name: {{ .Values.nameOverride | default .Chart.Name | quote }}
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
 {{- define "hero.labels" -}}
-{{ include "hero.selector" . }}
-app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
-app.kubernetes.io/managed-by: {{ .Release.Service }}
+{{- $owned := include "hero.selector" . | fromYaml }}
+{{- include "hero.rejectOverlap" (dict "owned" $owned "given" (.Values.commonLabels | default dict) "path" "commonLabels") }}
+{{- $defaults := dict "app.kubernetes.io/version" .Chart.AppVersion "app.kubernetes.io/managed-by" .Release.Service }}
+{{- merge $owned (include "hero.strings" .Values.commonLabels | fromJson) $defaults | toYaml }}
+{{- end }}
+
+{{- define "hero.podLabels" -}}
+{{- $given := include "hero.strings" .Values.podLabels | fromJson }}
+{{- include "hero.rejectOverlap" (dict "owned" (include "hero.selector" . | fromYaml) "given" $given "path" "podLabels") }}
+{{- merge $given (include "hero.labels" . | fromYaml) | toYaml }}
+{{- end }}
+
+{{- define "hero.serviceAccount" -}}
+{{- $account := .Values.serviceAccount | default dict }}
+{{- if $account.name }}{{ $account.name }}{{ else if $account.create }}{{ include "hero.fullname" . }}{{ end }}
+{{- end }}
+
+{{/* A scalar as text. toString would print a large number from a values file with an exponent. */}}
+{{- define "hero.string" -}}
+{{- if kindIs "string" . }}{{ . }}{{ else if not (kindIs "invalid" .) }}{{ toJson . }}{{ end }}
+{{- end }}
+
+{{/* A map of strings as JSON. --set makes numbers and booleans, which Kubernetes rejects in labels and annotations. */}}
+{{- define "hero.strings" -}}
+{{- $strings := dict }}
+{{- range $key, $value := . }}
+  {{- if not (kindIs "invalid" $value) }}{{ $_ := set $strings $key (include "hero.string" $value) }}{{ end }}
+{{- end }}
+{{- toJson $strings }}
+{{- end }}
+
+{{/* The map .defaults as JSON, with the keys of .given replaced, or removed where they are null. */}}
+{{- define "hero.override" -}}
+{{- range $key, $value := .given }}
+  {{- if kindIs "invalid" $value }}{{ $_ := unset $.defaults $key }}{{ else }}{{ $_ := set $.defaults $key $value }}{{ end }}
+{{- end }}
+{{- toJson .defaults }}
+{{- end }}
+
+{{- define "hero.image" -}}
+{{- $image := .Values.image }}
+{{- /* In a values file, 1.0 arrives as 1, and a long number loses digits. */}}
+{{- if kindIs "float64" $image.tag }}
+  {{- if or (lt $image.tag 100.0) (gt $image.tag 9e15) }}
+    {{- fail (printf "image.tag was read as the number %v; put it in quotes" $image.tag) }}
+  {{- end }}
+{{- end }}
+{{- required "set image.repository to the image that you built from deploy/Dockerfile" $image.repository }}
+{{- if $image.digest }}@{{ $image.digest }}{{ else }}:{{ include "hero.string" $image.tag | default .Chart.AppVersion }}{{ end }}
+{{- end }}
+
+{{- define "hero.podSecurityContext" -}}
+runAsNonRoot: true
+runAsUser: 10001
+runAsGroup: 10001
+fsGroup: 10001
+seccompProfile: {type: RuntimeDefault}
+{{- end }}
+
+{{- define "hero.securityContext" -}}
+allowPrivilegeEscalation: false
+readOnlyRootFilesystem: true
+capabilities: {drop: [ALL]}
 {{- end }}
 
 {{/* The settings that the chart owns. */}}
@@ -22,7 +88,7 @@ auth:
   admin_secrets: ["file:/etc/hero-supervisor/secrets/admin-key"]
 cluster:
   listen: 0.0.0.0:7946
-  seeds: ["{{ .Release.Name }}-seeds:7946"]
+  seeds: ["{{ include "hero.fullname" . }}-seeds:7946"]
   keys: ["file:/etc/hero-supervisor/secrets/cluster-key"]
 secrets:
   keys: ["file:/etc/hero-supervisor/secrets/secrets-key"]

@@ -1,10 +1,9 @@
-{{- $repository := required "set image.repository to the image that you built from deploy/Dockerfile" .Values.image.repository }}
 {{- $secret := required "set existingSecret to a Secret with admin-key, cluster-key, secrets-key and postgres-url" .Values.existingSecret }}
 {{- $scheme := empty .Values.tlsSecret | ternary "HTTP" "HTTPS" -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
-  name: {{ .Release.Name | quote }}
+  name: {{ include "hero.fullname" . | quote }}
   labels: {{- include "hero.labels" . | nindent 4 }}
 spec:
   replicas: {{ .Values.replicas }}
@@ -14,35 +13,39 @@ spec:
     matchLabels: {{- include "hero.selector" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "hero.labels" . | nindent 8 }}
+      labels: {{- include "hero.podLabels" . | nindent 8 }}
       annotations:
         checksum/config: {{ include "hero.config" . | sha256sum | quote }}
-        {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
+        {{- with include "hero.strings" .Values.podAnnotations | fromJson }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
-      # Jobs could read the token.
-      automountServiceAccountToken: false
+      {{- with include "hero.serviceAccount" . }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
+      automountServiceAccountToken: {{ (.Values.serviceAccount).automount | default false }}
       # A service named hero would add HERO_* variables, which the node reads as settings.
       enableServiceLinks: false
       # The margin covers the preStop hook, the last commits and leaving the cluster.
       terminationGracePeriodSeconds: {{ add .Values.drainSeconds .Values.killGraceSeconds 25 }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 10001
-        runAsGroup: 10001
-        fsGroup: 10001
-        seccompProfile: {type: RuntimeDefault}
+      securityContext: {{ include "hero.override" (dict "defaults" (include "hero.podSecurityContext" . | fromYaml) "given" .Values.podSecurityContext) }}
       imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
-      nodeSelector: {{ toJson .Values.nodeSelector }}
+      nodeSelector: {{ include "hero.strings" .Values.nodeSelector }}
       tolerations: {{ toJson .Values.tolerations }}
+      {{- range $key := list "affinity" "priorityClassName" "runtimeClassName" "hostAliases" "dnsConfig" "initContainers" "topologySpreadConstraints" }}
+      {{- with get $.Values $key }}
+      {{ $key }}: {{ toJson . }}
+      {{- end }}
+      {{- end }}
+      {{- if not .Values.topologySpreadConstraints }}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {{- include "hero.selector" . | nindent 14 }}
+      {{- end }}
       containers:
         - name: node
-          image: "{{ $repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+          image: {{ include "hero.image" . | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args: [node]
           env:
@@ -53,7 +56,12 @@ spec:
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             - {name: HERO_CLUSTER_ADVERTISE, value: "$(POD_IP):7946"}
-            {{- with .Values.env }}{{ toYaml . | nindent 12 }}{{ end }}
+            {{- range .Values.env }}
+            - {{ merge (include "hero.strings" (pick . "value") | fromJson) (omit . "value") | toJson }}
+            {{- end }}
+          {{- with .Values.envFrom }}
+          envFrom: {{ toJson . }}
+          {{- end }}
           ports:
             - {name: api, containerPort: 8082}
             - {name: peers, containerPort: 7946, protocol: TCP}
@@ -79,10 +87,7 @@ spec:
             preStop:
               exec: {command: [sleep, "5"]}
           resources: {{ toJson .Values.resources }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
+          securityContext: {{ include "hero.override" (dict "defaults" (include "hero.securityContext" . | fromYaml) "given" .Values.securityContext) }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/hero-supervisor}
             - {name: tmp, mountPath: /tmp}
@@ -91,14 +96,17 @@ spec:
             {{- if .Values.tlsSecret }}
             - {name: tls, mountPath: /etc/hero-supervisor/tls, readOnly: true}
             {{- end }}
+            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
+        {{- with .Values.extraContainers }}{{ toYaml . | nindent 8 }}{{ end }}
       volumes:
         - {name: data, emptyDir: {}}
         - {name: tmp, emptyDir: {}}
         - name: config
-          configMap: {name: {{ .Release.Name | quote }}}
+          configMap: {name: {{ include "hero.fullname" . | quote }}}
         - name: secrets
           secret: {secretName: {{ $secret | quote }}, defaultMode: 0440}
         {{- with .Values.tlsSecret }}
         - name: tls
           secret: {secretName: {{ quote . }}, defaultMode: 0440}
         {{- end }}
+        {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
