@@ -112,6 +112,7 @@ install: $(if $(BINARIES),,release)  ## Install the binaries, man pages and syst
 	$(PROGRAMS)/hero-supervisor manual $(DESTDIR)/usr/local/share/man/man1
 	install -D -m 644 deploy/hero-supervisor.service $(DESTDIR)/etc/systemd/system/hero-supervisor.service
 	install -D -m 644 deploy/hero-supervisor.sysusers $(DESTDIR)/usr/local/lib/sysusers.d/hero-supervisor.conf
+	install -D -m 644 -t $(DESTDIR)/usr/local/share/hero-supervisor/drop-ins deploy/drop-ins/*
 	$(if $(DESTDIR),,deploy/create-user)
 	install -D -m 644 cluster.example.json $(DESTDIR)/etc/hero-supervisor/cluster.example.json
 

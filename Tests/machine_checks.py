@@ -21,15 +21,6 @@ DRAIN_SECONDS = 10
 SHELL = {"command": ["/bin/sh", "{payload_file}"], "payload": "file"}
 PYTHON = {"command": ["/usr/bin/python3", "{payload_file}"], "payload": "file"}
 
-# What docs/operations/sandbox.md gives to a node whose executors have a sandbox.
-SANDBOX_DROP_IN = """[Service]
-RestrictNamespaces=no
-SystemCallFilter=@mount
-ProtectKernelTunables=no
-ProtectKernelLogs=no
-ProtectHostname=no
-"""
-
 # Leaves processes behind that are in no session, group or family of the job, and do not know its environment.
 ESCAPE = "setsid env -i /bin/sh -c 'setsid sleep 7777 & while :; do sleep 1; done' {0} </dev/null >/dev/null 2>&1 &\n"
 
@@ -101,6 +92,22 @@ def configure(configuration):
     (CONFIGURATION / "cluster.json").write_text(json.dumps(configuration), encoding="utf-8")
     (CONFIGURATION / "environment").write_text(f"HERO_CONFIG={CONFIGURATION}/cluster.json\n", encoding="utf-8")
     must("hero-supervisor", "config", "check", f"{CONFIGURATION}/cluster.json")
+
+
+def link_drop_ins(*names):
+    """Replaces the unit's drop-ins with these of the package."""
+    directory = Path(f"/etc/systemd/system/{UNIT}.service.d")
+    directory.mkdir(exist_ok=True)
+    for link in directory.iterdir():
+        link.unlink()
+    for name in names:
+        (directory / f"{name}.conf").symlink_to(f"/usr/share/hero-supervisor/drop-ins/{name}.conf")
+    must("systemctl", "daemon-reload")
+
+
+def use_drop_ins(*names):
+    link_drop_ins(*names)
+    must("systemctl", "restart", UNIT)
 
 
 def processes(mark):
@@ -293,7 +300,7 @@ def shortage():
 
 
 def sandbox():
-    """does not start with a sandbox that the unit forbids, and with the documented drop-in runs sandboxed jobs"""
+    """does not start with a sandbox that the unit forbids, and with the packaged drop-in runs sandboxed jobs"""
     configuration = limited()
     configuration["executors"]["strangers"] = {**SHELL, "sandbox": True, "limits": {"memory_max_bytes": 64 << 20}}
     configuration["runners"].append({"name": "box", "executors": ["strangers"]})
@@ -302,11 +309,7 @@ def sandbox():
     refusal = next((line for line in journal().splitlines() if "executors.strangers.sandbox: " in line), "")
     is_refused = status == 1 and unit("ExecMainStatus") == "2" and "cannot create a sandbox" in refusal
     expect(is_refused, f"{text}\n{journal()}")
-    drop_in = Path(f"/etc/systemd/system/{UNIT}.service.d/override.conf")
-    drop_in.parent.mkdir(exist_ok=True)
-    drop_in.write_text(SANDBOX_DROP_IN, encoding="utf-8")
-    must("systemctl", "daemon-reload")
-    must("systemctl", "restart", UNIT)
+    use_drop_ins("sandbox")
     script = "ls -d /proc/[0-9]* | wc -l; ls /var/log 2>&1; touch /usr/x 2>&1; touch x && cat /proc/self/cgroup"
     text = output(script, "strangers", "box")
     processes_seen, *walls, group = text.splitlines()

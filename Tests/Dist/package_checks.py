@@ -5,8 +5,10 @@ import sys
 from pathlib import Path
 
 from machine_checks import (
-    CHECKS, CONFIGURATION, DATA, UNIT, configure, eventually, expect, journal, main, must, output, ready, unit,
+    CHECKS, CONFIGURATION, DATA, UNIT, configure, eventually, expect, journal, link_drop_ins, main, must, output, ready,
+    unit,
 )
+from unit_checks import UNIT_CHECKS
 
 # How version 0.1.0 ran the node.
 DYNAMIC_UNIT = """[Service]
@@ -26,6 +28,7 @@ def expect_kept_job():
 
 def reset():
     must("systemctl", "stop", UNIT)
+    link_drop_ins()
     for path in [*DATA.iterdir(), *CONFIGURATION.iterdir()]:
         must("rm", "-r", str(path))
 
@@ -94,4 +97,4 @@ def database():
 
 
 if __name__ == "__main__":
-    sys.exit(main([takeover, upgrade, *CHECKS, cluster, database]))
+    sys.exit(main([takeover, upgrade, *CHECKS, cluster, *UNIT_CHECKS, database]))

@@ -25,7 +25,7 @@ def machine_image(suite):
     # The kernel finds an NVMe disk without an initrd.
     system = derive(
         debian(suite), "ENV INITRD=No",
-        install("systemd-sysv libnss-systemd dbus linux-image-cloud-amd64 python3 postgresql"),
+        install("systemd-sysv libnss-systemd dbus linux-image-cloud-amd64 python3 postgresql sudo"),
         "RUN rm /etc/systemd/system/timers.target.wants/*",
     )
     return derive(system, install(dependencies))
@@ -41,10 +41,11 @@ def test_service(suite, engine, tmp_path):
     run("sed", "-i", "s/^Version: .*/&+1/", tmp_path / "package/DEBIAN/control")
     run("dpkg-deb", "-Znone", "--build", tmp_path / "package", root / "root/newer.deb")
     shutil.copy(artifact("*.deb"), root / "root/hero.deb")
-    for script in ("machine_checks.py", "Dist/package_checks.py"):
+    for script in ("machine_checks.py", "Dist/package_checks.py", "Dist/unit_checks.py"):
         shutil.copy(ROOT / "Tests" / script, root / "root")
     (root / "etc/systemd/system/checks.service").write_text(UNIT)
     (root / "etc/hosts").write_text("127.0.0.1 localhost\n")
+    (root / "etc/hostname").write_text("localhost\n")
     run("mke2fs", "-q", "-t", "ext4", "-d", root, disk, "4G")
     engine.callback(disk.unlink)
 

@@ -1,0 +1,109 @@
+"""What jobs may do under the packaged unit and its drop-ins, on the node that `package_checks.cluster` set up."""
+
+import json
+import shutil
+from pathlib import Path
+
+from machine_checks import (
+    DATA, SHELL, UNIT, eventually, expect, must, output, processes, run_job, start_job, unit, use_drop_ins,
+)
+
+HOME = Path("/home/reports")
+PORT = Path("/dev/ttyS0")
+# Each works in a crontab of the service's user.
+NEEDS = {
+    "sudo": "sudo -n sh -c 'mount -t tmpfs none /mnt && umount /mnt && touch /etc/from-job'",
+    "home": f"touch {HOME}/from-job",
+    "write": "touch /srv/reports/from-job",
+    "tmp": "test -e /tmp/from-machine",
+    "device": f"stty -F {PORT}",
+}
+
+
+def restart(*drop_ins, **executors):
+    file = DATA / "node.json"
+    executors = {name: SHELL | settings for name, settings in executors.items()}
+    runners = [{"name": "default", "workers": "cluster", "executors": ["shell", *executors]}]
+    file.write_text(json.dumps(json.loads(file.read_text()) | {"executors": executors, "runners": runners}))
+    use_drop_ins(*drop_ins)
+
+
+def expect_granted(executor, names):
+    script = "".join(f"if {command}; then echo granted-{name}; fi\n" for name, command in NEEDS.items())
+    text = output(script, executor, "default")
+    expect({name for name in NEEDS if f"granted-{name}" in text} == set(names), text)
+    return f"{executor}: {sorted(names)}"
+
+
+def expect_confined():
+    files = [path for path in DATA.iterdir() if path.is_file()]
+    expected = {"admin.secret", "ca.key", "cluster.keys", "secrets.keys", "node.key", "node.json", "recovery.json"}
+    expect(expected <= {path.name for path in files}, str(files))
+    files.append(f"/proc/{unit('MainPID')}/environ")
+    script = f'exec 2>&1; for file in {" ".join(map(str, files))}; do true <"$file"; true >>"$file"; done; true'
+    text = output(script, runner="default")
+    expect(text.count("Permission denied") == 2 * len(files), text)
+    return f"{len(files)} files can be neither read nor written"
+
+
+def confinement():
+    """keeps its keys and configuration from jobs after `cluster init`, while ordinary work succeeds"""
+    seen = expect_confined()
+    script = "set -e; mkdir -p a ~/.cache; cp /usr/bin/id a; ln a/id id; mktemp >/dev/null; ./id -un"
+    text = output(script, runner="default")
+    expect(text == UNIT, text)
+    return seen
+
+
+def hardening():
+    """gives even an unconfined job no sudo, home directory, device or other writable path"""
+    must("install", "-d", "-o", UNIT, str(HOME), "/srv/reports")
+    Path("/tmp/from-machine").touch()
+    Path(f"/etc/sudoers.d/{UNIT}").write_text(f"{UNIT} ALL=(root) NOPASSWD: ALL\n")
+    shutil.chown(PORT, group="dialout")
+    PORT.chmod(0o660)
+    must("usermod", "-aG", "dialout", UNIT)
+    restart(trusted={"confine": False})
+    # The files' modes allow this, so it is confinement that denies it to other jobs.
+    output(f"true <{DATA}/admin.secret", "trusted", "default")
+    return expect_granted("trusted", [])
+
+
+def devices():
+    """grants devices and nothing else with devices.conf"""
+    restart("devices")
+    return expect_granted("shell", ["device"])
+
+
+def unrestricted():
+    """runs jobs like cron with unrestricted.conf, also beside other drop-ins; sudo needs `confine: false`"""
+    restart("unrestricted", "sandbox", "devices", trusted={"confine": False}, boxed={"sandbox": True})
+    seen = [expect_granted("trusted", NEEDS), expect_granted("shell", NEEDS.keys() - {"sudo"}), expect_confined()]
+    expect(Path("/etc/from-job").owner() == "root", "sudo did not run as root")
+    expect((HOME / "from-job").stat().st_mode & 0o777 == 0o644, "the umask is not cron's")
+    return "; ".join([*seen, expect_granted("boxed", [])])
+
+
+def root_processes():
+    """stops what a job started through sudo"""
+    restart("unrestricted", trusted={"confine": False})
+    start_job("as-root", "sudo -n sh -c \"trap '' TERM; touch /tmp/as-root; sleep 8888\"", "default", "trusted")
+    eventually("the job runs", Path("/tmp/as-root").exists)
+    must("hero-supervisor", "job", "stop", "as-root")
+    eventually("root's processes are gone", lambda: not processes("8888"), 60)
+    return "no process remains"
+
+
+def other_users():
+    """runs jobs as other users with other-users.conf, also in a sandbox"""
+    guest, boxed = {"user": "daemon"}, {"user": "daemon", "sandbox": True}
+    script = f"touch file && id -u && grep CapEff /proc/self/status && cat {DATA}/admin.secret"
+    for drop_ins, executor in ((["other-users"], guest), (["other-users", "sandbox"], boxed)):
+        restart(*drop_ins, guest=executor)
+        status, text = run_job(script, "guest", "default")
+        expect(status == 1 and text.split()[:3] == ["1", "CapEff:", "0" * 16], text)
+    restart()
+    return f"jobs ran as daemon; without the drop-in again, {expect_confined()}"
+
+
+UNIT_CHECKS = [confinement, hardening, devices, unrestricted, root_processes, other_users]
