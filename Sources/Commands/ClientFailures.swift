@@ -1,4 +1,5 @@
 import JSONRPC
+import Supervisor
 import SupervisorClient
 import TLS
 import Terminal
@@ -14,6 +15,7 @@ extension CommandFailure {
         message: "cannot reach \(place): \(reason)",
         hints: ["start one with `hero-supervisor node`, or name another with --endpoint or HERO_ENDPOINTS"],
         status: .unreachable)
+      isUnsent = true
     case .notSecured(_, let reason): self.init(message: "\(error)", hints: reason.hints, status: .unreachable)
     case .rpc(let code, let message, let data):
       self.init(code: code, message: message, data: data, hasKey: hasKey)
@@ -34,8 +36,10 @@ extension CommandFailure {
     var hints: [String] = data?["outcome"] == "unknown" ? [Self.unknownOutcome] : []
     switch code {
     case ErrorCode.invalidParams:
-      guard let field = data?["field"]?.stringValue, let end = message.firstRange(of: field)?.upperBound else { break }
-      text = Self.argument(for: field) + message[end...]
+      guard let field = data?["field"]?.stringValue, let problem = MessageText.after(field: field, in: message) else {
+        break
+      }
+      text = Self.argument(for: field) + problem
     case ErrorCode.unauthorized where hasKey: hints.append("pass another key with --secret-file or HERO_SECRET")
     case ErrorCode.unauthorized:
       text = "API key required. Set HERO_SECRET or use --secret-file."

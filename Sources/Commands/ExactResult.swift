@@ -1,4 +1,5 @@
 import JSONRPC
+import Supervisor
 import Terminal
 
 /// A completed job's result as the job produced it. The API returns text, in which invalid UTF-8 is replaced and a
@@ -15,7 +16,9 @@ struct ExactResult {
     _ text: String?, _ stdout: inout LiveCopy, from node: NodeConnection
   ) async throws(CommandFailure) -> ExactResult {
     let plain = ExactResult(bytes: Array((text ?? "").utf8))
-    let unmarked = withoutMarker(plain.bytes)
+    let unmarked = MessageText.removingCutMarker(from: plain.bytes).map {
+      ExactResult(bytes: $0.bytes, missing: $0.missing)
+    }
     if let text, unmarked == nil, !stdout.hasPrinted, !text.unicodeScalars.contains("\u{FFFD}") { return plain }
     try await stdout.readToEnd(from: node)
     let output = ExactResult(bytes: stdout.bytes, missing: stdout.missing)
@@ -28,19 +31,6 @@ struct ExactResult {
       if job["truncated"] == .bool(true) { return unmarked }
     }
     return String(decoding: output.bytes, as: UTF8.self).utf8.elementsEqual(plain.bytes) ? output : plain
-  }
-
-  /// Removes the line `[output cut: N bytes …]`; returns `nil` if there is none.
-  private static func withoutMarker(_ bytes: [UInt8]) -> ExactResult? {
-    let start = Array("\n[output cut: ".utf8)
-    let newline = UInt8(ascii: "\n")
-    for index in bytes.indices.reversed() where bytes[index] == newline && bytes[index...].starts(with: start) {
-      let rest = bytes[(index + start.count)...]
-      let digits = String(decoding: rest.prefix { $0 != UInt8(ascii: " ") }, as: UTF8.self)
-      guard let count = Int64(digits), let end = rest.firstIndex(of: newline) else { continue }
-      return ExactResult(bytes: Array(bytes[..<index]) + bytes[(end + 1)...], missing: count)
-    }
-    return nil
   }
 }
 

@@ -2,6 +2,7 @@ import ArgumentParser
 import EventLoop
 import Glibc
 import JSONRPC
+import Supervisor
 import Synchronization
 import TLS
 import Terminal
@@ -79,8 +80,8 @@ struct ForegroundJob {
     } else {
       await finish(stdout)
       let reason = Self.reason(in: error, after: await finish(stderr))
-      let text =
-        status != "timeout" ? "failed: \(reason)" : reason.hasPrefix("timed out") ? reason : "timed out: \(reason)"
+      let saysTimeout = MessageText.cause(ofJobError: reason) == .timeout
+      let text = status != "timeout" ? "failed: \(reason)" : saysTimeout ? reason : "timed out: \(reason)"
       console.notice(CommandFailure.failed("job \(id) \(text)").rendered)
     }
     return status == "timeout" ? .timeout : .failed
@@ -116,8 +117,7 @@ struct ForegroundJob {
   /// Adds a hint on how to resume waiting, because the user may not know the generated job id.
   private func withResumeHint(_ failure: CommandFailure) -> CommandFailure {
     var failure = failure
-    // "cannot reach" is the message for `ClientError.cannotConnect`: the call was never sent, so it needs no hint.
-    if !failure.message.hasPrefix("cannot reach") {
+    if !failure.isUnsent {
       failure.hints.append("resume waiting with `hero-supervisor job result \(id)`")
     }
     return failure

@@ -24,7 +24,8 @@ extension SettingKind<[Schedule]> {
           schedules.append(schedule)
         } catch {
           let field = error.data?["field"]?.stringValue ?? "\(path)[\(index)]"
-          let problem = error.message.trimmingPrefix("Invalid params: \(field)").drop { $0 == ":" || $0 == " " }
+          let problem = (MessageText.after(field: field, in: error.message) ?? error.message[...])
+            .drop { $0 == ":" || $0 == " " }
           findings.problem(
             field.hasPrefix("\(path)") ? field : "\(path)[\(index)].\(field)", String(problem), node.source)
         }

@@ -61,7 +61,7 @@ package struct OutputCapture {
 
   /// The capture as text, with invalid UTF-8 repaired. A marker replaces dropped bytes, at character boundaries.
   package var text: String {
-    if isStreamed { return ResultNotice.text(bytes: count, end: end(maximum: 1024)) }
+    if isStreamed { return MessageText.resultNotice(bytes: count, end: end(maximum: 1024)) }
     guard dropped > 0 else { return String(decoding: bytes, as: UTF8.self) }
     let first = String(decoding: head.dropLast(Self.incompleteSuffixLength(of: head)), as: UTF8.self)
     let last = String(decoding: Self.droppingPartialCharacter(end), as: UTF8.self)

@@ -3,7 +3,7 @@ import ExactText
 /// The only place that reads meaning from the wording of our own messages.
 ///
 /// That is needed for the responses and rows of versions before 0.3.0, and for released types that have room for
-/// nothing but text: `JobResult.error`, `JobStoreError.unavailable` and `SupervisorError.invalidJob`.
+/// nothing but text: `JobResult`, `JobStoreError.unavailable` and `SupervisorError.invalidJob`.
 package enum MessageText {
   // MARK: Errors
 
@@ -28,6 +28,32 @@ package enum MessageText {
     return rest.firstRange(of: field).map { rest[$0.upperBound...] }
   }
 
+  // MARK: Results
+
+  private static let noticePrefix = "[output too large for a result: "
+
+  /// The result of a job whose standard output is too large for any response, and is therefore only in its log.
+  /// - Parameter end: the last lines of the output.
+  package static func resultNotice(bytes: Int, end: String) -> String {
+    "\(noticePrefix)\(bytes) bytes; read it with job.logs]\n\(end)"
+  }
+
+  /// Whether a result looks like a notice. A job may also have printed one itself.
+  package static func isResultNotice(_ text: String) -> Bool { text.begins(noticePrefix) }
+
+  /// Removes the line `[output cut: N bytes …]`; returns `nil` if there is none.
+  package static func removingCutMarker(from bytes: [UInt8]) -> (bytes: [UInt8], missing: Int64)? {
+    let start = Array("\n[output cut: ".utf8)
+    let newline = UInt8(ascii: "\n")
+    for index in bytes.indices.reversed() where bytes[index] == newline && bytes[index...].starts(with: start) {
+      let rest = bytes[(index + start.count)...]
+      let digits = String(decoding: rest.prefix { $0 != UInt8(ascii: " ") }, as: UTF8.self)
+      guard let count = Int64(digits), let end = rest.firstIndex(of: newline) else { continue }
+      return (bytes: Array(bytes[..<index]) + bytes[(end + 1)...], missing: count)
+    }
+    return nil
+  }
+
   // MARK: Endings
 
   /// What follows the id of the dependency in the error of a job that waited for it.
@@ -44,6 +70,7 @@ package enum MessageText {
   static func cause(of kind: JobEvent.Kind, reason: String) -> EndCause? {
     switch kind {
     case .timeout: .timeout
+    case .failed where cause(ofJobError: reason) == .timeout: .error
     case .failed, .retrying: cause(ofJobError: reason)
     case .requeued where cause(ofJobError: reason) == .lost: .lost
     default: nil
@@ -54,7 +81,7 @@ package enum MessageText {
   package static func cause(ofJobError error: String) -> EndCause {
     if error.begins("exit status ") { return .exit }
     if error.begins("killed by ") { return .signal }
-    if error.begins("timed out ") { return .timeout }
+    if error.begins("timed out") { return .timeout }
     if error.isExactly("stopped") { return .stopped }
     if error.isExactly("the node was stopped") || error.isExactly("the worker was stopped") { return .interrupted }
     if error.begins("its node ") || error.begins("its worker "), error.contains(" while it ran") { return .lost }

@@ -25,6 +25,8 @@ package struct CommandFailure: Error, Equatable {
   package var status: ExitStatus
   /// The code of the JSON-RPC error, when a node refused.
   package var code: Int?
+  /// Whether no node accepted a connection, so that the call was never sent.
+  package var isUnsent = false
 
   /// Creates a failure; pass `code` if a JSON-RPC error caused it.
   package init(message: String, hints: [String] = [], status: ExitStatus, code: Int? = nil) {

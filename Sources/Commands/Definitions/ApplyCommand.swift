@@ -1,5 +1,6 @@
 import ArgumentParser
 import JSONRPC
+import Supervisor
 import SupervisorClient
 import Terminal
 
@@ -46,10 +47,10 @@ struct ApplyCommand: AsyncParsableCommand {
     do throws(ClientError) { return try await node.client.call("config.apply", .object(params)) } catch {
       switch error {
       case .rpc(ErrorCode.invalidParams, let message, let data):
-        guard let field = data?["field"]?.stringValue, let end = message.firstRange(of: field)?.upperBound else {
+        guard let field = data?["field"]?.stringValue, let problem = MessageText.after(field: field, in: message) else {
           throw .usage(message)
         }
-        throw .usage("\(definitions.place(of: field))\(message[end...])")
+        throw .usage("\(definitions.place(of: field))\(problem)")
       case .rpc(ErrorCode.methodNotFound, _, _):
         throw CommandFailure(message: "the node does not support apply; upgrade it", status: .refused)
       default: throw node.failure(error, calling: "config.apply")

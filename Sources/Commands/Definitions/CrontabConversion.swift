@@ -97,7 +97,8 @@ struct CrontabConversion {
     ]
     let parsed: Schedule
     do throws(JSONRPCError) { parsed = try Schedule(configured: schedule, path: "schedule") } catch {
-      throw Unconvertible(reason: String(error.message.trimmingPrefix("Invalid params: schedule.")))
+      throw Unconvertible(
+        reason: String(MessageText.after(field: "schedule.", in: error.message) ?? error.message[...]))
     }
     guard parsed.next(after: parsed.createdAt) != nil else { throw Unconvertible(reason: "no date matches it") }
     output += Self.lines(schedule).enumerated().map { ($0 == 0 ? "  - " : "    ") + $1 }

@@ -87,7 +87,7 @@ final class ForegroundGroup: Sendable {
     var results: [String: JSON] = [:]
     for job in (try? await group.node.call("jobs.query", query))?["jobs"]?.elements ?? [] {
       // Such a result is only a notice; the output is in the log.
-      if job["result"]?["success"]?.cell.hasPrefix("[output too large for a result: ") == true { continue }
+      if MessageText.isResultNotice(job["result"]?["success"]?.cell ?? "") { continue }
       results[job[cell: "id"]] = job["result"]
     }
     return results

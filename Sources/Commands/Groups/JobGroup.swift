@@ -1,4 +1,5 @@
 import JSONRPC
+import Supervisor
 import SupervisorClient
 import Terminal
 
@@ -94,7 +95,7 @@ struct JobGroup: Sendable {
       guard result.elements.count == jobs.count else { throw .unexpected("jobs.submit", result) }
       let refusals = result.elements.filter { $0["error"] != nil }
       if isAtomic, pipelineFile == nil,
-        refusals.first?["error"]?[cell: "message"].contains("(jobs.max_waiting_") == true
+        ErrorCause(of: refusals.first?["error"] ?? .null) == .callerLimit
       {
         // A limit on waiting jobs may admit only a part of the batch.
         (isAtomic, tries) = (false, 0)
@@ -108,20 +109,20 @@ struct JobGroup: Sendable {
     }
   }
 
-  /// An atomic call also refuses the jobs that are not at fault, with an error about their id.
+  /// An atomic call also refuses the jobs that are not at fault.
   private static func cause(among refusals: [JSON]) -> JSON? {
-    refusals.first { $0["error"]?["data"]?["field"]?.cell.hasSuffix(".id") != true } ?? refusals.first
+    refusals.first { ErrorCause(of: $0["error"] ?? .null) != .refusedWithOthers } ?? refusals.first
   }
 
   private func failure(_ outcome: JSON) -> CommandFailure {
     let error = outcome["error"] ?? JSON.null
     var (message, data) = (error[cell: "message"], error["data"])
     let step = pipelineFile.map { "\($0): steps\(outcome[cell: "id"].dropFirst(prefix.count))" }
-    if let field = data?["field"]?.stringValue, let end = message.firstRange(of: field)?.upperBound {
+    if let field = data?["field"]?.stringValue, let problem = MessageText.after(field: field, in: message) {
       // The field is `params.jobs[N].NAME` or `params.job.NAME`.
       let name = field.trimmingPrefix("params.").drop { $0 != "." }
-      if let step { return .usage("\(step)\(name)\(message[end...])") }
-      (message, data) = ("job\(name)\(message[end...])", ["field": .string("job\(name)")])
+      if let step { return .usage("\(step)\(name)\(problem)") }
+      (message, data) = ("job\(name)\(problem)", ["field": .string("job\(name)")])
     }
     let code = Int(error["code"]?.intValue ?? 0)
     var failure = node.failure(.rpc(code: code, message: message, data: data), calling: "jobs.submit")

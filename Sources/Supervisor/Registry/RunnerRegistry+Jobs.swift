@@ -107,9 +107,9 @@ extension RunnerRegistry {
     }
   }
 
-  /// Whether a job's result is a `ResultNotice`, and not its standard output.
+  /// Whether a job's result is a `MessageText.resultNotice`, and not its standard output.
   package nonisolated func isNotice(_ result: JobResult?, of id: JobID) async -> Bool {
-    guard case .success(let text)? = result, ResultNotice.matches(text) else { return false }
+    guard case .success(let text)? = result, MessageText.isResultNotice(text) else { return false }
     // A job that has printed such a text itself has no more in its log.
     guard let rest = try? await output(id, OutputRequest(stdout: text.utf8.count, limit: 1)).stdout else { return true }
     return !rest.bytes.isEmpty || rest.dropped > 0
