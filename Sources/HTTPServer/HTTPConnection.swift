@@ -160,6 +160,7 @@ actor HTTPConnection: ServedConnection {
       var (response, framing) = await answer(entry)
       guard state != .closed else { return }
       if state == .draining || response.rest != nil && framing.isHTTP10 { framing.closes = true }
+      framing.hasStreamedLength = response.streamedLength != nil
       writer.append(response, framing)
       if let rest = response.rest {
         await send(rest, after: response.body.count, framing)

@@ -11,6 +11,8 @@ public struct HTTPResponse: Sendable {
   public var body: [UInt8]
   /// The remainder of the body, if the response is streamed in chunks.
   public var rest: Rest?
+  /// The length of a streamed body, if it is known. It lets a client notice a cut even behind an HTTP/1.0 proxy.
+  package var streamedLength: Int?
   /// The `Content-Security-Policy` value (CSP level 3). `nil` forbids loading any resource and being framed.
   public var contentSecurityPolicy: String?
   /// The `ETag`, including its quotes (RFC 9110, section 8.8.3). A response with one may be cached but must be
@@ -24,7 +26,7 @@ public struct HTTPResponse: Sendable {
     self.body = body
   }
 
-  /// The rest of a body whose length is not known.
+  /// The rest of a streamed body.
   public struct Rest: Sendable {
     /// Returns the next chunk, or `nil` after the last. The server calls it once the previous chunk has drained. If it
     /// throws, the server resets the connection without the terminating chunk (RFC 9112, section 7.1).

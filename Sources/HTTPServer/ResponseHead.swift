@@ -10,9 +10,13 @@ struct ResponseFraming: Sendable {
   var omitsBody = false
   /// Whether the client uses HTTP/1.0, which needs an explicit `Connection: keep-alive`.
   var isHTTP10 = false
+  /// Whether the head states the length of a streamed body.
+  var hasStreamedLength = false
   /// The CORS headers.
   var extraFields: [(String, String)] = []
 
+  /// Whether a streamed body is sent in chunked encoding.
+  var isChunked: Bool { !isHTTP10 && !hasStreamedLength }
   /// Whether it adds no headers to the response.
   var isPlain: Bool { !closes && !isHTTP10 && extraFields.isEmpty }
 
@@ -49,12 +53,12 @@ extension [UInt8] {
     }
     // A 204 must not have a Content-Length, and a 304's would describe the cached response (RFC 9110 §8.6).
     guard response.status != 204, response.status != 304 else { return append("\r\n") }
-    if response.rest != nil {
+    if response.rest != nil, response.streamedLength == nil {
       // HTTP/1.0 has no chunked encoding, so closing the connection ends the body.
       return append(framing.isHTTP10 ? "\r\n" : "Transfer-Encoding: chunked\r\n\r\n")
     }
     append("Content-Length: ")
-    append(decimal: Int64(response.body.count))
+    append(decimal: Int64(response.streamedLength ?? response.body.count))
     append("\r\n\r\n")
   }
 

@@ -74,15 +74,15 @@ final class ResponseWriter {
   func append(chunk: [UInt8], _ framing: ResponseFraming) {
     // An empty chunk would terminate the body.
     guard !chunk.isEmpty else { return }
-    if !framing.isHTTP10 { output.appendChunkSize(chunk.count) }
+    if framing.isChunked { output.appendChunkSize(chunk.count) }
     flush()
     transport.write(chunk)
-    if !framing.isHTTP10 { output.append("\r\n") }
+    if framing.isChunked { output.append("\r\n") }
   }
 
   func append(lastChunk chunk: [UInt8], _ framing: ResponseFraming) {
     append(chunk: chunk, framing)
-    if !framing.isHTTP10 { output.append("0\r\n\r\n") }
+    if framing.isChunked { output.append("0\r\n\r\n") }
   }
 
   func flush() {

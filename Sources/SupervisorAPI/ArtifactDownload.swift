@@ -42,7 +42,10 @@ extension SupervisorAPI {
       return try await registry.files.artifactChunks([name], of: job).first
     }
     response.body = try await mapFileErrors { try await next() } ?? []
-    if file.chunks.count > 1 { response.rest = HTTPResponse.Rest(end: [], next: next) }
+    if file.chunks.count > 1 {
+      response.rest = HTTPResponse.Rest(end: [], next: next)
+      response.streamedLength = file.size
+    }
     return response
   }
 
