@@ -20,12 +20,18 @@ package struct MaskPatterns: Sendable {
   private static let shortestLine = 8
 
   /// Matches each value without its surrounding white space, and its lines, which programs indent, join or prefix.
+  /// Their `EscapedForms` match too.
   package init(secrets: some Sequence<String>) {
     for secret in secrets {
       let bytes = Array(secret.utf8)[...]
       let core = Self.trimmed(bytes)
       add(core.isEmpty ? bytes : core)
-      for line in core.split(separator: 0x0A).map(Self.trimmed) where line.count >= Self.shortestLine { add(line) }
+      var forms = EscapedForms.all(of: String(decoding: core, as: UTF8.self))
+      for line in core.split(separator: 0x0A).map(Self.trimmed) where line.count >= Self.shortestLine {
+        add(line)
+        forms += EscapedForms.literals(of: String(decoding: line, as: UTF8.self))
+      }
+      for form in Set(forms.map { Array($0.utf8) }) { add(form[...]) }
     }
     linkFallbacks()
   }

@@ -2,6 +2,9 @@
 package struct OutputMask: Sendable {
   private let patterns: MaskPatterns
   private var state = 0
+  private var visible = VisibleMatcher()
+  /// The number of replacements so far.
+  package private(set) var count = 0
   /// The position in the stream up to which everything is passed on or replaced.
   private var released = 0
   /// The bytes from `released` on, which may turn out to be a secret.
@@ -18,19 +21,21 @@ package struct OutputMask: Sendable {
     var position = released + held.count
     held.append(contentsOf: chunk)
     for byte in chunk {
+      let visibleStart = visible.match(byte, at: position, in: patterns)
       position += 1
       state = patterns.next(state, byte)
       var start = position - patterns.matchLength(at: state)
+      if let visibleStart { start = min(start, visibleStart) }
       guard start < position else { continue }
       while let last = matches.last, last.upperBound > start { start = min(start, matches.removeLast().lowerBound) }
       matches.append(start..<position)
     }
-    return release(upTo: position - patterns.prefixLength(at: state))
+    return release(upTo: min(position - patterns.prefixLength(at: state), visible.pendingStart ?? position))
   }
 
   /// Returns what was held back, at the end of the stream.
   package mutating func finish() -> [UInt8] {
-    state = 0
+    (state, visible) = (0, VisibleMatcher())
     return release(upTo: released + held.count)
   }
 
@@ -44,6 +49,7 @@ package struct OutputMask: Sendable {
       if match.lowerBound >= released {
         output += held[(released - base)..<(match.lowerBound - base)]
         output += Self.marker
+        count += 1
       }
       released = match.upperBound
     }
