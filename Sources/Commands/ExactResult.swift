@@ -32,6 +32,20 @@ struct ExactResult {
     }
     return String(decoding: output.bytes, as: UTF8.self).utf8.elementsEqual(plain.bytes) ? output : plain
   }
+
+  /// How often a secret was replaced in the result, or in the log that was printed before it.
+  func replacements(after stdout: LiveCopy, from node: NodeConnection) async -> Int64 {
+    let printed = stdout.hasPrinted ? stdout.log.masked : 0
+    guard MaskCounts.mayApply(to: bytes) else { return printed }
+    // The caller may be allowed to run jobs but not to inspect them.
+    let job = try? await node.details(ofJob: stdout.log.job)
+    return max(printed, job?["masked"]?["result"]?.intValue ?? 0)
+  }
+}
+
+/// The line for standard error after output in which secrets were replaced.
+func maskWarning(job: String, count: Int64) -> String {
+  "warning: \(MaskCounts.warning(about: "the output of job \(job)", count: Int(count)))".printableBelow + "\n"
 }
 
 extension CommandFailure {

@@ -54,6 +54,7 @@ struct ForegroundJob {
   private func reportSuccess(_ text: String?, _ stdout: LiveCopy, _ stderr: LiveCopy) async throws {
     var stdout = stdout
     let result = try await ExactResult.restore(text, &stdout, from: node)
+    let masked = await result.replacements(after: stdout, from: node)
     if printsJSON {
       var object: JSONObject = ["job_id": .string(id), "status": "completed"]
       object["success"] = .string(String(decoding: result.bytes, as: UTF8.self))
@@ -61,11 +62,13 @@ struct ForegroundJob {
         object["base64"] = .string(Base64.encode(result.bytes))
       }
       if result.missing > 0 { object["truncated"] = true }
+      if masked > 0 { object["masked"] = .int(masked) }
       StandardStreams.out(json: .object(object))
     } else {
       stdout.print(result: result.bytes)
       await finish(stderr)
     }
+    if masked > 0 { console.notice(maskWarning(job: id, count: masked)) }
     let coversLog = Int64(result.bytes.count - stdout.bytes.count) + result.missing == stdout.missing
     let missing = max(result.missing, stdout.hasPrinted && !coversLog ? stdout.missing : 0)
     guard missing > 0 else { return }
@@ -101,6 +104,7 @@ struct ForegroundJob {
     }
     copy.printRest()
     if let problem { console.notice("warning: \(copy.log.name) of job \(id) \(problem)".printableBelow + "\n") }
+    if copy.log.name == "stdout", copy.log.masked > 0 { console.notice(maskWarning(job: id, count: copy.log.masked)) }
     return copy.bytes
   }
 

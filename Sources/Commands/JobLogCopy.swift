@@ -67,6 +67,9 @@ struct JobLogCopy: Sendable {
       if !bytes.isEmpty { printer.print(bytes, at: isCatchingUp ? nil : .now) } else if !follows { break }
     }
     printer.end()
+    if stream.name == "stdout", stream.masked > 0, printer.label == nil {
+      output.notice(maskWarning(job: stream.job, count: stream.masked))
+    }
     return missing
   }
 
@@ -119,6 +122,8 @@ struct JobLogStream {
   private(set) var gap: Int64 = 0
   /// How many bytes of the stream the node no longer has. A reader that kept up may have received them.
   private(set) var dropped: Int64 = 0
+  /// At the end: how often a secret was replaced in the stream.
+  private(set) var masked: Int64 = 0
   /// The number of trailing lines to start with.
   private var tail: Int?
   /// The attempt whose output is wanted; `nil` for the last.
@@ -158,6 +163,7 @@ struct JobLogStream {
     // A chunk that starts after the requested offset means that the node dropped output, unless `tail` skipped it.
     gap = tail == nil ? max(0, end - Int64(bytes.count) - offset) : 0
     dropped = answer["dropped"]?.intValue ?? 0
+    masked = answer["masked"]?.intValue ?? 0
     // Fewer lines than requested, although they are not the first: the lines before them were dropped.
     if let tail, end > bytes.count, bytes.count < Self.chunkBytes - 3,
       bytes.dropLast().count(where: { $0 == UInt8(ascii: "\n") }) + 1 < tail

@@ -42,6 +42,9 @@ struct JobShow: AsyncParsableCommand {
     let omitted = job["omitted"]?.elements.map(\.cell) ?? []
     if !omitted.isEmpty { rows.append(("omitted", "\(omitted.joined(separator: ", ")) (too large to show)")) }
     if job["truncated"] == .bool(true) { rows.append(("truncated", "the output exceeded jobs.max_output_bytes")) }
+    if let counts = job["masked"]?.objectValue?.members.filter({ $0.value != .int(0) }) {
+      rows.append(("masked", counts.map { "\($0.value.cell) in \($0.key)" }.joined(separator: ", ")))
+    }
     let outputBytes = job["result"]?["success"]?.stringValue?.utf8.count ?? 0
     if omitted.contains("result") || outputBytes > maximumWidth {
       rows.append(("logs", "hero-supervisor job logs \(shellWord(job[cell: "id"]))"))

@@ -168,6 +168,7 @@ actor RemoteWorker {
     var added: JSONObject = [:]
     added["cpu_seconds"] = usage?.cpuSeconds.map { .double($0) }
     added["peak_memory_bytes"] = usage?.peakMemoryBytes.map { .int(Int64($0)) }
+    added["masked"] = usage?.masked?.json
     if fetchesWithFinish, stopRequests == 0, !lacksResources {
       let requestedAt = ContinuousClock.now
       var next = request(for: 1)
@@ -189,7 +190,9 @@ actor RemoteWorker {
     let extended = JSONObject(members: params.members + fields.members)
     do throws(ClientError) { return try await node.client.call(method, .object(extended)) } catch {
       guard error.has(ErrorCode.invalidParams) else { throw error }
-      return try await node.client.call(method, .object(params))
+      guard fields["masked"] != nil else { return try await node.client.call(method, .object(params)) }
+      // Release 0.2.0 knows the others.
+      return try await call(method, params, adding: JSONObject(members: fields.members.filter { $0.key != "masked" }))
     }
   }
 }

@@ -5,6 +5,8 @@ extension JobProcess {
   func report(_ ending: JobEnding, timeoutSeconds: Double) -> AttemptReport {
     var report = describe(ending, timeoutSeconds: timeoutSeconds)
     (report.usage, report.isStreamed) = (usage, isStreamed)
+    let (stdout, stderr) = replacements
+    report.masked = MaskCounts(stdout: stdout, stderr: stderr, result: report.end.isSuccess ? stdout : 0)
     if !isStreamed { report.output = output }
     if !report.end.isSuccess || hasMoreThanResult { report.unstored = unstoredPieces }
     return report

@@ -295,6 +295,11 @@ package actor JobProcess {
   package var text: String { stdout.text }
   /// The end of standard error, which explains a failure.
   package var errorEnd: String { stderr.end() }
+  /// After `close`: how often a secret was replaced.
+  var replacements: (stdout: Int, stderr: Int) { (masks.first?.count ?? 0, masks.last?.count ?? 0) }
+
+  /// Before `run`: adds a line to the job's standard error.
+  func warn(_ text: String) { capture(masked: Array("hero-supervisor: warning: \(text)\n".utf8), isStderr: true) }
 
   /// Closes standard input. Errors are ignored, since the child need not read its input.
   /// Copies a file to standard input as fast as the job reads it.

@@ -18,6 +18,7 @@ extension SupervisorAPI {
         var job = JSON.details(details, dependents: dependents.filter { grant.allows($0.runner) }.map(\.id))
         job["truncated"] = .bool(
           try await mapErrors { () async throws(SupervisorError) in try await registry.isTruncated(details) })
+        job["masked"] = details.history.masked(inAttempt: details.record.attempt)?.json
         if await registry.isNotice(details.record.result, of: details.record.job.id) { job["result_in_log"] = true }
         // Not in the header, about which clients warn: the job itself is complete.
         if !unreachable.isEmpty { job["unreachable"] = .nodeNames(unreachable) }

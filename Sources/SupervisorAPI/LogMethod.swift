@@ -28,11 +28,18 @@ extension SupervisorAPI {
     let part = isStdout ? answer.stdout : answer.stderr
     let (data, encoding, count) = Self.encoded(part.bytes[...], mayEndEarly: !answer.isFinal || !part.isAtEnd)
     let hasConsumedAll = part.isAtEnd && count == part.bytes.count
-    return [
+    var result: JSONObject = [
       "data": .string(data), "offset": .int(Int64(part.offset + count)), "eof": .bool(answer.isFinal && hasConsumedAll),
       "dropped": .int(Int64(part.dropped)), "encoding": .string(encoding),
       "attempt": .int(Int64(answer.attempt)),
     ]
+    if answer.isFinal, hasConsumedAll, part.offset > 0 || MaskCounts.mayApply(to: part.bytes),
+      // A job that was deleted meanwhile must not cost the reader the output.
+      let masked = try? await registry.details(id, of: grant.jobs).history.masked(inAttempt: answer.attempt)
+    {
+      result["masked"] = .int(Int64(isStdout ? masked.stdout : masked.stderr))
+    }
+    return .object(result)
   }
 
   /// Encodes output as text if it is UTF-8, otherwise as base64. `mayEndEarly` says that more output may follow; an

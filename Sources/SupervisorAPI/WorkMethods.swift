@@ -56,6 +56,7 @@ extension SupervisorAPI {
           .working, params, call,
           fields: [
             "secret", "lease", "success", "error", "exit_status", "cause", "next", "cpu_seconds", "peak_memory_bytes",
+            "masked",
           ])
         let lease = try Self.lease(try params.required("lease", "a lease"), params.field("lease"), grant)
         let (outcome, usage) = (try params.workOutcome(), try params.resourceUsage())
@@ -198,7 +199,16 @@ extension Params {
       microseconds = Int((seconds * 1e6).rounded())
     }
     return ResourceUsage(
-      cpuMicroseconds: microseconds, peakMemoryBytes: try optionalInt("peak_memory_bytes", in: 0...(1 << 53)))
+      cpuMicroseconds: microseconds, peakMemoryBytes: try optionalInt("peak_memory_bytes", in: 0...(1 << 53)),
+      masked: try maskCounts())
+  }
+
+  private func maskCounts() throws(JSONRPCError) -> MaskCounts? {
+    guard optional("masked") != nil else { return nil }
+    let counts = try params("masked")
+    try counts.refuseOthers(than: ["stdout", "stderr", "result"])
+    func count(_ name: String) throws(JSONRPCError) -> Int { Int(try counts.int(name, in: 0...(1 << 40), default: 0)) }
+    return MaskCounts(stdout: try count("stdout"), stderr: try count("stderr"), result: try count("result"))
   }
 
   fileprivate func workOutcome() throws(JSONRPCError) -> WorkOutcome {

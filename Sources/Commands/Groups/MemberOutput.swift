@@ -12,6 +12,7 @@ struct MemberOutput: Sendable {
   private var stderr: [UInt8] = []
   private var error: String?
   private var isTruncated = false
+  private var masked: Int64 = 0
   private let isTask: Bool
 
   init(id: String, status: String, isTask: Bool) { (self.id, self.status, self.isTask) = (id, status, isTask) }
@@ -49,9 +50,10 @@ struct MemberOutput: Sendable {
     if error == nil {
       let exact = try await ExactResult.restore(result?["success"]?.stringValue, &output, from: node)
       (stdout, missing) = (exact.bytes, exact.missing)
+      masked = await exact.replacements(after: output, from: node)
     } else if withLogs {
       try await output.readToEnd(from: node)
-      (stdout, missing) = (output.bytes, output.missing)
+      (stdout, missing, masked) = (output.bytes, output.missing, output.log.masked)
     }
     isTruncated = missing > 0
     if isTruncated { problem = .truncated(id, missing: missing) }
@@ -66,6 +68,7 @@ struct MemberOutput: Sendable {
     let output = isTask && error == nil ? stdout + [UInt8(ascii: "\n")] : stdout
     console.write(output, of: JobLogStream(job: id, name: "stdout"))
     console.write(stderr, of: JobLogStream(job: id, name: "stderr"))
+    if masked > 0 { console.notice(maskWarning(job: id, count: masked)) }
     guard let error else { return }
     console.notice(
       CommandFailure.failed("job \(id) failed: \(ForegroundJob.reason(in: error, after: stderr))").rendered)
@@ -80,6 +83,7 @@ struct MemberOutput: Sendable {
       object["success"] = .string(String(decoding: stdout, as: UTF8.self))
       if String(validating: stdout, as: UTF8.self) == nil { object["base64"] = .string(Base64.encode(stdout)) }
       if isTruncated { object["truncated"] = true }
+      if masked > 0 { object["masked"] = .int(masked) }
     }
     return .object(object)
   }

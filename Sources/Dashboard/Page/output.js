@@ -28,6 +28,7 @@ export class Output {
   #subscription;
   #hasEnded = false;
   #dropped = 0;
+  #masked = 0;
   /** The attempt selector, shown if the job has had several. */
   #attempts = h("select", {onchange: () => this.#choose(Number(this.#attempts.value))});
   #attemptChoice = h("label", {hidden: true}, "Attempt ", this.#attempts);
@@ -59,6 +60,7 @@ export class Output {
   #begin(attempt) {
     this.#attempt = attempt;
     this.#dropped = 0;
+    this.#masked = 0;
     this.#streams = new Map(STREAMS.map(name =>
       [name, {offset: 0, decoder: new TextDecoder(), terminal: new Terminal(), line: null, bytes: []}]));
     this.#shown = 0;
@@ -182,7 +184,7 @@ export class Output {
     block.remove();
   }
 
-  /** Asks how much the node did not keep. */
+  /** Asks how much the node did not keep, and how often it replaced a secret. */
   async #countDropped() {
     const attempt = this.#attempt;
     const ends = await Promise.all(STREAMS.map(stream => connection.call("job.logs", {
@@ -190,14 +192,18 @@ export class Output {
     })));
     if (attempt !== this.#attempt) return;
     this.#dropped = ends.reduce((sum, end) => sum + end.dropped, 0);
+    this.#masked = ends.reduce((sum, end) => sum + (end.masked ?? 0), 0);
     this.#tell();
   }
 
   #tell() {
     const isEmpty = STREAMS.every(name => !this.#streams.get(name).offset);
-    this.#state.className = this.#dropped ? "warning" : "none";
-    this.#state.textContent = this.#isFollowing ? "live" : this.#dropped
-      ? `Truncated: ${this.#dropped} bytes dropped (jobs.max_output_bytes)` : isEmpty ? "none" : "";
+    const changes = [
+      this.#dropped && `Truncated: ${this.#dropped} bytes dropped (jobs.max_output_bytes)`,
+      this.#masked && `Secrets replaced by ***: ${this.#masked} (artifacts are not masked)`,
+    ].filter(Boolean).join(". ");
+    this.#state.className = changes ? "warning" : "none";
+    this.#state.textContent = this.#isFollowing ? "live" : changes || (isEmpty ? "none" : "");
   }
 
   async #download(choice, change = bytes => bytes) {

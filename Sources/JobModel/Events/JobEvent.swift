@@ -192,6 +192,9 @@ extension Collection<JobEvent> {
         bytes.append(UInt8(ascii: "\t"))
         if let size = usage.peakMemoryBytes { bytes.append(decimal: Int64(size)) }
         bytes.append(UInt8(ascii: "\n"))
+        if let masked = usage.masked {
+          bytes.append(utf8: "masked\t\(masked.stdout)\t\(masked.stderr)\t\(masked.result)\n")
+        }
       }
       if let time { bytes.append(utf8: time) } else { bytes.append(decimal: event.at.milliseconds) }
       append(field: event.kind.rawValue)
@@ -226,6 +229,12 @@ extension JobEvent {
       if fields.count == 2, fields[0].isExactly("cause") { cause = EndCause(exactly: fields[1]) }
       if fields.count == 3, fields[0].isExactly("usage") {
         usage = ResourceUsage(cpuMicroseconds: Int(fields[1]), peakMemoryBytes: Int(fields[2]))
+      }
+      if fields.count == 4, fields[0].isExactly("masked") {
+        let counts = fields.map { Int($0) ?? 0 }
+        usage = ResourceUsage(
+          cpuMicroseconds: usage?.cpuMicroseconds, peakMemoryBytes: usage?.peakMemoryBytes,
+          masked: MaskCounts(stdout: counts[1], stderr: counts[2], result: counts[3]))
       }
       guard fields.count == 5 || fields.count == 6, let milliseconds = Int64(fields[0]),
         let kind = Kind(exactly: fields[1]),

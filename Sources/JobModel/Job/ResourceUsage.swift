@@ -1,15 +1,19 @@
 import Cluster
 
-/// What one attempt consumed. A worker may report either figure without the other.
+/// What was measured during one attempt. A worker may report any figure without the others.
 package struct ResourceUsage: Hashable, Sendable {
   /// User and system time of all its processes.
   package let cpuMicroseconds: Int?
   /// The peak resident size of its largest process.
   package let peakMemoryBytes: Int?
+  /// Not part of the wire encoding, which is older.
+  package var masked: MaskCounts? { rareMasked.value }
+  private let rareMasked: Rare<MaskCounts>
 
-  /// Fails if neither is known.
-  package init?(cpuMicroseconds: Int?, peakMemoryBytes: Int?) {
-    if cpuMicroseconds == nil, peakMemoryBytes == nil { return nil }
+  /// Fails if nothing is known.
+  package init?(cpuMicroseconds: Int?, peakMemoryBytes: Int?, masked: MaskCounts? = nil) {
+    if cpuMicroseconds == nil, peakMemoryBytes == nil, masked == nil { return nil }
+    rareMasked = Rare(masked)
     self.cpuMicroseconds = cpuMicroseconds
     self.peakMemoryBytes = peakMemoryBytes
   }

@@ -29,7 +29,7 @@ extension AttemptReport: WireValue {
     case .expired, .detached: writer.addInteger(4 as UInt8)
     }
     writer.add(summary)
-    writer.add(usage)
+    writer.add(ResourceUsage(cpuMicroseconds: usage?.cpuMicroseconds, peakMemoryBytes: usage?.peakMemoryBytes))
     writer.add(output.map { OutputPiece(number: 0, output: $0) })
   }
 

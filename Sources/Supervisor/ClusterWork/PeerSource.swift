@@ -42,13 +42,13 @@ struct PeerSource: WorkSource {
     let pieces = report.output == nil ? full.unstored : []
     guard let order = await worker.vacateSlot(of: lease, from: owner, after: report) else {
       try await keep(pieces)
-      _ = try await call { try await $0.reportWork(lease, report, next: nil) }
+      _ = try await call { try await $0.report(report, of: lease, in: view) }
       return
     }
     let requestedAt = ContinuousClock.now
     let next = try? await peers.ask(owner, "job \(lease.job)") { node in
       for piece in pieces { _ = try await node.keep(piece, of: lease) }
-      return try await node.reportWork(lease, report, next: order)
+      return try await node.report(report, of: lease, next: order, in: view)
     }
     await worker.begin(next, of: order, from: owner, requestedAt: requestedAt)
     // The slot is free now, so this takes the other branch.

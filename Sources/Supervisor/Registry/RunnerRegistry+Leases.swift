@@ -95,7 +95,7 @@ extension RunnerRegistry {
       return try await finish(lease, outcome)
     }
     let report = AttemptReport(.finished(outcome), usage: usage)
-    _ = try await askHolder(of: lease) { try await $0.reportWork(lease, report, next: nil) }
+    _ = try await askHolder(of: lease) { [view] in try await $0.report(report, of: lease, in: view) }
   }
 
   /// Like `finish`, but also leases the jobs that are ready. A fetch that fails returns none.

@@ -311,6 +311,15 @@ public distributed actor NodeSupervisor {
       lease, report, fetching: { [clusterWork] in if let next { await clusterWork.offers.take(next) } else { [] } })
   }
 
+  /// Like `reportWork`, for an attempt in whose output secrets were replaced.
+  distributed func reportMaskedWork(_ lease: WorkLease, _ report: AttemptReport, _ masked: MaskCounts, next: WorkOrder?)
+    async throws -> [LeasedJob]
+  {
+    var report = report
+    report.masked = masked
+    return try await reportWork(lease, report, next: next)
+  }
+
   /// Stops a job that this node executes for the caller. Returns whether it has the job.
   distributed func stopWork(_ lease: WorkLease) async -> Bool { await clusterWork.stop(lease) }
 

@@ -150,6 +150,9 @@ enum PeerCalls {
     query("adoptWebhooks(_:)", "webhooks.adopt") { try await $0.adoptWebhooks($1.value()) },
     query("awaitWork(_:known:)", "work.await") { try await $0.awaitWork($1.value(), known: $1.value()) },
     query("takeWork(_:)", "work.take") { try await $0.takeWork($1.value()) },
+    query("reportMaskedWork(_:_:_:next:)", "work.reportMasked") {
+      try await $0.reportMaskedWork($1.value(), $1.value(), $1.value(), next: $1.value())
+    },
     query("reportWork(_:_:next:)", "work.report") { try await $0.reportWork($1.value(), $1.value(), next: $1.value()) },
     query("stopWork(_:)", "work.stop") { try await $0.stopWork($1.value()) },
     command("putChunks(_:for:)", "files.put") { try await $0.putChunks($1.value(), for: $1.value()) },

@@ -1,0 +1,15 @@
+import Cluster
+import Distributed
+import Gossip
+
+extension NodeSupervisor {
+  /// Reports an attempt with its `MaskCounts`, unless this node is too old to take them.
+  nonisolated func report(_ report: AttemptReport, of lease: WorkLease, next: WorkOrder? = nil, in view: ClusterView)
+    async throws -> [LeasedJob]
+  {
+    guard let masked = report.masked, view.ownership.members[id.node]?.supports(.maskCounts) == true else {
+      return try await reportWork(lease, report, next: next)
+    }
+    return try await reportMaskedWork(lease, report, masked, next: next)
+  }
+}
