@@ -10,9 +10,7 @@ struct LeasedFiles: AttemptFiles {
   init(_ lease: WorkLease, client: SupervisorClient) { calls = FileCalls(client, about: "lease", lease.text) }
 
   func inputs() async throws -> [InputGroup] {
-    try await calls.call("work.inputs").elements.map {
-      InputGroup(source: $0["source"]?.stringValue ?? "", files: try [FileEntry](json: $0["files"]))
-    }
+    try await calls.call("work.inputs").elements.map { try InputGroup(json: $0) }
   }
 
   func chunks(_ names: [String], from source: String) async throws -> [[UInt8]] {
@@ -20,7 +18,7 @@ struct LeasedFiles: AttemptFiles {
   }
 
   func limits() async throws -> FileLimits { try await calls.client.fileLimits() }
-  func commit(_ files: [FileEntry]) async throws -> FileCommit { try await calls.commit(files) }
+  func commit(_ tree: FileTree) async throws -> FileCommit { try await calls.commit(tree) }
   func put(_ chunks: [[UInt8]]) async throws { try await calls.put(chunks) }
   func isTransient(_ error: any Error) -> Bool { (error as? ClientError)?.isTransient ?? false }
 }

@@ -18,6 +18,9 @@ extension NodeConnection {
       if !inputs.isEmpty {
         job["inputs"] = .string(
           try await client.upload(inputs: inputs, relativeTo: base, runner: runner, progress: progress))
+        if try await !client.keepsFileMetadata() {
+          console.notice("warning: the inputs lose their times and links until every node runs 0.3.0 or later\n")
+        }
       }
       if let stdin {
         job["stdin"] = .string(

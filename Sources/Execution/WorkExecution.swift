@@ -79,6 +79,7 @@ public actor WorkExecution {
         let process = try launch(attempt, assignment, by: executor, in: workspace, payloadFile, group)
         source.noteLaunch(after: begun.duration(to: .now))
         let staged = try? files?.get()
+        for warning in staged?.warnings ?? [] { await process.warn(warning) }
         report = try await supervise(process, attempt, assignment, stdin: staged?.stdin, by: executor, for: source)
         if mayBeKilledByGuard(attempt, report.end, since: begun) { (report.end, report.summary) = (.expired, nil) }
         await staged?.collect(after: &report, mask: assignment.mask)

@@ -7,6 +7,8 @@ import JobModel
 struct WorkspaceFiles: Sendable {
   /// How long a call is repeated, which covers the restart of a node.
   private static let patience = Duration.seconds(300)
+  /// How many of the entries that were left out a job's error names.
+  private static let namedProblems = 20
 
   private let job: Job
   private let attempt: Attempt
@@ -17,6 +19,8 @@ struct WorkspaceFiles: Sendable {
   private let loop: EventLoop
   /// The job's standard input.
   private(set) var stdin: OpenFile?
+  /// What the job's standard error should say about its inputs.
+  private(set) var warnings: [String] = []
 
   /// Downloads the inputs.
   init(
@@ -27,22 +31,29 @@ struct WorkspaceFiles: Sendable {
     if let reason = executor.refusalOfStdin(of: job) { throw FileError("stdin \(reason)") }
     (self.job, self.attempt, self.service, self.loop, account) = (job, attempt, service, loop, executor.account)
     root = try await loop.blocking { try OpenFile(path, flags: O_RDONLY | O_DIRECTORY | O_NOFOLLOW) }
-    if job.attachments.hasInputs { stdin = try await download() }
+    guard job.attachments.hasInputs else { return }
+    let groups = try await insisting { try await service.inputs() }
+    warnings = groups.compactMap(\.warning)
+    stdin = try await download(groups)
   }
 
-  private func download() async throws -> OpenFile? {
+  private func download(_ groups: [InputGroup]) async throws -> OpenFile? {
     let writer = FileWriter(in: root, owner: account.map { ($0.uid, $0.gid) })
     var stdin: OpenFile?
-    for group in try await insisting({ try await service.inputs() }) {
+    for group in groups {
+      if group.isUnreadable {
+        try await loop.blocking { for file in group.tree.files { try writer.makeUnreadable(file.path) } }
+        continue
+      }
       func fetch(_ names: [String]) async throws -> [[UInt8]] {
         try await insisting { try await service.chunks(names, from: group.source) }
       }
       guard group.source == InputGroup.stdin else {
-        try await writer.write(group.files, on: loop, fetch: fetch)
+        try await writer.write(group.tree, on: loop, fetch: fetch)
         continue
       }
       let file = try await loop.blocking { try root.makeTemporary() }
-      for place in group.files.places {
+      for place in group.tree.files.places {
         for data in try await fetch([place.name]) { try await loop.blocking { try file.append(data[...]) } }
       }
       stdin = file
@@ -79,25 +90,18 @@ struct WorkspaceFiles: Sendable {
     if let process = attempt.process { report.unstored = await process.unstoredPieces }
   }
 
-  /// Returns the paths that do not exist. If a path cannot be collected, uploads the others before it throws.
+  /// Returns the paths that do not exist. If an entry cannot be collected, uploads the others before it throws.
   private func upload() async throws -> [String] {
     let limits = try await insisting { try await service.limits() }
-    let (scan, missing, failures) = try await loop.blocking {
+    let (scan, missing) = try await loop.blocking {
       var scan = FileScan(limits: limits)
       let workspace = FileScan.Root(root, named: "the workspace", owner: account?.uid)
-      var (missing, failures): ([String], [String]) = ([], [])
-      for path in job.attachments.artifacts {
-        let before = scan
-        do throws(FileError) {
-          if try !scan.add(artifact: path, in: workspace) { missing.append(path) }
-        } catch {
-          scan = before
-          failures.append("\(error); left out \"\(path)\"")
-        }
-      }
-      return (scan, missing, failures)
+      let missing = job.attachments.artifacts.filter { !scan.add(artifact: $0, in: workspace) }
+      return (scan, missing)
     }
     _ = try await scan.upload(to: self, on: loop)
+    var failures = Array(scan.problems.prefix(Self.namedProblems))
+    if scan.problems.count > failures.count { failures.append("left out \(scan.problems.count - failures.count) more") }
     guard failures.isEmpty else { throw FileError(failures.joined(separator: "\n")) }
     return missing
   }
@@ -115,8 +119,8 @@ struct WorkspaceFiles: Sendable {
 }
 
 extension WorkspaceFiles: UploadTarget {
-  func commit(_ files: [FileEntry]) async throws -> FileCommit {
-    try await insisting { try await service.commit(files) }
+  func commit(_ tree: FileTree) async throws -> FileCommit {
+    try await insisting { try await service.commit(tree) }
   }
   func put(_ chunks: [[UInt8]]) async throws { try await insisting { try await service.put(chunks) } }
 }

@@ -111,16 +111,6 @@ extension [FileEntry] {
     }
   }
 
-  /// Throws unless each entry is one of these paths, or is inside one.
-  package func check(declared paths: [String]) throws(FileError) {
-    let declared = Set(paths.map { [UInt8]($0.utf8)[...] })
-    for file in self {
-      let path = [UInt8](file.path.utf8) + [0x2F]
-      if path.indices.contains(where: { path[$0] == 0x2F && declared.contains(path[..<$0]) }) { continue }
-      throw FileError("\"\(file.path)\" is not among the job's declared artifacts")
-    }
-  }
-
   /// Throws unless all entries can exist together.
   package func checkDistinct() throws(FileError) {
     // With "/" sorted first, whatever is inside a path directly follows it.

@@ -9,6 +9,8 @@ package struct FileScan: Sendable {
     let name: String
     /// If set, the user who must own every file. Otherwise a hard link could expose what only the node may read.
     let owner: uid_t?
+    /// The locations of the other inputs, to which links may lead too.
+    var neighbours: [String] = []
 
     package init(_ directory: OpenFile, named name: String, owner: uid_t? = nil) {
       (self.directory, self.name, self.owner) = (directory, name, owner)
@@ -17,7 +19,9 @@ package struct FileScan: Sendable {
     /// Checks the file that was found and not its path, so that changing a link meanwhile gains nothing.
     func locate(_ path: String, label: String) throws(FileError) -> OpenFile {
       let file = try OpenFile(path, in: directory, flags: OpenFile.locating, label: label)
-      guard RelativePath.contains(try directory.location(), try file.location()) else {
+      let (home, location) = (try directory.location(), try file.location())
+      guard RelativePath.contains(home, location) || neighbours.contains(where: { RelativePath.contains($0, location) })
+      else {
         throw FileError("\"\(label)\" leaves \(name) through a link")
       }
       if let owner, file.status.st_uid != owner { throw FileError("\"\(label)\" does not belong to the job's user") }
@@ -33,13 +37,24 @@ package struct FileScan: Sendable {
   private var locators: [Locator] = []
   private var identities: [ExactText: [UInt]] = [:]
   private var bytes = 0
+  /// The times and links of all that was found, wherever the links lead.
+  private var found = FileTree([])
+  /// Whether an entry that cannot be sent is left out, instead of ending the scan.
+  private var skipsProblems = false
+  /// Why artifacts were left out.
+  package private(set) var problems: [String] = []
 
   package init(limits: FileLimits) { self.limits = limits }
 
   /// Adds what a user named. A path below `base` keeps its directories, any other only its last name.
-  package mutating func add(input path: String, relativeTo base: String) throws(FileError) {
-    if path.isEmpty { throw FileError("the path of an input is empty") }
-    let full = path.hasPrefix("/") ? path : "\(base)/\(path)"
+  package mutating func add(inputs paths: [String], relativeTo base: String) throws(FileError) {
+    if paths.contains("") { throw FileError("the path of an input is empty") }
+    let fullPaths = paths.map { $0.hasPrefix("/") ? $0 : "\(base)/\($0)" }
+    let locations = fullPaths.compactMap { try? OpenFile($0, flags: OpenFile.locating).location() }
+    for (path, full) in zip(paths, fullPaths) { try add(input: path, at: full, beside: locations) }
+  }
+
+  private mutating func add(input path: String, at full: String, beside neighbours: [String]) throws(FileError) {
     let locate: Locator = { () throws(FileError) in try OpenFile(full, flags: OpenFile.locating, label: path) }
     let file = try locate()
     var target = RelativePath.normalized(path)
@@ -47,8 +62,14 @@ package struct FileScan: Sendable {
       target = RelativePath.components(path).last { !$0.isEmpty && $0 != "." } ?? path
       try RelativePath.check(target)
     }
-    guard file.status.st_mode & S_IFMT == S_IFDIR else { return try add(file.status, as: target, locate) }
-    try walk(".", in: Root(file, named: "the input \"\(path)\""), as: target, ancestors: [])
+    if file.status.st_mode & S_IFMT == S_IFDIR {
+      var root = Root(file, named: "the input \"\(path)\"")
+      root.neighbours = neighbours
+      try walk(".", in: root, as: target, ancestors: [])
+    } else {
+      try add(file.status, as: target, locate)
+    }
+    note(file.status, link: OpenFile.linkText(full), of: target)
   }
 
   /// Adds one file. `-` is standard input, which is first copied to a temporary file, as any other pipe is.
@@ -68,44 +89,106 @@ package struct FileScan: Sendable {
   }
 
   /// Adds a file or directory of a workspace, and returns whether it exists.
-  package mutating func add(artifact path: String, in root: Root) throws(FileError) -> Bool {
+  ///
+  /// What cannot be sent is named in `problems`. A directory that exceeds the limits is left out whole, which leaves room
+  /// for the other artifacts.
+  package mutating func add(artifact path: String, in root: Root) -> Bool {
     var status = stat()
     if fstatat(root.directory.descriptor, path, &status, AT_SYMLINK_NOFOLLOW) != 0, errno == ENOENT || errno == ENOTDIR
     {
       return false
     }
-    try walk(path, in: root, as: path, ancestors: [])
+    skipsProblems = true
+    let before = self
+    do throws(FileError) { try walk(path, in: root, as: path, ancestors: []) } catch {
+      self = before
+      problems.append("\(error); left out \"\(path)\"")
+    }
     return true
   }
 
-  private mutating func walk(_ path: String, in root: Root, as target: String, ancestors: [[UInt]]) throws(FileError) {
-    if !target.isEmpty { try RelativePath.check(target) }
-    let locate: Locator = { () throws(FileError) in try root.locate(path, label: target) }
-    let status = try locate().status
-    guard status.st_mode & S_IFMT == S_IFDIR else { return try add(status, as: target, locate) }
-    let identity = [status.st_dev, status.st_ino]
-    if ancestors.contains(identity) { throw FileError("\"\(target)\" is a link to a directory that contains it") }
-    // Links and repeated paths can lead through far more directories than there are files.
-    if identities.updateValue(identity, forKey: ExactText("\(target)/")) == identity { return }
-    if (identities.count - files.count) / 4 > max(limits.count, 10_000) {
-      throw FileError("the files are in too many directories (jobs.max_files)")
+  /// The entries with their times, and with those links that lead to the same file after the transfer.
+  func tree(of entries: [FileEntry]) -> FileTree {
+    func identity(_ path: String) -> [UInt]? { identities[ExactText(path)] ?? identities[ExactText("\(path)/")] }
+    var tree = FileTree(entries)
+    tree.times = found.times
+    // A link sorts before those inside it.
+    for (path, text) in found.links.sorted(by: { $0.key < $1.key }) where !tree.isInsideLink(path.rawValue) {
+      guard let target = RelativePath.target(ofLink: path.rawValue, text) else { continue }
+      if identity(target) == identity(path.rawValue) { tree.links[path] = text }
     }
-    let names = try names(in: locate())
-    if names.isEmpty, !target.isEmpty { try add(status, as: target, locate) }
-    for name in names {
-      try walk(
-        "\(path)/\(name)", in: root, as: target.isEmpty ? name : "\(target)/\(name)", ancestors: ancestors + [identity])
-    }
+    return tree
   }
 
-  private func names(in directory: OpenFile) throws(FileError) -> [String] {
+  private mutating func note(_ status: stat, link: String?, of target: String) {
+    if target.isEmpty { return }
+    let time = Int128(status.st_mtim.tv_sec) * 1_000_000_000 + Int128(status.st_mtim.tv_nsec)
+    found.times[ExactText(target)] = Int64(clamping: time)
+    if let link { found.links[ExactText(target)] = link }
+  }
+
+  /// Returns whether the entry is in the list afterwards.
+  @discardableResult
+  private mutating func walk(_ path: String, in root: Root, as target: String, ancestors: [[UInt]]) throws(FileError)
+    -> Bool
+  {
+    let locate: Locator = { () throws(FileError) in try root.locate(path, label: target) }
+    let status: stat
+    do throws(FileError) {
+      if !target.isEmpty { try RelativePath.check(target) }
+      status = try inspect(locate(), ancestors: ancestors)
+    } catch {
+      try leaveOut(target, because: error)
+      return false
+    }
+    note(status, link: OpenFile.linkText(path, in: root.directory), of: target)
+    var hasChildren = false
+    if status.st_mode & S_IFMT == S_IFDIR {
+      let identity = [status.st_dev, status.st_ino]
+      // Links and repeated paths can lead through far more directories than there are files.
+      if identities.updateValue(identity, forKey: ExactText("\(target)/")) == identity { return true }
+      if (identities.count - files.count) / 4 > max(limits.count, 10_000) {
+        throw FileError("the files are in too many directories (jobs.max_files)")
+      }
+      for name in try names(in: locate()) {
+        let child = target.isEmpty ? name : "\(target)/\(name)"
+        if try walk("\(path)/\(name)", in: root, as: child, ancestors: ancestors + [identity]) { hasChildren = true }
+      }
+    }
+    if !hasChildren, !target.isEmpty { try add(status, as: target, locate) }
+    return true
+  }
+
+  /// Throws if this entry cannot be sent, whatever the others are.
+  private func inspect(_ file: OpenFile, ancestors: [[UInt]]) throws(FileError) -> stat {
+    defer { withExtendedLifetime(file) {} }
+    let status = file.status
+    if ancestors.contains([status.st_dev, status.st_ino]) {
+      throw FileError("\"\(file.label)\" is a link to a directory that contains it")
+    }
+    if try entry(status, as: file.label).size > 0 || status.st_mode & S_IFMT == S_IFDIR {
+      _ = try OpenFile(file.handle, flags: O_RDONLY, label: file.label)
+    }
+    return status
+  }
+
+  private mutating func leaveOut(_ target: String, because error: FileError) throws(FileError) {
+    guard skipsProblems else { throw error }
+    problems.append("\(error); left out \"\(target)\"")
+    try limits.check(bytes: 0, count: problems.count)
+  }
+
+  private mutating func names(in directory: OpenFile) throws(FileError) -> [String] {
     guard let stream = opendir(directory.handle) else { throw .system("list", directory.label) }
     defer { closedir(stream) }
     var names: [String] = []
     while let entry = readdir(stream) {
-      let start = UnsafeRawPointer(entry) + MemoryLayout<dirent>.offset(of: \.d_name)!
-      guard let name = String(validatingCString: start.assumingMemoryBound(to: CChar.self)) else {
-        throw FileError("a file name in \"\(directory.label)\" is not UTF-8")
+      let start = (UnsafeRawPointer(entry) + MemoryLayout<dirent>.offset(of: \.d_name)!).assumingMemoryBound(
+        to: CChar.self)
+      guard let name = String(validatingCString: start) else {
+        let error = FileError("a file name in \"\(directory.label)\" is not UTF-8")
+        try leaveOut("\(directory.label)/\(String(cString: start))", because: error)
+        continue
       }
       if name != ".", name != ".." { names.append(name) }
       try limits.check(bytes: 0, count: names.count)
@@ -113,20 +196,24 @@ package struct FileScan: Sendable {
     return names
   }
 
+  private func entry(_ status: stat, as target: String) throws(FileError) -> FileEntry {
+    switch status.st_mode & S_IFMT {
+    case S_IFDIR: return FileEntry(path: target, kind: .directory)
+    case S_IFREG:
+      try limits.check(bytes: status.st_size, count: 1)
+      return FileEntry(path: target, kind: status.st_mode & S_IXUSR == 0 ? .file : .executable, size: status.st_size)
+    default: throw FileError("\"\(target)\" is neither a regular file nor a directory")
+    }
+  }
+
   private mutating func add(_ status: stat, as target: String, _ locate: @escaping Locator) throws(FileError) {
     try RelativePath.check(target)
     let identity = [status.st_dev, status.st_ino]
     if identities.updateValue(identity, forKey: ExactText(target)) == identity { return }
-    switch status.st_mode & S_IFMT {
-    case S_IFDIR: files.append(FileEntry(path: target, kind: .directory))
-    case S_IFREG:
-      try limits.check(bytes: status.st_size, count: 1)
-      files.append(
-        FileEntry(path: target, kind: status.st_mode & S_IXUSR == 0 ? .file : .executable, size: status.st_size))
-      bytes += status.st_size
-    default: throw FileError("\"\(target)\" is neither a regular file nor a directory")
-    }
+    let file = try entry(status, as: target)
+    files.append(file)
     locators.append(locate)
+    bytes += file.size
     try limits.check(bytes: bytes, count: files.count)
   }
 

@@ -3,7 +3,7 @@ import EventLoop
 /// Where files are uploaded to. Both calls may be repeated.
 package protocol UploadTarget: Sendable {
   /// Stores a list of files, unless some of their chunks are missing.
-  func commit(_ files: [FileEntry]) async throws -> FileCommit
+  func commit(_ tree: FileTree) async throws -> FileCommit
   func put(_ chunks: [[UInt8]]) async throws
 }
 
@@ -32,8 +32,9 @@ extension FileScan {
       let names = try await loop.blocking { try batch.map { Chunk.name(of: try read($0)) } }
       for (place, name) in zip(batch, names) { entries[place.file].chunks[place.offset / Chunk.bytes] = name }
     }
+    let tree = tree(of: entries)
     for _ in 0..<Self.maximumRounds {
-      switch try await target.commit(entries) {
+      switch try await target.commit(tree) {
       case .stored(let id): return id
       case .missing(let names):
         let places = entries.places.once(names)

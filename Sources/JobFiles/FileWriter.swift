@@ -1,4 +1,5 @@
 import EventLoop
+import ExactText
 import Glibc
 
 /// Writes files below a directory. It follows no link, and a file gets its name only when it is complete.
@@ -8,6 +9,8 @@ package final class FileWriter: @unchecked Sendable {
   private let overwrites: Bool
   private let owner: (uid: uid_t, gid: gid_t)?
   private var partial: (file: OpenFile, parent: OpenFile, name: String, isLinked: Bool)?
+  /// The times of the tree that is being written.
+  private var times: [ExactText: Int64] = [:]
 
   package init(in root: OpenFile, overwrites: Bool = false, owner: (uid: uid_t, gid: gid_t)? = nil) {
     (self.root, self.overwrites, self.owner) = (root, overwrites, owner)
@@ -18,10 +21,13 @@ package final class FileWriter: @unchecked Sendable {
   /// Writes nothing if something is in the way of any file. A file that already has the right content is not in the way.
   /// - Parameter fetch: returns the contents of chunks.
   package func write(
-    _ all: [FileEntry], on loop: EventLoop, progress: FileProgress = { _, _ in },
+    _ tree: FileTree, on loop: EventLoop, progress: FileProgress = { _, _ in },
     fetch: ([String]) async throws -> [[UInt8]]
   ) async throws {
-    let files = try await loop.blocking { [self] in
+    times = tree.times
+    let (files, links, directories) = try await loop.blocking { [self] in
+      let (all, links) = try plan(tree)
+      let directories = newDirectories(in: tree)
       let files = overwrites ? all : all.filter { (try? isPresent($0)) != true }
       for file in files { try checkWay(of: file) }
       for file in files where file.size == 0 {
@@ -31,7 +37,7 @@ package final class FileWriter: @unchecked Sendable {
           try append([], to: file, at: 0)
         }
       }
-      return files
+      return (files, links, directories)
     }
     let total = files.totalBytes
     var done = 0
@@ -45,6 +51,63 @@ package final class FileWriter: @unchecked Sendable {
       }
       done += batch.reduce(0) { $0 + $1.size }
       progress(done, total)
+    }
+    if links.isEmpty, directories.isEmpty { return }
+    try await loop.blocking { [self] in
+      for (path, text) in links { try makeLink(FileEntry(path: path.rawValue), text) }
+      // Last, since each new entry changes the time of its directory.
+      for (path, time) in directories {
+        try directory(of: FileEntry(path: path.rawValue, kind: .directory), creates: false)?
+          .setModificationTime(nanoseconds: time)
+      }
+    }
+  }
+
+  /// Creates something that patterns such as `*/stdout` match but that not even root can open: a socket without a
+  /// server, or else a directory. It blocks.
+  package func makeUnreadable(_ path: String) throws(FileError) {
+    let entry = FileEntry(path: path)
+    try checkWay(of: entry)
+    let (parent, name) = (try directory(of: entry, creates: true)!, RelativePath.components(path).last!)
+    defer { withExtendedLifetime(parent) {} }
+    guard mknodat(parent.descriptor, name, S_IFSOCK, 0) == 0 || mkdirat(parent.descriptor, name, 0o777) == 0 else {
+      throw .system("create", path)
+    }
+  }
+
+  /// Returns the entries to write and the links to create. A copy from an earlier download stays a copy.
+  private func plan(_ given: FileTree) throws(FileError) -> (files: [FileEntry], links: [ExactText: String]) {
+    var (tree, missing) = (given, given.links)
+    for (path, text) in given.links {
+      let (entry, name) = (FileEntry(path: path.rawValue), RelativePath.components(path.rawValue).last!)
+      try RelativePath.check(entry.path)
+      guard let parent = try directory(of: entry, creates: false) else { continue }
+      let type = Self.type(of: name, in: parent)
+      if type == S_IFDIR || type == S_IFREG && !overwrites {
+        (tree.links[path], missing[path]) = (nil, nil)
+      } else if OpenFile.linkText(name, in: parent)?.isExactly(text) == true {
+        missing[path] = nil
+      } else {
+        try checkWay(of: entry)
+      }
+    }
+    return (tree.originals, missing)
+  }
+
+  /// The times of the directories that do not exist yet. The others are not this tree's to change.
+  private func newDirectories(in tree: FileTree) -> [ExactText: Int64] {
+    var times = tree.times.filter { tree.links[$0.key] == nil && !tree.isInsideLink($0.key.rawValue) }
+    for file in tree.files where file.kind != .directory { times[ExactText(file.path)] = nil }
+    return times.filter { Self.type(of: $0.key.rawValue, in: root) == nil }
+  }
+
+  private func makeLink(_ entry: FileEntry, _ text: String) throws(FileError) {
+    let (parent, name) = (try directory(of: entry, creates: true)!, RelativePath.components(entry.path).last!)
+    defer { withExtendedLifetime(parent) {} }
+    if overwrites { unlinkat(parent.descriptor, name, 0) }
+    guard symlinkat(text, parent.descriptor, name) == 0 else { throw .system("create the link", entry.path) }
+    if let owner, fchownat(parent.descriptor, name, owner.uid, owner.gid, AT_SYMLINK_NOFOLLOW) != 0 {
+      throw .system("change the owner of", entry.path)
     }
   }
 
@@ -82,14 +145,17 @@ package final class FileWriter: @unchecked Sendable {
     var current = root
     for name in RelativePath.components(file.path).dropLast(file.kind == .directory ? 0 : 1) {
       let type = Self.type(of: name, in: current)
-      if type == S_IFLNK { throw FileError("\"\(file.path)\" would be written through the link \"\(name)\"") }
       if type == nil {
         guard creates else { return nil }
         guard mkdirat(current.descriptor, name, 0o777) == 0 || errno == EEXIST else {
           throw .system("create", file.path)
         }
       }
-      current = try OpenFile(name, in: current, flags: O_RDONLY | O_DIRECTORY | O_NOFOLLOW, label: file.path)
+      do throws(FileError) {
+        current = try OpenFile(name, in: current, flags: O_RDONLY | O_DIRECTORY | O_NOFOLLOW, label: file.path)
+      } catch {
+        throw type == S_IFLNK ? FileError("\"\(file.path)\" would be written through the link \"\(name)\"") : error
+      }
       if type == nil { try assignOwner(current) }
     }
     return current
@@ -122,6 +188,7 @@ package final class FileWriter: @unchecked Sendable {
     guard isLinked || linkat(AT_FDCWD, file.handle, parent.descriptor, temporary, AT_SYMLINK_FOLLOW) == 0 else {
       throw .system("create", entry.path)
     }
+    if let time = times[ExactText(entry.path)] { try file.setModificationTime(nanoseconds: time) }
     try assignOwner(file)
     let (name, directory) = (RelativePath.components(entry.path).last!, parent.descriptor)
     // A link never replaces a file, but not every file system has links.

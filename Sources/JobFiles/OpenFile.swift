@@ -63,6 +63,24 @@ package final class OpenFile: Sendable {
     return String(decoding: buffer[..<count].map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
   }
 
+  /// The text of the symbolic link at `path`, if there is one and it is UTF-8.
+  static func linkText(_ path: String, in directory: OpenFile? = nil) -> String? {
+    var buffer = [CChar](repeating: 0, count: Int(PATH_MAX))
+    let count = readlinkat(directory?.descriptor ?? AT_FDCWD, path, &buffer, buffer.count)
+    return count > 0 ? String(validating: buffer[..<count].map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self) : nil
+  }
+
+  /// Does nothing on a file system that lets no user set times, as some network shares do.
+  func setModificationTime(nanoseconds: Int64) throws(FileError) {
+    var (seconds, rest) = Int(nanoseconds).quotientAndRemainder(dividingBy: 1_000_000_000)
+    if rest < 0 { (seconds, rest) = (seconds - 1, rest + 1_000_000_000) }
+    // `UTIME_OMIT`, which Glibc does not export, keeps the access time.
+    let times = [timespec(tv_sec: 0, tv_nsec: (1 << 30) - 2), timespec(tv_sec: seconds, tv_nsec: rest)]
+    guard futimens(descriptor, times) == 0 || errno == EPERM || errno == EOPNOTSUPP else {
+      throw .system("set the time of", label)
+    }
+  }
+
   /// Returns fewer than `count` bytes only at the end of the file.
   package func read(_ count: Int, at offset: Int) throws(FileError) -> [UInt8] {
     var (bytes, filled) = ([UInt8](repeating: 0, count: count), 0)

@@ -27,6 +27,28 @@ package enum RelativePath {
     }
   }
 
+  /// The path itself, then each directory above it.
+  static func lineage(_ path: String) -> some Sequence<ExactText> {
+    sequence(first: ExactText(path)) { path in
+      let bytes = path.rawValue.utf8
+      return bytes.lastIndex(of: slash).map { ExactText(String(decoding: bytes[..<$0], as: UTF8.self)) }
+    }
+  }
+
+  /// The path that a link with this text leads to; `nil` if it might leave the tree, or leads back to the link.
+  ///
+  /// A `..` is accepted only at the start, because after the name of another link it could lead anywhere.
+  static func target(ofLink path: String, _ text: String) -> String? {
+    guard !text.isEmpty, text.utf8.first != slash, text.utf8.count <= maximumBytes else { return nil }
+    let (parents, steps) = (components(path).dropLast(), components(text).filter { !$0.isEmpty && $0 != "." })
+    let levels = steps.prefix { $0 == ".." }.count
+    let target = (Array(parents.dropLast(levels)) + steps.dropFirst(levels)).joined(separator: "/")
+    guard levels <= parents.count, (try? check(target)) != nil, !contains(target, path), !contains(path, target) else {
+      return nil
+    }
+    return target
+  }
+
   /// Whether `path` is `parent` or is inside it.
   package static func contains(_ parent: String, _ path: String) -> Bool {
     path.utf8.starts(with: parent.utf8) && path.utf8.dropFirst(parent.utf8.count).first ?? slash == slash

@@ -13,8 +13,12 @@ enum ExportedFiles: Sendable {
   var json: JSON {
     switch self {
     case .chunks(let chunks, let runner):
-      ["runner": .string(runner.rawValue), "chunks": JSON(strings: chunks.map { Base64.encode($0) })]
-    case .set(let set): ["runner": .string(set.runner.rawValue), "set": set.files.json]
+      return ["runner": .string(runner.rawValue), "chunks": JSON(strings: chunks.map { Base64.encode($0) })]
+    case .set(let set):
+      var object: JSONObject = ["runner": .string(set.runner.rawValue)]
+      // An older program must refuse a set with metadata, since it would store it under another id.
+      object["set"] = set.tree.hasMetadata ? JSON.object(set.tree.fields) : set.files.json
+      return .object(object)
     }
   }
 
@@ -25,9 +29,10 @@ enum ExportedFiles: Sendable {
         try texts.map { text throws(ExportLineError) in try fields.require("chunks", Base64.decode(text)) }, of: runner)
       return
     }
-    guard let files = try? [FileEntry](json: fields.object["set"]), files.flatMap(\.chunks).allSatisfy(Chunk.isName)
+    guard let set = fields.object["set"], let tree = try? FileTree(json: set.arrayValue == nil ? set : ["files": set]),
+      tree.files.flatMap(\.chunks).allSatisfy(Chunk.isName)
     else { throw fields.invalid("set") }
-    self = .set(FileSet(files, of: runner))
+    self = .set(FileSet(tree, of: runner))
   }
 
   func write(to store: any FileStore) async throws(JobStoreError) {

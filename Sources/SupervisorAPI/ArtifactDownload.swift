@@ -28,7 +28,7 @@ extension SupervisorAPI {
       throw .invalidField("the query", "needs job and path")
     }
     let job = try await endedJob(Params(["job_id": .string(id)], path: "query"), call, fields: [])
-    let files = try await mapFileErrors { try await registry.files.artifacts(of: job) }
+    let files = try await mapFileErrors { try await registry.files.artifacts(of: job).files }
     guard let file = files.first(where: { $0.kind != .directory && $0.path.isExactly(path) }) else {
       throw .notFound("artifact", path)
     }

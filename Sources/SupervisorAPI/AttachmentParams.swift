@@ -59,7 +59,7 @@ extension Params {
 
   private func fileSet(_ name: String) throws(JSONRPCError) -> String? {
     guard let id = try optionalString(name) else { return nil }
-    guard Chunk.isName(id) else { throw invalid(name, expected: "an id returned by files.commit") }
+    guard FileSet.isID(id) else { throw invalid(name, expected: "an id returned by files.commit") }
     return id
   }
 

@@ -13,11 +13,11 @@ extension SupervisorAPI {
         let limits = registry.files.limits
         return [
           "features": JSON(strings: await registry.features.names), "max_file_bytes": .int(Int64(limits.bytes)),
-          "max_files": .int(Int64(limits.count)),
+          "max_files": .int(Int64(limits.count)), "file_metadata": .bool(registry.files.keepsMetadata),
         ]
       },
       "files.put": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let target = try await uploadTarget(params, call, field: "chunks")
+        let target = try await uploadTarget(params, call, fields: ["chunks"])
         let expected = "at most \(Chunk.maximumCount) chunks in base64, of at most \(Chunk.bytes) bytes together"
         let chunks = try params.list("chunks", count: 1...Chunk.maximumCount, expected: expected) {
           $0.stringValue.flatMap(Base64.decode)
@@ -29,9 +29,16 @@ extension SupervisorAPI {
         return .null
       },
       "files.commit": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let target = try await uploadTarget(params, call, field: "files")
+        let target = try await uploadTarget(params, call, fields: ["files", "metadata"])
         let files = try params.checking("files") { () throws(FileError) in try entries(params.optional("files")) }
-        switch try await mapFileErrors({ try await target.commit(files) }) {
+        let tree = try params.checking("metadata") { () throws(FileError) in
+          try FileTree(files, metadata: params.optional("metadata"))
+        }
+        // Artifacts must not raise the protocol floor, since a schedule produces them unasked.
+        if tree.hasMetadata, params.optional("lease") == nil {
+          try await mapFileErrors { try await registry.require(.fileMetadata) }
+        }
+        switch try await mapFileErrors({ try await target.commit(tree) }) {
         case .stored(let id): return ["id": .string(id), "missing": []]
         case .missing(let names): return ["id": .null, "missing": JSON(strings: names)]
         }
@@ -45,13 +52,14 @@ extension SupervisorAPI {
       "job.artifacts": Method(parameters: ["params"], shorthandField: "job_id") {
         (params, call) async throws(JSONRPCError) in
         let job = try await endedJob(params, call, fields: [])
-        let files = try await mapFileErrors { try await registry.files.artifacts(of: job) }
-        return ["declared": JSON(strings: job.attachments.artifacts), "files": files.json]
+        var listing = try await mapFileErrors { try await registry.files.artifacts(of: job).fields }
+        listing["declared"] = JSON(strings: job.attachments.artifacts)
+        return .object(listing)
       },
       "work.inputs": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let attempt = try attempt(params, call, fields: [])
         let groups = try await mapFileErrors { try await attempt.inputs() }
-        return .array(groups.map { ["source": .string($0.source), "files": $0.files.json] })
+        return .array(groups.map(\.json))
       },
     ]
   }
@@ -97,11 +105,11 @@ extension SupervisorAPI {
     return try await mapFileErrors { try await attempt.chunks(names, from: source) }
   }
 
-  private func uploadTarget(_ params: Params, _ call: APICall, field: String) async throws(JSONRPCError)
+  private func uploadTarget(_ params: Params, _ call: APICall, fields: [String]) async throws(JSONRPCError)
     -> any UploadTarget
   {
-    if params.optional("lease") != nil { return try attempt(params, call, fields: [field]) }
-    let grant = try authenticator.require([.user], params, call, fields: ["secret", "runner", field])
+    if params.optional("lease") != nil { return try attempt(params, call, fields: fields) }
+    let grant = try authenticator.require([.user], params, call, fields: ["secret", "runner"] + fields)
     let runner: RunnerName = try params.name("runner")
     try grant.require(runner)
     try await mapFileErrors { try await registry.require(.files) }

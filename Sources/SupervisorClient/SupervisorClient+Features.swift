@@ -29,6 +29,14 @@ extension SupervisorClient {
     return limits
   }
 
+  /// Whether the cluster keeps the times and links of files. Only a yes is remembered, since it may be upgraded.
+  package func keepsFileMetadata() async throws(ClientError) -> Bool {
+    if support["file_metadata"] != .bool(true) {
+      support = try await plainAnswer(to: "node.features", .object([:]), timeout: nil).result
+    }
+    return support["file_metadata"] == .bool(true)
+  }
+
   private func require(_ feature: String, for field: String, secret: JSON?) async throws(ClientError) -> JSON {
     func isSupported() -> Bool { support["features"]?.strings?.contains(feature) ?? false }
     if isSupported() { return support }

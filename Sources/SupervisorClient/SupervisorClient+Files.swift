@@ -9,10 +9,11 @@ extension SupervisorClient {
   /// Uploads files and directories, and returns the value for the field `inputs` of the runner's jobs.
   ///
   /// A relative path without `..` keeps its directories in the workspace; any other is placed under its last name.
+  /// Modification times, and relative links among the files, are kept if every node runs 0.3.0 or later.
   public func upload(
     inputs paths: [String], relativeTo base: String = ".", runner: String, progress: FileProgress = { _, _ in }
   ) async throws -> String {
-    try await upload(for: runner, progress) { for path in paths { try $0.add(input: path, relativeTo: base) } }
+    try await upload(for: runner, progress) { try $0.add(inputs: paths, relativeTo: base) }
   }
 
   /// Uploads a file, or standard input for `-`, and returns the value for the field `stdin` of the runner's jobs.
@@ -33,17 +34,17 @@ extension SupervisorClient {
   ) async throws -> [String] {
     let calls = FileCalls(self, about: "job_id", job)
     let listing = try await calls.call("job.artifacts")
-    var files = try [FileEntry](json: listing["files"])
-    try files.check(declared: declared?.map(RelativePath.normalized) ?? listing["declared"]?.strings ?? [])
-    if files.isEmpty { return [] }
-    if let name { for index in files.indices { files[index].path = "\(name)/\(files[index].path)" } }
+    var tree = try FileTree(json: listing)
+    try tree.check(declared: declared?.map(RelativePath.normalized) ?? listing["declared"]?.strings ?? [])
+    if tree.files.isEmpty { return [] }
+    if let name { tree = tree.moved(into: name) }
     let root = try await loop.blocking { try OpenFile.makingDirectory(directory) }
-    try await FileWriter(in: root, overwrites: overwrite).write(files, on: loop, progress: progress) { names in
+    try await FileWriter(in: root, overwrites: overwrite).write(tree, on: loop, progress: progress) { names in
       let chunks = try await calls.chunks(["chunks": JSON(strings: names)])
       guard chunks.map(Chunk.name) == names else { throw FileError("an artifact does not match its checksum") }
       return chunks
     }
-    return files.map(\.path)
+    return tree.files.map(\.path)
   }
 
   private func upload(
@@ -71,8 +72,10 @@ package struct FileCalls: UploadTarget {
     subject = (field, .string(name))
   }
 
-  package func commit(_ files: [FileEntry]) async throws -> FileCommit {
-    let result = try await call("files.commit", ["files": files.json])
+  package func commit(_ tree: FileTree) async throws -> FileCommit {
+    var tree = tree
+    if tree.hasMetadata, try await !client.keepsFileMetadata() { tree = FileTree(tree.files) }
+    let result = try await call("files.commit", tree.fields)
     return result["id"]?.stringValue.map { .stored(id: $0) } ?? .missing(result["missing"]?.strings ?? [])
   }
 

@@ -99,11 +99,15 @@ extension JobOptions {
     if let attachments { self.attachments = attachments }
   }
 
-  /// The options without what describes the call: its trace, and the runners of its key.
+  /// The options without what describes the call: its trace, the runners of its key, and the times of its files.
   var identifying: JobOptions {
     var options = self
     options.trace = nil
-    if rareAttachments.value?.inputRunners != nil { options.attachments.inputRunners = nil }
+    if var given = rareAttachments.value {
+      given.inputRunners = nil
+      (given.stdin, given.inputs) = (given.stdin.map(FileSet.contentID), given.inputs.map(FileSet.contentID))
+      options.attachments = given
+    }
     return options
   }
 }

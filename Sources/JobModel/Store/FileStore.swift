@@ -5,26 +5,45 @@ import JobFiles
 
 /// An immutable list of files, which any number of one runner's jobs may use.
 package struct FileSet: Sendable {
-  /// A hash of the runner and the files.
+  /// A hash of the runner and the files. If they have metadata, a dot and a hash of that follow.
   package let id: String
   package let runner: RunnerName
-  package let files: [FileEntry]
-  /// `files` as JSON.
+  package let tree: FileTree
+  /// The files as a JSON array or, with metadata, `FileTree.fields`.
   package let encoded: [UInt8]
 
-  package init(_ files: [FileEntry], of runner: RunnerName) {
-    let sorted = files.sorted { $0.path.precedesExactly($1.path) }
-    self.init(sorted, encoded: sorted.json.serialized(), runner)
+  package var files: [FileEntry] { tree.files }
+
+  package init(_ files: [FileEntry], of runner: RunnerName) { self.init(FileTree(files), of: runner) }
+
+  package init(_ tree: FileTree, of runner: RunnerName) {
+    var tree = tree
+    tree.files.sort { $0.path.precedesExactly($1.path) }
+    self.init(tree, encoded: (tree.hasMetadata ? JSON.object(tree.fields) : tree.files.json).serialized(), runner)
   }
 
   package init?(encoded: [UInt8], of runner: RunnerName) {
-    guard let files = try? JSON.parse(encoded).arrayValue?.map({ try FileEntry(json: $0) }) else { return nil }
-    self.init(files, encoded: encoded, runner)
+    guard let json = try? JSON.parse(encoded),
+      let files = try? (json["files"] ?? json).arrayValue?.map({ try FileEntry(json: $0) }),
+      let tree = try? FileTree(files, metadata: json["metadata"])
+    else { return nil }
+    self.init(tree, encoded: encoded, runner)
   }
 
-  private init(_ files: [FileEntry], encoded: [UInt8], _ runner: RunnerName) {
-    (self.files, self.encoded, self.runner) = (files, encoded, runner)
-    id = Chunk.name(of: runner.wireBytes + encoded)
+  private init(_ tree: FileTree, encoded: [UInt8], _ runner: RunnerName) {
+    (self.tree, self.encoded, self.runner) = (tree, encoded, runner)
+    let whole = Chunk.name(of: runner.wireBytes + encoded)
+    id = tree.hasMetadata ? "\(Chunk.name(of: runner.wireBytes + tree.files.json.serialized())).\(whole)" : whole
+  }
+
+  package static func isID(_ text: String) -> Bool {
+    text.utf8.split(separator: UInt8(ascii: "."), maxSplits: 1, omittingEmptySubsequences: false)
+      .allSatisfy { Chunk.isName(String(decoding: $0, as: UTF8.self)) }
+  }
+
+  /// The id that a set would have without its metadata, by which jobs are compared.
+  package static func contentID(_ id: String) -> String {
+    String(decoding: id.utf8.prefix { $0 != UInt8(ascii: ".") }, as: UTF8.self)
   }
 }
 

@@ -1,4 +1,5 @@
 import Cluster
+import Gossip
 import JobFiles
 
 /// Routes calls about files to the store that has them.
@@ -13,6 +14,9 @@ package final class ClusterFiles: Sendable {
 
   // MARK: Uploads
 
+  /// Whether every member can read a set with times and links.
+  package var keepsMetadata: Bool { router.view.ownership.members.values.allSatisfy { $0.supports(.fileMetadata) } }
+
   /// Where the inputs of a runner's jobs go.
   package func uploads(for runner: RunnerName) -> any UploadTarget { Uploads(files: self, runner: runner) }
 
@@ -24,8 +28,8 @@ package final class ClusterFiles: Sendable {
       try await files.askStore(of: runner) { try await $0.putChunks(chunks.map { WireBytes($0) }, for: runner) }
     }
 
-    func commit(_ entries: [FileEntry]) async throws -> FileCommit {
-      let set = FileSet(entries, of: runner)
+    func commit(_ tree: FileTree) async throws -> FileCommit {
+      let set = FileSet(tree, of: runner)
       let missing = try await files.askStore(of: runner) { try await $0.commitFiles(set) }
       return missing.isEmpty ? .stored(id: set.id) : .missing(missing)
     }
@@ -73,9 +77,9 @@ package final class ClusterFiles: Sendable {
     return state
   }
 
-  package func artifacts(of job: JobFileState) async throws(SupervisorError) -> [FileEntry] {
-    guard let id = job.artifacts else { return [] }
-    return try await entries(ofSet: id, job)
+  package func artifacts(of job: JobFileState) async throws(SupervisorError) -> FileTree {
+    guard let id = job.artifacts else { return FileTree([]) }
+    return try await tree(ofSet: id, job)
   }
 
   package func artifactChunks(_ names: [String], of job: JobFileState) async throws(SupervisorError) -> [[UInt8]] {
@@ -89,11 +93,11 @@ package final class ClusterFiles: Sendable {
     return try await router.ask(router.node, "job \(id)") { try await $0.fileState(id, of: scope) }
   }
 
-  func entries(ofSet id: String, _ job: JobFileState) async throws(SupervisorError) -> [FileEntry] {
-    if let set = try await router.ask(job.node, "files", { try await $0.fileSet(id) }) { return set.files }
+  func tree(ofSet id: String, _ job: JobFileState) async throws(SupervisorError) -> FileTree {
+    if let set = try await router.ask(job.node, "files", { try await $0.fileSet(id) }) { return set.tree }
     let set = try await router.ask(job.node, within: nil, "files") { try await $0.gatherFiles(id, of: job.runner) }
     guard let set else { throw .files("the job's files are no longer stored") }
-    return set.files
+    return set.tree
   }
 
   func chunks(_ names: [String], ofSet id: String?, _ job: JobFileState) async throws(SupervisorError) -> [[UInt8]] {

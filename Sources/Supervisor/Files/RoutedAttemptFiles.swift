@@ -18,27 +18,55 @@ struct RoutedAttemptFiles: AttemptFiles {
     let own = try await running()
     var groups: [InputGroup] = []
     var (bytes, count) = (0, 0)
-    func add(_ source: String, _ entries: [FileEntry]) throws {
-      groups.append(InputGroup(source: source, files: entries))
-      (bytes, count) = (bytes + entries.totalBytes, count + entries.count)
+    func add(_ group: InputGroup) throws {
+      groups.append(group)
+      (bytes, count) = (bytes + group.tree.files.totalBytes, count + group.tree.files.count)
       try files.limits.check(bytes: bytes, count: count)
     }
-    if let id = own.attachments.stdin { try add(InputGroup.stdin, await files.entries(ofSet: id, own)) }
-    if let id = own.attachments.inputs { try add("inputs", await files.entries(ofSet: id, own)) }
-    for name in own.attachments.inputFrom.keys.sorted() {
-      let (id, source) = try await source(name, of: own)
-      let outputSize = try await stdout(of: id, source, from: .max / 2, limit: 1).offset
-      for case (let path, let size?) in [("\(name)/stdout", outputSize), ("\(name)/result", source.returnedBytes)] {
-        let chunks = stride(from: 0, to: size, by: Chunk.bytes).map { "\(source.attempt):\($0)" }
-        try add(path, [FileEntry(path: path, size: size, chunks: chunks)])
-      }
-      var artifacts = try await files.artifacts(of: source)
-      for index in artifacts.indices { artifacts[index].path = "\(name)/artifacts/\(artifacts[index].path)" }
-      try add(
-        "\(name)/artifacts", artifacts.isEmpty ? [FileEntry(path: "\(name)/artifacts", kind: .directory)] : artifacts)
+    for case (let source, let id?) in [(InputGroup.stdin, own.attachments.stdin), ("inputs", own.attachments.inputs)] {
+      try add(InputGroup(source: source, tree: await files.tree(ofSet: id, own)))
     }
-    try groups.filter { $0.source != InputGroup.stdin }.flatMap(\.files).checkDistinct()
+    for name in own.attachments.inputFrom.keys.sorted() {
+      for group in try await results(name, of: own) { try add(group) }
+    }
+    try groups.filter { $0.source != InputGroup.stdin }.flatMap(\.tree.files).checkDistinct()
     return groups
+  }
+
+  /// What one entry of `input_from` provides.
+  private func results(_ name: ExactText, of own: JobFileState) async throws -> [InputGroup] {
+    let (id, source) = try await source(name, of: own)
+    let output = try await stdout(of: id, source, from: .max / 2, limit: 1)
+    let artifacts = try await files.artifacts(of: source)
+    var masked: MaskCounts?
+    if !source.attachments.secretEnvironment.isEmpty {
+      masked = try await files.routing.details(id, of: .all).history.masked(inAttempt: source.attempt)
+    }
+    func file(_ path: String, size: Int, masked: Int) -> InputGroup {
+      let chunks = stride(from: 0, to: size, by: Chunk.bytes).map { "\(source.attempt):\($0)" }
+      return InputGroup(
+        source: path, tree: FileTree([FileEntry(path: path, size: size, chunks: chunks)]),
+        warning: masked > 0 ? MaskCounts.warning(about: path, count: masked) : nil)
+    }
+    func directory(_ path: String) -> FileTree { FileTree([FileEntry(path: path, kind: .directory)]) }
+    let (log, folder) = ("\(name)/stdout", "\(name)/artifacts")
+    var groups: [InputGroup] = []
+    if output.dropped == 0 {
+      groups.append(file(log, size: output.offset, masked: masked?.stdout ?? 0))
+    } else {
+      if artifacts.files.isEmpty, source.returnedBytes == nil { throw Self.truncation(of: id) }
+      let warning = "\(log) cannot be read: \(Self.truncation(of: id))"
+      groups.append(InputGroup(source: log, tree: directory(log), isUnreadable: true, warning: warning))
+    }
+    if let size = source.returnedBytes {
+      groups.append(file("\(name)/result", size: size, masked: masked?.result ?? 0))
+    }
+    let tree = artifacts.files.isEmpty ? directory(folder) : artifacts.moved(into: folder)
+    return groups + [InputGroup(source: folder, tree: tree)]
+  }
+
+  private static func truncation(of id: JobID) -> FileError {
+    FileError("the output of job \"\(id)\" is truncated; raise jobs.max_output_bytes, or write it to an artifact")
   }
 
   func chunks(_ names: [String], from origin: String) async throws -> [[UInt8]] {
@@ -63,6 +91,7 @@ struct RoutedAttemptFiles: AttemptFiles {
     var bytes: [UInt8] = []
     while bytes.count < Chunk.bytes {
       let part = try await stdout(of: id, source, from: numbers[1] + bytes.count, limit: Chunk.bytes - bytes.count)
+      guard part.dropped == 0 else { throw Self.truncation(of: id) }
       bytes += part.bytes
       if part.isAtEnd || part.bytes.isEmpty { break }
     }
@@ -76,10 +105,10 @@ struct RoutedAttemptFiles: AttemptFiles {
     }
   }
 
-  func commit(_ entries: [FileEntry]) async throws -> FileCommit {
+  func commit(_ tree: FileTree) async throws -> FileCommit {
     let own = try await running()
-    try entries.check(declared: own.attachments.artifacts)
-    let set = FileSet(entries, of: own.runner)
+    try tree.check(declared: own.attachments.artifacts)
+    let set = FileSet(files.keepsMetadata ? tree : FileTree(tree.files), of: own.runner)
     let missing = try await files.router.ask(own.node, "files") { try await $0.commitFiles(set) }
     guard missing.isEmpty else { return .missing(missing) }
     try await files.router.ask(own.node, "files") { try await $0.attachFiles(set.id, to: job, attempt: own.attempt) }
@@ -130,10 +159,6 @@ struct RoutedAttemptFiles: AttemptFiles {
       try await $0.output(id, of: JobScope(runners: [source.runner]), OutputRequest(stdout: offset, limit: limit))
     }
     guard part.attempt == source.attempt else { throw FileError("job \"\(id)\" was retried while its output was read") }
-    guard part.stdout.dropped == 0 else {
-      throw FileError(
-        "the output of job \"\(id)\" is truncated; raise jobs.max_output_bytes, or write it to an artifact")
-    }
     return part.stdout
   }
 }

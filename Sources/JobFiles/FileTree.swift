@@ -1,0 +1,105 @@
+import ExactText
+import JSON
+
+/// Files with their modification times and symbolic links.
+///
+/// `files` is complete by itself: it has a copy of what each link leads to, for readers that know no metadata.
+package struct FileTree: Sendable {
+  package var files: [FileEntry]
+  /// Nanoseconds since 1970, by the path of a file or directory.
+  package var times: [ExactText: Int64] = [:]
+  /// The text of each link, by its path.
+  package var links: [ExactText: String] = [:]
+
+  package init(_ files: [FileEntry]) { self.files = files }
+
+  /// Parses and validates the metadata of these files.
+  package init(_ files: [FileEntry], metadata: JSON?) throws(FileError) {
+    self.files = files
+    guard let metadata, !metadata.isNull else { return }
+    guard let object = metadata.objectValue, object.keys.allSatisfy({ ["mtimes", "links"].containsExactly($0) }),
+      let givenTimes = (object["mtimes"] ?? .object([:])).objectValue,
+      let givenLinks = (object["links"] ?? .object([:])).objectValue
+    else { throw FileError("expected an object with the objects mtimes and links") }
+    let paths = PathIndex(files)
+    for path in givenTimes.keys + givenLinks.keys where !paths.contains(path) {
+      throw FileError("\"\(path.shortened(toBytes: 200))\" has metadata, but is not among the files")
+    }
+    for (path, value) in givenTimes.members {
+      guard let time = value.intValue else { throw FileError("the time of \"\(path)\" must be whole nanoseconds") }
+      times[ExactText(path)] = time
+    }
+    for (path, value) in givenLinks.members {
+      guard let text = value.stringValue, let target = RelativePath.target(ofLink: path, text),
+        paths.contains(target)
+      else { throw FileError("the link \"\(path)\" must be a relative path to another of the files") }
+      links[ExactText(path)] = text
+    }
+    for path in givenLinks.keys where isInsideLink(path) { throw FileError("the link \"\(path)\" is inside a link") }
+  }
+
+  /// Parses an object with `files` and, optionally, `metadata`.
+  package init(json: JSON) throws(FileError) {
+    try self.init(try [FileEntry](json: json["files"]), metadata: json["metadata"])
+  }
+
+  package var hasMetadata: Bool { !times.isEmpty || !links.isEmpty }
+
+  package var metadata: JSON? {
+    func object(_ values: [ExactText: JSON]) -> JSON {
+      .object(JSONObject(members: values.sorted { $0.key < $1.key }.map { ($0.key.rawValue, $0.value) }))
+    }
+    guard hasMetadata else { return .none }
+    return .object(["mtimes": object(times.mapValues { .int($0) }), "links": object(links.mapValues { .string($0) })])
+  }
+
+  /// What `init(json:)` reads.
+  package var fields: JSONObject {
+    var object: JSONObject = ["files": files.json]
+    object["metadata"] = metadata
+    return object
+  }
+
+  /// The same tree inside a directory.
+  package func moved(into directory: String) -> FileTree {
+    var tree = FileTree(files)
+    for index in files.indices { tree.files[index].path = "\(directory)/\(files[index].path)" }
+    for (path, time) in times { tree.times[ExactText("\(directory)/\(path)")] = time }
+    for (path, text) in links { tree.links[ExactText("\(directory)/\(path)")] = text }
+    return tree
+  }
+
+  /// Throws unless each file, link and link target is one of these paths, or is inside one.
+  package func check(declared paths: [String]) throws(FileError) {
+    let declared = Set(paths.map { ExactText($0) })
+    let targets = links.compactMap { RelativePath.target(ofLink: $0.key.rawValue, $0.value) }
+    for path in files.map(\.path) + links.keys.map(\.rawValue) + targets
+    where declared.isDisjoint(with: RelativePath.lineage(path)) {
+      throw FileError("\"\(path)\" is not among the job's declared artifacts")
+    }
+  }
+
+  /// The entries that no link stands for.
+  var originals: [FileEntry] { files.filter { links[ExactText($0.path)] == nil && !isInsideLink($0.path) } }
+
+  func isInsideLink(_ path: String) -> Bool {
+    !links.isEmpty && RelativePath.lineage(path).dropFirst().contains { links[$0] != nil }
+  }
+}
+
+/// The paths of files and of their directories. A set of those would grow with the square of a path's depth.
+private struct PathIndex {
+  private let sorted: [ExactText]
+
+  init(_ files: [FileEntry]) { sorted = files.map { ExactText($0.path + "/") }.sorted() }
+
+  func contains(_ path: String) -> Bool {
+    let prefix = ExactText(path + "/")
+    var (low, high) = (0, sorted.count)
+    while low < high {
+      let middle = (low + high) / 2
+      if sorted[middle] < prefix { low = middle + 1 } else { high = middle }
+    }
+    return low < sorted.count && sorted[low].rawValue.utf8.starts(with: prefix.rawValue.utf8)
+  }
+}
