@@ -7,8 +7,14 @@ package enum DuplicateRule {
   package static func prefers(_ record: JobRecord, over other: JobRecord) -> Bool { rank(record) < rank(other) }
 
   /// Whether `loser` has nothing that `winner` lacks, so that it may be deleted. Otherwise keep it as `renamed`.
-  package static func isRedundant(_ loser: JobRecord, beside winner: JobRecord) -> Bool {
-    loser.job == winner.job && (!loser.status.isFinal || loser.result == winner.result)
+  /// - Parameter artifacts: the ids of their file sets.
+  package static func isRedundant(
+    _ loser: JobRecord, beside winner: JobRecord, artifacts: (loser: String?, winner: String?)
+  ) -> Bool {
+    guard loser.job == winner.job else { return false }
+    guard loser.status.isFinal else { return true }
+    let (own, other) = (artifacts.loser.map(FileSet.contentID), artifacts.winner.map(FileSet.contentID))
+    return loser.result == winner.result && (own == nil || own == other)
   }
 
   private static func rank(_ record: JobRecord) -> (Int, UInt64, UInt64) {

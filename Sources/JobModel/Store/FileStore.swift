@@ -86,26 +86,13 @@ extension FileStore {
   /// Fills in `WholeJob.artifacts`.
   package func addingArtifacts(to jobs: [WholeJob]) async throws(JobStoreError) -> [WholeJob] {
     var jobs = jobs
-    for index in jobs.indices where jobs[index].record.job.features.contains(.files) {
-      let record = jobs[index].record
-      if record.status.isFinal {
-        jobs[index].artifacts = try await artifacts(of: record.job.id, attempt: record.attempt)
-      }
-    }
+    for index in jobs.indices { jobs[index].artifacts = try await artifacts(of: jobs[index].record) }
     return jobs
   }
 
-  /// Gives adopted jobs their artifacts, unless they have some.
-  func attachArtifacts(of jobs: [WholeJob], _ adoptions: [Adoption]) async throws(JobStoreError) {
-    for (job, adoption) in zip(jobs, adoptions) {
-      guard let set = job.artifacts else { continue }
-      let id =
-        switch adoption {
-        case .added, .present: job.record.job.id
-        case .renamed(let id), .otherResult(let id): id
-        }
-      guard try await artifacts(of: id, attempt: job.record.attempt) == nil else { continue }
-      try await attach(artifacts: set, to: id, attempt: job.record.attempt)
-    }
+  /// The id of the set with a job's artifacts, once it has ended.
+  package func artifacts(of record: JobRecord) async throws(JobStoreError) -> String? {
+    guard record.status.isFinal, record.job.features.contains(.files) else { return nil }
+    return try await artifacts(of: record.job.id, attempt: record.attempt)
   }
 }

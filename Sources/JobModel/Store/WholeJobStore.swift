@@ -66,8 +66,18 @@ extension WholeJobStore {
       let tried = pending
       pending = []
       for ((index, newcomer), present) in zip(tried, try await insert(tried.map(\.newcomer))) {
+        let (record, set) = (newcomer.job.record, newcomer.job.artifacts)
+        let holder = present ?? record
+        var stored = try await artifacts(of: holder)
+        // An interrupted adoption may have stored the job without its artifacts.
+        if let set, stored == nil, holder.attempt == record.attempt, holder.job == record.job,
+          holder.result == record.result
+        {
+          try await attach(artifacts: set, to: record.job.id, attempt: record.attempt)
+          stored = set
+        }
         guard let present else { continue }
-        if DuplicateRule.isRedundant(newcomer.job.record, beside: present) {
+        if DuplicateRule.isRedundant(record, beside: present, artifacts: (set, stored)) {
           if newcomer.renaming == nil { outcomes[index] = .present }
           continue
         }
@@ -77,7 +87,6 @@ extension WholeJobStore {
         pending.append((index, renamed))
       }
     }
-    try await attachArtifacts(of: jobs, outcomes)
     return outcomes
   }
 }

@@ -69,7 +69,11 @@ actor DuplicateResolver: NodeActor {
       if own.job == other.job, own.isWaiting, other.isWaiting { continue }
       let winsTie = node < peer && !DuplicateRule.prefers(other, over: own)
       guard !hidden.contains(id), winsTie || DuplicateRule.prefers(own, over: other) else {
-        if own.status.isFinal, DuplicateRule.isRedundant(own, beside: other),
+        var sets: (loser: String?, winner: String?) = (try await artifacts(of: own), nil)
+        if sets.loser != nil {
+          sets.winner = try await peers.ask(peer, "job \(id)") { try await $0.fileState(id, of: .all) }.artifacts
+        }
+        if own.status.isFinal, DuplicateRule.isRedundant(own, beside: other, artifacts: sets),
           view.ownership.members[peer.member]?.supports(.nameChecks) == true
         {
           // An interrupted handover still needs this copy's output.
@@ -77,7 +81,7 @@ actor DuplicateResolver: NodeActor {
           let page = try await peers.ask(peer, "job \(id)") { try await $0.outputPage(of: id, from: end) }
           if !page.completes { continue }
         }
-        return try await giveWay(own, to: other, at: peer, in: store)
+        return try await giveWay(own, to: other, sets, at: peer, in: store)
       }
       // A peer of protocol 5 cannot give way. Its upgrade leads to another comparison.
       guard view.ownership.members[peer.member]?.supports(.nameChecks) == true else { continue }
@@ -89,7 +93,8 @@ actor DuplicateResolver: NodeActor {
 
   /// - Returns: `false` if the job is still running.
   private func giveWay(
-    _ own: JobRecord, to winner: JobRecord, at peer: NodeName, in store: any JobNameStore
+    _ own: JobRecord, to winner: JobRecord, _ sets: (loser: String?, winner: String?), at peer: NodeName,
+    in store: any JobNameStore
   ) async throws(JobStoreError) -> Bool {
     let id = own.job.id
     guard own.status != .running else {
@@ -98,9 +103,11 @@ actor DuplicateResolver: NodeActor {
       return false
     }
     var (kept, rival): (JobRecord?, JobRecord?) = (own, winner)
+    var sets = sets
     while let loser = kept, let holder = rival {
-      kept = DuplicateRule.isRedundant(loser, beside: holder) ? nil : loser.renamed
+      kept = DuplicateRule.isRedundant(loser, beside: holder, artifacts: sets) ? nil : loser.renamed
       if let kept { rival = try await find(kept.job.id) }
+      if kept != nil, let rival { sets.winner = try await artifacts(of: rival) }
     }
     try await store.surrenderID(of: own, becoming: kept?.job)
     hidden.remove(id)
@@ -142,6 +149,10 @@ actor DuplicateResolver: NodeActor {
       metadata: ["job": "\(id)", "renamed": "\(derived)", "node": "\(peer)"])
     // A third copy may have been given the same id.
     settle([derived])
+  }
+
+  private func artifacts(of record: JobRecord) async throws(JobStoreError) -> String? {
+    try await (services.store as? any FileStore)?.artifacts(of: record)
   }
 
   private func find(_ id: JobID) async throws(JobStoreError) -> JobRecord? {
