@@ -23,7 +23,7 @@ _SHORT_ERROR = 100
 def returned(job: LeasedJob, result: object) -> Outcome:
     if result is not None and not isinstance(result, str):
         return raised(job, TypeError(f"an executor returns a text or None, not {type(result).__name__}"))
-    return {"success": job._written.mask.text(_utf8(result or ""))}
+    return {"success": job._written.mask.result(_utf8(result or ""))}
 
 
 def raised(job: LeasedJob, error: BaseException) -> Outcome:
@@ -47,7 +47,7 @@ def error_text(job: LeasedJob, reason: str) -> str:
 
 
 def usage(outcome: Outcome) -> Outcome:
-    return {name: outcome[name] for name in ("cpu_seconds", "peak_memory_bytes") if name in outcome}
+    return {name: outcome[name] for name in ("cpu_seconds", "peak_memory_bytes", "masked") if name in outcome}
 
 
 def failure(error: BaseException, warn: Callable[[str], object]) -> Outcome:

@@ -86,6 +86,12 @@ class Output:
                 if held := masked.feed(b"", is_last=True):
                     self._append(name, held)
 
+    def with_counts(self, outcome: dict[str, Any]) -> dict[str, Any]:
+        """Adds to the parameters of `work.finish` how often secrets were replaced."""
+        counts = {name: masked.count for name, masked in self._filters.items()}
+        counts["result"] = self.mask.in_result if "success" in outcome else 0
+        return {**outcome, "masked": counts} if any(counts.values()) else outcome
+
     def next_chunk(self) -> Optional[dict[str, Any]]:
         """Returns the parameters of the next upload. They stay the same until `accepted` or `rejected` is called."""
         with self._lock:

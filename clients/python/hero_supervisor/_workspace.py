@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import dataclasses
+import os
+import stat
 import tempfile
 from collections.abc import Mapping
 from pathlib import Path
@@ -13,6 +15,9 @@ from ._async.files import Caller, download, upload
 from ._files import Manifest
 from .errors import FileError
 from .types import LeasedJob
+
+#: How many of the entries that were left out a job's error names.
+_NAMED_PROBLEMS = 20
 
 
 class Workspace:
@@ -30,16 +35,19 @@ class Workspace:
             if part["source"] == "stdin":
                 (stdin,) = await download(call, source, part["files"], self._path.with_name("stdin"))
             else:
-                await download(call, source, part["files"], self._path)
+                paths = await download(call, source, part["files"], self._path, metadata=part.get("metadata"))
+                for path in paths if part.get("unreadable") else ():
+                    _make_unreadable(path)
+            if "warning" in part:
+                job.write(f"hero-supervisor: warning: {part['warning']}\n", stream="stderr")
         return dataclasses.replace(job, workspace=self._path, stdin=stdin)
 
     async def collect(self, call: Caller, limits: Mapping[str, Any]) -> None:
         """Uploads the artifacts that can be collected, and then raises an error about the others."""
-        manifest = Manifest(limits)
-        problems: list[str] = []
+        manifest = Manifest(limits, skips_problems=True)
         missing: Optional[str] = None
         for name in self._job.artifacts or ():
-            if not (self._path / name).exists():
+            if not os.path.lexists(self._path / name):
                 missing = missing or name
                 continue
             before = manifest.copy()
@@ -47,11 +55,23 @@ class Workspace:
                 await asyncio.to_thread(manifest.add, self._path / name, name, self._path)
             except (FileError, OSError) as error:
                 manifest = before
-                problems.append(f'{error}; left out "{name}"')
+                manifest.problems.append(f'{error}; left out "{name}"')
         if manifest.entries:
             await upload(call, {}, manifest)
+        problems = manifest.problems[:_NAMED_PROBLEMS]
+        if more := len(manifest.problems) - len(problems):
+            problems.append(f"left out {more} more")
         if problems or missing:
             raise FileError("\n".join(problems) or f'artifact "{missing}" does not exist')
 
     async def remove(self) -> None:
         await asyncio.to_thread(self._directory.cleanup)
+
+
+def _make_unreadable(directory: Path) -> None:
+    """Replaces an empty directory by a socket, which patterns such as `*/stdout` match but not even root can open."""
+    directory.rmdir()
+    try:
+        os.mknod(directory, stat.S_IFSOCK)
+    except OSError:
+        directory.mkdir()

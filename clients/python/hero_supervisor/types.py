@@ -196,6 +196,8 @@ class JobDetails(Record):
     secret_env: Optional[Mapping[str, str]] = None
     priority: Optional[int] = None
     run_at: Optional[datetime] = _time()
+    #: Set only by `Client.get`, if secrets were replaced by `***`: how often in `stdout`, `stderr` and `result`.
+    masked: Optional[Mapping[str, int]] = None
 
 
 @dataclass(frozen=True)
@@ -240,6 +242,8 @@ class LogPart:
     dropped: int
     #: The attempt that wrote it. Each attempt has its own output.
     attempt: int
+    #: With `eof`: how often a secret was replaced by `***` in the stream.
+    masked: int = 0
 
 
 @dataclass(frozen=True)

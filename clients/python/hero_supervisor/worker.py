@@ -359,7 +359,7 @@ class _Work:
             self._output.close()
             while await self._send_output():
                 pass
-            await self._report(outcome)
+            await self._report(outcome and self._output.with_counts(outcome))
         finally:
             timer.cancel()
             for task in self._renewer, self._uploader:
@@ -506,7 +506,7 @@ class _Work:
         except InvalidParams:
             if not extras:
                 raise
-            # Release 0.1.0 does not know these fields.
+            # Older releases do not know all of these fields.
             await self._call("work.finish", {name: value for name, value in outcome.items() if name not in extras})
 
     async def _release(self) -> None:

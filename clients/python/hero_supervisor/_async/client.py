@@ -29,7 +29,7 @@ from ..types import (
     RunnerStatus,
     write_time,
 )
-from .calls import LONGEST_WAIT, AsyncCalls
+from .calls import LONGEST_WAIT, MASK_WARNING, AsyncCalls
 from .files import Submissions, download
 from .transport import AsyncTransport, log
 
@@ -323,8 +323,9 @@ class AsyncClient:
             is not set.
         """
         listing = await self.call("job.artifacts", {"job_id": job_id})
-        _files.require_declared(listing["files"], listing["declared"])
-        return await download(self.call, {"job_id": job_id}, listing["files"], Path(directory), force)
+        metadata = listing.get("metadata", {})
+        _files.require_declared(listing["files"], listing["declared"], metadata.get("links", ()))
+        return await download(self.call, {"job_id": job_id}, listing["files"], Path(directory), force, metadata)
 
     async def set_secret(self, runner: str, name: str, value: str) -> None:
         """Creates or replaces a secret, which the runner's jobs can name in `secret_env`."""
@@ -373,6 +374,8 @@ class AsyncClient:
             if part.dropped and not has_warned:
                 log.warning("the %s of job %s is truncated; raise jobs.max_output_bytes to keep more", stream, job_id)
                 has_warned = True
+            if part.masked and stream == "stdout":
+                log.warning(MASK_WARNING, stream, job_id)
             if part.data:
                 yield part.data
             if part.eof or not part.data and not follow:
@@ -678,7 +681,7 @@ def _given(params: Mapping[str, Any]) -> dict[str, Any]:
 
 def _log_part(part: Mapping[str, Any]) -> LogPart:
     data = base64.b64decode(part["data"]) if part["encoding"] == "base64" else part["data"].encode()
-    return LogPart(data, part["offset"], part["eof"], part["dropped"], part["attempt"])
+    return LogPart(data, part["offset"], part["eof"], part["dropped"], part["attempt"], part.get("masked", 0))
 
 
 def _event_page(page: Mapping[str, Any]) -> EventPage:

@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import math
 import re
 import time
@@ -21,6 +22,7 @@ LONGEST_WAIT = 10
 
 #: What replaces the dropped output in a result. `job.run` and `job.result` have no field for it.
 _TRUNCATION_MARKER = re.compile(r"\n\[output cut: \d+ bytes beyond max_output_bytes")
+MASK_WARNING = "a secret was replaced by *** in the %s of job %s; write data to an artifact, which is not masked"
 
 
 class Calls:
@@ -113,4 +115,8 @@ class Calls:
         text = str(result["success"])
         if _TRUNCATION_MARKER.search(text):
             log.warning("the result of job %s is truncated; raise jobs.max_output_bytes to keep more", job_id)
+        if "***" in text:
+            with contextlib.suppress(HeroError):  # The key may be allowed to run jobs but not to inspect them.
+                if (self.answer("job.get", {"job_id": job_id})).value.get("masked", {}).get("result"):
+                    log.warning(MASK_WARNING, "result", job_id)
         return text

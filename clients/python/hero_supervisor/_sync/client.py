@@ -30,7 +30,7 @@ from ..types import (
     RunnerStatus,
     write_time,
 )
-from .calls import LONGEST_WAIT, Calls
+from .calls import LONGEST_WAIT, MASK_WARNING, Calls
 from .files import Submissions, download
 from .transport import Transport, log
 
@@ -324,8 +324,9 @@ class Client:
             is not set.
         """
         listing = self.call("job.artifacts", {"job_id": job_id})
-        _files.require_declared(listing["files"], listing["declared"])
-        return download(self.call, {"job_id": job_id}, listing["files"], Path(directory), force)
+        metadata = listing.get("metadata", {})
+        _files.require_declared(listing["files"], listing["declared"], metadata.get("links", ()))
+        return download(self.call, {"job_id": job_id}, listing["files"], Path(directory), force, metadata)
 
     def set_secret(self, runner: str, name: str, value: str) -> None:
         """Creates or replaces a secret, which the runner's jobs can name in `secret_env`."""
@@ -374,6 +375,8 @@ class Client:
             if part.dropped and not has_warned:
                 log.warning("the %s of job %s is truncated; raise jobs.max_output_bytes to keep more", stream, job_id)
                 has_warned = True
+            if part.masked and stream == "stdout":
+                log.warning(MASK_WARNING, stream, job_id)
             if part.data:
                 yield part.data
             if part.eof or not part.data and not follow:
@@ -679,7 +682,7 @@ def _given(params: Mapping[str, Any]) -> dict[str, Any]:
 
 def _log_part(part: Mapping[str, Any]) -> LogPart:
     data = base64.b64decode(part["data"]) if part["encoding"] == "base64" else part["data"].encode()
-    return LogPart(data, part["offset"], part["eof"], part["dropped"], part["attempt"])
+    return LogPart(data, part["offset"], part["eof"], part["dropped"], part["attempt"], part.get("masked", 0))
 
 
 def _event_page(page: Mapping[str, Any]) -> EventPage:

@@ -8,7 +8,7 @@ import os
 from collections import deque
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Protocol, Union
+from typing import Any, Optional, Protocol, Union
 
 from .. import _files
 from ..errors import FileError, MethodNotFound, Unsupported
@@ -32,7 +32,7 @@ class Caller(Protocol):
 def upload(call: Caller, owner: Mapping[str, str], manifest: _files.Manifest) -> FileSet:
     """Sends the chunks that the node lacks. `owner` is a `runner`, or empty if `call` adds a lease."""
     for _ in range(_UPLOAD_ROUNDS):
-        state = call("files.commit", {**owner, "files": list(manifest.entries.values())})
+        state = call("files.commit", {**owner, **manifest.fields()})
         if state["id"]:
             return FileSet(state["id"])
         for names in _files.in_calls((name, manifest.size(name)) for name in state["missing"]):
@@ -42,25 +42,29 @@ def upload(call: Caller, owner: Mapping[str, str], manifest: _files.Manifest) ->
 
 
 def download(
-    call: Caller, source: Mapping[str, str], entries: Sequence[_files.Entry], directory: Path, force: bool = False
+    call: Caller,
+    source: Mapping[str, str],
+    entries: Sequence[_files.Entry],
+    directory: Path,
+    force: bool = False,
+    metadata: Optional[Mapping[str, Any]] = None,
 ) -> list[Path]:
-    paths = offload(_files.destinations, entries, directory, force)
-    # Without `force`, a file that exists has the right content.
-    needed = [(entry, path) for entry, path in zip(entries, paths) if force or not path.exists()]
-    calls = _files.in_calls(_files.chunks_of(entry for entry, _ in needed))
+    plan = offload(_files.Download, entries, metadata or {}, directory, force)
+    calls = _files.in_calls(_files.chunks_of(entry for entry, _ in plan.needed))
     received: deque[str] = deque()
-    for entry, path in needed:
+    for entry, path in plan.needed:
         if entry.get("directory"):
             path.mkdir(parents=True, exist_ok=True)
             continue
-        with _files.writing(path, entry.get("executable", False)) as file:
+        with _files.writing(path, entry.get("executable", False), plan.times.get(entry["path"])) as file:
             for _ in entry["chunks"]:
                 if not received:
                     received.extend(call("files.get", {**source, "chunks": next(calls)}))
                 file.write(base64.b64decode(received.popleft()))
             if file.tell() != entry["size"]:
                 raise FileError(f"received {file.tell()} of the {entry['size']} bytes of {entry['path']!r}")
-    return paths
+    offload(plan.finish)
+    return [directory / entry["path"] for entry in entries]
 
 
 class Submissions:
@@ -98,12 +102,15 @@ class Submissions:
 
     def upload_inputs(self, call: Caller, runner: str, paths: Union[LocalPath, Iterable[LocalPath]]) -> FileSet:
         self.confirm(call, {"inputs": paths})
-        manifest = _files.Manifest(self._support)
-        for given in [paths] if isinstance(paths, (str, os.PathLike)) else paths:
-            if not given:
-                raise FileError("the path of an input is empty")
-            path = Path(given)
-            offload(manifest.add, path, _files.input_name(path), Path(os.path.realpath(path)))
+        if not self._support.get("file_metadata"):  # The cluster may have been upgraded since.
+            self._support = call("node.features", {})
+        given = [paths] if isinstance(paths, (str, os.PathLike)) else list(paths)
+        if not all(given):
+            raise FileError("the path of an input is empty")
+        roots = [Path(os.path.realpath(path)) for path in given]
+        manifest = _files.Manifest(self._support, roots)
+        for path, root in zip(map(Path, given), roots):
+            offload(manifest.add, path, _files.input_name(path), root)
         return upload(call, {"runner": runner}, manifest)
 
     def _upload_stdin(self, call: Caller, runner: str, source: Union[LocalPath, bytes]) -> FileSet:
