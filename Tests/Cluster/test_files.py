@@ -3,6 +3,7 @@
 import base64
 import contextlib
 import hashlib
+import json
 import os
 import sqlite3
 import urllib.request
@@ -16,6 +17,7 @@ from live_nodes import BINARY, KEY, STORES, Sandbox, job, wait_for
 def cluster(request, new_store):
     config = {
         "jobs": {"max_file_bytes": 4_000_000, "max_files": 20},
+        "secrets": {"keys": ["ab" * 32]},
         "executors": {"cat": {"command": ["cat"], "payload": "stdin"}},
     }
     with Sandbox() as sandbox:
@@ -74,6 +76,7 @@ def test_files_reach_a_job_and_return(node, runner):
     url = f"http://{node.address}/artifacts?job={runner}&path={out}%2Fdata"
     with urllib.request.urlopen(urllib.request.Request(url, headers={"Authorization": f"Bearer {KEY}"})) as response:
         assert response.read() == data
+        assert response.headers["Content-Length"] == str(len(data))
         assert response.headers["Content-Type"] == "application/octet-stream"
         assert response.headers["Content-Disposition"].startswith("attachment")
 
@@ -146,6 +149,110 @@ def test_access_follows_the_runner(node):
 def test_truncated_input_is_an_error(node):
     node.call("jobs.submit", jobs=[job("long", "local", "yes | head -c 1100000")])
     assert "is truncated" in run(node, "after-long", "true", input_from={"a": "long"})["error"]
+
+
+def test_a_task_with_a_truncated_log_provides_its_result(cluster, node):
+    cluster.runner("chatty", node, workers="remote")
+    node.call("jobs.submit", jobs=[job("chatty", "chatty", executor="task")])
+    [leased] = node.call("work.fetch", runner="chatty", worker="w", wait_seconds=60)
+    node.call("work.output", lease=leased["lease"], stdout="end\n", stdout_dropped=5)
+    node.call("work.finish", lease=leased["lease"], success="42")
+    assert run(node, "after-chatty", "cat a/result", input_from={"a": "chatty"}) == {"success": "42"}
+    run(node, "brief", "true")
+    flags = ["--input-from", "a=chatty", "--input-from", "b=brief"]
+    for script in "cat */stdout", "while read line; do :; done <a/stdout":
+        done = node.cli("job", "run", "-r", "local", *flags, script, check=False)
+        assert done.returncode == 1 and 'job "chatty" is truncated' in done.stderr
+
+
+def test_masked_output_comes_with_a_warning(cluster, node):
+    cluster.nodes[1].call("secret.set", runner="local", name="s", value="postgres")
+    command = ["job", "run", "-r", "local", "--secret-env", "S=s"]
+    for arguments in (
+        [*command, "--id", "dump", "echo OWNER TO postgres"],
+        [*command, "--array", "1-1", "echo OWNER TO postgres"],
+        ["job", "run", "-r", "worker", "--input-from", "a=dump", "cat a/stdout"],
+        ["job", "result", "dump"],
+        ["job", "logs", "dump"],
+    ):
+        done = node.cli(*arguments)
+        assert done.stdout == "OWNER TO ***\n" and "(once); write data to an artifact" in done.stderr, arguments
+    assert json.loads(node.cli("job", "result", "dump", "--json").stdout)["masked"] == 1
+    assert "(2 times)" in node.cli(*command, r"printf '\377postgres postgres'", "--json").stderr
+    assert "(once)" in node.cli(*command, "echo postgres; false", check=False).stderr
+    assert node.cli(*command, "echo '***'").stderr == ""
+
+
+def test_make_sees_an_edit_and_a_repeated_submission_is_compared_by_content(node):
+    project, tools = node.sandbox.path / "project", node.sandbox.path / "tools"
+    project.mkdir()
+    tools.mkdir()
+    (tools / "x").symlink_to("../project/main")
+    files = {"Makefile": "all: app zapp\napp zapp: main\n\tcp main $@\n", "app": "old", "zapp": "old", "main": "new"}
+    for seconds, (name, text) in enumerate(files.items(), 1000):
+        (project / name).write_text(text)
+        os.utime(project / name, (0, seconds))
+    command = ["job", "run", "-r", "peer", "--id", "make", "--input", "project", "--input", "tools"]
+    script = "readlink tools/x; cd project; make -s; cat app zapp"
+    for _ in range(2):
+        assert node.cli(*command, script).stdout == "../project/main\nnewnew"
+        (project / "app").touch()
+    plain = [entry(f"project/{name}", text.encode()) for name, text in files.items()] + [entry("tools/x", b"new")]
+    content_id = node.call("files.commit", runner="peer", files=plain)["id"]
+    assert node.call("job.get", job_id="make")["inputs"].startswith(f"{content_id}.")
+    (project / "main").write_text("newer")
+    assert node.cli(*command, script, check=False).returncode == 1
+
+
+def test_a_download_creates_links_and_replaces_them_only_with_force(node):
+    out = node.sandbox.path / "releases"
+    script = "mkdir -p releases/1 releases/2; cd releases; echo 1 >1/f; touch -d @1000 1/f; ln -s {} latest"
+    for number in "12":
+        run(node, f"release-{number}", script.format(number), artifacts=["releases"])
+    assert entry("releases/latest/f", b"1\n") in node.call("job.artifacts", job_id="release-1")["files"]
+    for _ in range(2):
+        node.cli("job", "artifacts", "release-1")
+    assert "already exists" in node.cli("job", "artifacts", "release-2", check=False).stderr
+    assert os.readlink(out / "latest") == "1" and (out / "1/f").stat().st_mtime == 1000
+    node.cli("job", "artifacts", "release-2", "--force")
+    assert os.readlink(out / "latest") == "2"
+
+
+def test_metadata_must_stay_within_its_files(node):
+    def commit(metadata):
+        files = [{"path": path} for path in ("f", "d/l", "e/f")]
+        return error_code(node, "files.commit", runner="local", files=files, metadata=metadata)
+
+    assert commit({"links": {"d/l": "../f"}, "mtimes": {"d": -1}}) is None
+    for text in "/f", "../../f", "../e/../f", "absent", "l", "..", "", "../f\0", 1:
+        assert commit({"links": {"d/l": text}}) == -32602, text
+    for metadata in [], {"x": {}}, {"mtimes": {"..": 1}}, {"mtimes": {"f": "1"}}, {"links": {"d": "e", "d/l": "../f"}}:
+        assert commit(metadata) == -32602, metadata
+
+
+def test_the_limits_hold_for_all_sources_together(node):
+    for limit, script in {"max_file_bytes": "truncate -s 2100000 d", "max_files": "mkdir d; cd d; touch $(seq 11)"}.items():
+        run(node, limit, script, artifacts=["d"])
+        assert run(node, f"{limit}-once", "true", input_from={"a": limit}) == {"success": ""}
+        assert f"jobs.{limit}" in run(node, f"{limit}-twice", "true", input_from={"a": limit, "b": limit})["error"]
+
+
+def test_a_source_that_is_retried_while_it_is_read_is_an_error(cluster, node):
+    def fetch():
+        return node.call("work.fetch", runner="reread", worker="w", wait_seconds=60, features=["files"])[0]["lease"]
+
+    cluster.runner("reread", node, workers="remote", concurrency=2)
+    node.call("jobs.submit", jobs=[job("twice", "reread"), job("rereader", "reread", input_from={"a": "twice"})])
+    node.call("work.finish", lease=fetch(), success="one")
+    lease = fetch()
+    [listed] = node.call("work.inputs", lease=lease)[0]["files"]
+    request = {"lease": lease, "source": "a/stdout", "chunks": listed["chunks"]}
+    assert node.call("files.get", **request) == [base64.b64encode(b"one").decode()]
+    node.call("job.retry", job_id="twice")
+    assert "is queued again" in node.respond("files.get", request)["error"]["message"]
+    node.call("work.finish", lease=fetch(), success="two")
+    assert "was retried" in node.respond("files.get", request)["error"]["message"]
+    node.call("work.finish", lease=lease, success="")
 
 
 def test_a_worker_gets_only_the_jobs_that_it_supports(cluster, node):

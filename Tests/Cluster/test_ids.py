@@ -211,3 +211,32 @@ def test_a_running_duplicate_keeps_its_artifacts(cluster, gates):
     assert n2.call("job.result", job_id=kept["id"]) == {"success": "running\n"}
     n2.cli("job", "artifacts", kept["id"])
     assert (n2.sandbox.path / "out").read_text() == "kept\n"
+
+
+def test_duplicates_with_different_artifacts_are_both_kept(sandbox, new_store):
+    cluster = Cluster(sandbox, new_store("sqlite"), 2)
+    n1, n2 = cluster.nodes
+    cluster.runner("a", n1)
+    scripts = {"differs": "printf $HERO_NODE >f", "same": "printf same >f"}
+
+    def run_and_export(node):
+        for name, script in scripts.items():
+            settled(node, "job.run", job=job(name, "a", script, artifacts=["f"]))
+        node.cli("store", "export", "--output", f"{node.name}.export")
+
+    def contents(node):
+        return sorted(node.http("GET", f"/artifacts?job={found['id']}&path=f")[1] for found in node.jobs())
+
+    run_and_export(n1)
+    cluster.kill(n1)
+    wait_for("n1 to fail", lambda: members(n2)["n1"] == "failed")
+    run_and_export(n2)
+    cluster.start(n1)
+    wait_for("the duplicates to be settled", lambda: contents(n1) == ["n1", "n2", "same"])
+
+    restored = Cluster(sandbox, new_store("sqlite"), 0).add("restored")
+    for name in "n1", "n2", "n2":
+        restored.cli("store", "import", f"{name}.export", check=False)
+    restored.start()
+    wait_for("the imported jobs", lambda: restored.is_ready() and contents(restored) == ["n1", "n2", "same"])
+    assert "f" in restored.call("job.artifacts", job_id="same")["metadata"]["mtimes"]

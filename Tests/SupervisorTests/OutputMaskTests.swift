@@ -43,6 +43,13 @@ struct OutputMaskTests {
     #expect(masked("{ first-line sécond-line }", [secret], chunkSize: 1) == "{ *** *** }")
   }
 
+  @Test("colours do not hide a secret, in chunks of any size")
+  func colours() {
+    let text = "^[1mhun^(B^[mter^[01;31m2^[0m hunt^[Ked ^[hunter2".replacing("^", with: "\u{1B}")
+    let expected = "^[1m***^[0m hunt^[Ked ^[***".replacing("^", with: "\u{1B}")
+    for size in 1...text.utf8.count { #expect(masked(text, ["hunter2"], chunkSize: size) == expected) }
+  }
+
   @Test("only what may begin a secret is held back")
   func holding() {
     var mask = OutputMask(MaskPatterns(secrets: ["hunter2"]))

@@ -26,6 +26,14 @@ class MaskingTests(unittest.TestCase):
             output = b"".join(stream.feed(word.encode()) for word in words) + stream.feed(b"", is_last=True)
             self.assertEqual(output.decode(), mask.text("".join(words)), seed)
 
+    def test_colours_do_not_hide_a_secret_in_chunks_of_any_size(self):
+        data = b"\x1b[1mhun\x1b(B\x1b[mter\x1b[01;31m2\x1b[0m hunt\x1b[Ked \x1b[hunter2"
+        for size in range(1, len(data)):
+            stream = MaskedStream(Mask(["hunter2"]))
+            output = b"".join(stream.feed(data[start : start + size]) for start in range(0, len(data), size))
+            self.assertEqual(output + stream.feed(b"", is_last=True), b"\x1b[1m***\x1b[0m hunt\x1b[Ked \x1b[***")
+            self.assertEqual(stream.count, 2)
+
 
 class FileTests(unittest.TestCase):
     def setUp(self):
@@ -43,6 +51,13 @@ class FileTests(unittest.TestCase):
         self.assertRaisesRegex(FileError, "force", _files.destinations, [{"path": "d/a"}], self.root, False)
         self.assertEqual(_files.destinations([{"path": "d/a"}], self.root, True), [self.root / "d/a"])
         self.assertRaises(FileError, _files.require_declared, [{"path": "out2"}], ["out"])
+
+    def test_a_download_follows_no_link_and_creates_none_that_leaves(self):
+        (self.root / "inner").symlink_to("d")
+        self.assertRaisesRegex(FileError, "through", download, self.fail, {}, [{"path": "inner/x"}], self.root, True)
+        for text in "/f", "../f", "f/../f", "absent", "l", "":
+            with self.assertRaisesRegex(FileError, "does not lead"):
+                download(self.fail, {}, [{"path": "f"}, {"path": "l"}], self.root, metadata={"links": {"l": text}})
 
     def test_an_identical_file_is_not_in_the_way(self):
         entry = {"path": "d/a", "size": 3, "chunks": [hashlib.sha256(b"abc").hexdigest()]}

@@ -187,6 +187,75 @@ class Cases:
         self.assertRegex(self.assert_outcome(job, "failed").result["error"], 'link.*left out "a"')
         self.assertEqual([file["path"] for file in self.client.artifacts(job)], ["b"])
 
+    def test_times_and_links_survive_inputs_artifacts_and_the_next_job(self):
+        tree = self.directory / "in"
+        (tree / "lib").mkdir(parents=True)
+        (tree / "lib/x").write_text("x")
+        links = {"lib64": "lib", "lib/y": "../lib64/x"}
+        for name, text in {**links, "absolute": tree / "lib/x"}.items():
+            (tree / name).symlink_to(text)
+        times = {"lib/x": 1_600_000_000_123_456_789, "lib": 1_500_000_000_000_000_000}
+        for name, value in times.items():
+            os.utime(tree / name, ns=(0, value))
+        code = "(workspace / 'alone').symlink_to('other'); (workspace / 'other').write_text('o')"
+        first = self.submit(code, inputs=[tree], artifacts=["in", "alone"])
+        second = self.submit("pass", input_from={"a": first}, artifacts=["a"])
+        self.assert_outcome(second, "completed")
+        out = self.directory / "a/artifacts/in"
+        for force in False, False, True:
+            self.client.download_artifacts(second, self.directory, force=force)
+            self.assertEqual({name: os.readlink(out / name) for name in links}, links)
+            for name in ["lib/x"] if force else times:
+                self.assertEqual((out / name).stat().st_mtime_ns, times[name])
+        copies = [(path.is_symlink(), path.read_text()) for path in (out / "absolute", out.with_name("alone"))]
+        self.assertEqual(copies, [(False, "x"), (False, "o")])
+
+    def test_a_bad_entry_leaves_the_rest_of_its_directory(self):
+        code = r"""d = workspace / 'out'; d.mkdir(); os.mkfifo(d / 'pipe')
+for name in 'r', 'new\nline', 'latin\udce9', 'huge': (d / name).touch()
+os.truncate(d / 'huge', 1 << 30)
+for name, text in ('latest', 'gone'), ('loop', '.'), ('away', directory): (d / name).symlink_to(text)"""
+        job = self.submit(code, artifacts=["out"])
+        error = self.assert_outcome(job, "failed").result["error"]
+        for name in "pipe", "new", "latin", "huge", "latest", "loop", "away":
+            self.assertIn(f'left out "out/{name}', error)
+        self.assertEqual([file["path"] for file in self.client.artifacts(job)], ["out/r"])
+
+    def test_a_truncated_source_provides_its_artifacts_but_not_its_stdout(self):
+        first = self.submit(f"out(b'x' * {CAP + 1}); (workspace / 'f').write_text('kept')", artifacts=["f"])
+        code = "out((workspace / 'a/artifacts/f').read_bytes())\nfor p in workspace.glob('*/stdout'): os.open(p, 0)"
+        second = self.submit(code, input_from={"a": first})
+        self.assert_outcome(second, "failed")
+        self.assertEqual(self.output(second, "stdout"), b"kept")
+        self.assertRegex(self.output(second, "stderr"), b"a/stdout cannot be read: .* is truncated")
+
+    def test_replacements_are_counted_and_reported(self):
+        self.client.set_secret(self.runner, "db", "postgres")
+        job = self.submit("err(b'postgres ' * 3); result('postgres *** postgres')", secret_env={"P": "db"})
+        with self.assertLogs("hero_supervisor", "WARNING") as logs:
+            self.assertEqual(self.client.result(job), "*** *** ***")
+        self.assertIn("artifact", logs.output[0])
+        stdout = 2 if self.verbs == AS_PROCESS else 0
+        self.assertEqual(self.client.get(job).masked, {"stdout": stdout, "stderr": 3, "result": 2})
+        self.assertEqual(self.client.call("job.logs", {"job_id": job, "stream": "stderr"})["masked"], 3)
+
+    def test_escaped_and_coloured_secrets_are_masked(self):
+        secrets = {"P": "Tangerine'42@Harbour", "Q": 'Tangerine "é$&/<\\!Harbour'}
+        for name, value in secrets.items():
+            self.client.set_secret(self.runner, name, value)
+        code = r"""import html, json, shlex, subprocess, urllib.parse as url
+for p in variables['P'], variables['Q']:
+    for shell in 'dash', 'bash':
+        script = 'set -x; : "$S"; export -p; set; printf %q "$S"; echo "$S" | grep --color=always rine'
+        done = subprocess.run([shell, '-c', script], env={'S': p}, capture_output=True, stdin=subprocess.DEVNULL)
+        out(done.stdout + done.stderr)
+    for form in url.quote, url.quote_plus, html.escape, json.dumps, shlex.quote, repr, str.encode:
+        err(f'{form(p)}\n'.encode())"""
+        job = self.submit(code, secret_env={name: name for name in secrets})
+        self.assertEqual(self.assert_outcome(job, "completed").masked["stderr"], 14)
+        self.assertIn(b"+ : '***'", self.output(job, "stdout"))
+        self.assertEqual([line for line in self.output(job, "stdout").splitlines() if b"Harbour" in line], [])
+
     def test_secrets_are_delivered_and_masked(self):
         self.client.set_secret(self.runner, "db", "hunter22")
         options = {"secret_env": {"P": "db"}}
