@@ -231,7 +231,8 @@ def test_metadata_must_stay_within_its_files(node):
 
 
 def test_the_limits_hold_for_all_sources_together(node):
-    for limit, script in {"max_file_bytes": "truncate -s 2100000 d", "max_files": "mkdir d; cd d; touch $(seq 11)"}.items():
+    scripts = {"max_file_bytes": "truncate -s 2100000 d", "max_files": "mkdir d; cd d; touch $(seq 11)"}
+    for limit, script in scripts.items():
         run(node, limit, script, artifacts=["d"])
         assert run(node, f"{limit}-once", "true", input_from={"a": limit}) == {"success": ""}
         assert f"jobs.{limit}" in run(node, f"{limit}-twice", "true", input_from={"a": limit, "b": limit})["error"]

@@ -7,7 +7,7 @@ extension NodeSupervisor {
   nonisolated func report(_ report: AttemptReport, of lease: WorkLease, next: WorkOrder? = nil, in view: ClusterView)
     async throws -> [LeasedJob]
   {
-    guard let masked = report.masked, view.ownership.members[id.node]?.supports(.maskCounts) == true else {
+    guard let masked = report.masked, view.ownership.members[id.node]?.supports(.countedMasks) == true else {
       return try await reportWork(lease, report, next: next)
     }
     return try await reportMaskedWork(lease, report, masked, next: next)
