@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from ._outcome import log
 
+#: The most that one absence counts. A longer one means that all workers were busy, or that another one had the job.
+_MAX_GAP_SECONDS = 2
+
 
 class UnknownTasks:
     """A call that keeps coming back for `seconds` shows that no worker takes its task.
@@ -14,20 +17,23 @@ class UnknownTasks:
 
     def __init__(self, seconds: float) -> None:
         self._seconds = seconds
-        #: When each job first arrived, oldest first.
-        self._arrivals: dict[str, float] = {}
+        #: When each job last arrived and how long it had waited by then, oldest first.
+        self._seen: dict[str, tuple[float, float]] = {}
         self._failing_until: dict[str, float] = {}
 
     def should_release(self, name: str, job_id: str, now: float) -> bool:
         if name not in self._failing_until:
             log.warning("unknown task %r; leaving its calls to other workers for %g s", name, self._seconds)
             self._failing_until[name] = now
-        if now - self._arrivals.setdefault(job_id, now) >= self._seconds:
+        last, waited = self._seen.pop(job_id, (now, 0))
+        waited += min(now - last, _MAX_GAP_SECONDS)
+        if waited >= self._seconds:
             self._failing_until[name] = now + self._seconds
-        elif now >= self._failing_until[name]:
-            # Forgets the jobs that other workers have taken.
-            while now - self._arrivals[oldest := next(iter(self._arrivals))] > 10 * self._seconds:
-                del self._arrivals[oldest]
-            return True
-        del self._arrivals[job_id]
-        return False
+            return False
+        if now < self._failing_until[name]:
+            return False
+        self._seen[job_id] = now, waited
+        # Forgets the jobs that other workers have taken.
+        while now - next(iter(self._seen.values()))[0] > 10 * self._seconds:
+            del self._seen[next(iter(self._seen))]
+        return True

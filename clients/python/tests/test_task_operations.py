@@ -8,6 +8,7 @@ from hooked_app import app, execute, switch
 from task_case import TaskCase
 
 from hero_supervisor import App, JobFailed
+from hero_supervisor._task_unknown import UnknownTasks
 
 PID = "import os; returned = os.getpid()"
 SLEEP = "import time\ntry:\n print('started'); time.sleep(300)\n"
@@ -92,6 +93,13 @@ class OperationTests(TaskCase):
         eventually(lambda: "unknown task" in old.log(), "the old worker gets a call")
         self.start_worker("hooked_app", "mixed")
         self.assertEqual(group.result(60), ["none"] * 40)
+
+    def test_time_spent_elsewhere_does_not_count_against_an_unknown_task(self):
+        unknown = UnknownTasks(60)
+        with self.assertLogs("hero_supervisor.worker"):
+            self.assertTrue(all(unknown.should_release("new", "a", now) for now in (0, *range(100, 158))))
+        later = [unknown.should_release("new", job, now) for job, now in (("a", 158), ("b", 159), ("c", 220))]
+        self.assertEqual(later, [False, False, True])
 
     def test_a_task_that_no_worker_has_fails_in_the_end(self):
         self.start_worker("task_app", "old", "--unknown-task-wait", "500ms")
