@@ -61,6 +61,8 @@ class Call:
             self.is_unknown = True
             raise JobFailed(f"unknown task {self.name!r}; this worker has {', '.join(sorted(self._app.tasks))}")
         CURRENT.set(context)
+        if not self._app._task_hooks:
+            return {"success": self._encode(task, context, self._invoke(task, context))}
         text = "null"  # If a hook suppresses an exception.
         with contextlib.ExitStack() as hooks:
             for hook in self._app._task_hooks:

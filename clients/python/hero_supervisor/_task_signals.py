@@ -13,6 +13,8 @@ from .task_context import TaskInterrupted
 
 #: The worker's request to end the task. Applications rarely use real-time signals.
 INTERRUPT = getattr(signal, "SIGRTMAX", signal.SIGUSR2)
+#: Called after every task. The public wrapper is slow, because it tries to turn the handler into an enum.
+_handler_of = getattr(signal, "_signal", signal).getsignal
 
 
 def _ignore(number: int, frame: object) -> None:
@@ -22,8 +24,9 @@ def _ignore(number: int, frame: object) -> None:
 def ignore_stop_signals() -> None:
     """A service manager may signal every process of the worker, which must still finish its tasks."""
     for number in STOP_SIGNALS:
-        signal.signal(number, _ignore)
-        signal.siginterrupt(number, False)
+        if _handler_of(number) is not _ignore:
+            signal.signal(number, _ignore)
+            signal.siginterrupt(number, False)
 
 
 class Interruption:

@@ -23,8 +23,8 @@ def _open_stdin(path: str) -> None:
 
 
 def _variables() -> dict[bytes, bytes]:
-    # Copying CPython's own dictionary is far faster than iterating over the mapping.
-    return dict(getattr(os.environb, "_data", os.environb))
+    # Comparing CPython's own dictionary is far faster than iterating over the mapping.
+    return getattr(os.environb, "_data", None) or dict(os.environb)
 
 
 class ProcessState:
@@ -38,6 +38,8 @@ class ProcessState:
         self._socket_timeout = socket.getdefaulttimeout()
         self._has_timer = any(signal.getitimer(signal.ITIMER_REAL))
         self._umask = os.umask(0o077)
+        self._variables = dict(_variables())
+        self._identity: dict[str, str] = {}
         self._restore()
 
     @contextlib.contextmanager
@@ -45,8 +47,10 @@ class ProcessState:
         """Applies a job's variables, arguments, directory and stdin for the duration of its task."""
         # Every task has the same `identity` variables, so they need not be restored.
         for name, text in request["identity"].items():
-            os.environ[name] = text
-        variables = _variables()
+            if text != self._identity.get(name):
+                key, value = name.encode(), os.fsencode(text)
+                os.environb[key] = self._variables[key] = value
+                self._identity[name] = text
         try:
             for name, text in request["env"].items():
                 os.environ[name] = request["identity"].get(name, text)
@@ -59,10 +63,10 @@ class ProcessState:
                 decimal.setcontext(decimal.getcontext().copy())  # Its context variable holds a mutable object.
             yield
         finally:
-            if (changed := _variables()) != variables:
-                for key in changed.keys() - variables.keys():
+            if (changed := _variables()) != self._variables:
+                for key in changed.keys() - self._variables.keys():
                     del os.environb[key]
-                os.environb.update(variables.items() - changed.items())
+                os.environb.update(self._variables.items() - changed.items())
                 time.tzset()
             if request["stdin"]:
                 _open_stdin(os.devnull)

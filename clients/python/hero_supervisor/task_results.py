@@ -15,7 +15,7 @@ from ._async.calls import AsyncCalls
 from ._async.transport import AsyncTransport
 from ._sync.client import Client
 from ._task_hints import Hints
-from .errors import HeroError, WrongState
+from .errors import HeroError, NotFinished, WrongState
 from .task_context import waiting_for
 from .types import JobDetails, LocalPath
 
@@ -158,7 +158,8 @@ class TaskGroup(Generic[R]):
     def _completed(self, window: list[TaskResult[R]], seconds: int) -> dict[str, str]:
         """Fetches the results of short tasks together. `TaskResult.result` handles the rest, and every error."""
         try:
-            self._client.call("job.result", {"job_id": window[-1].id, "wait_seconds": seconds}, timeout=seconds + 5)
+            with contextlib.suppress(NotFinished):  # The earlier calls may have ended.
+                self._client.call("job.result", {"job_id": window[-1].id, "wait_seconds": seconds}, timeout=seconds + 5)
             params = [{"job_id": call.id, "wait_seconds": 0} for call in window]
             results = self._client._calls.batch("job.result", params)
         except HeroError:
