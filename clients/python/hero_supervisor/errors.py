@@ -76,6 +76,11 @@ class RPCError(HeroError):
         #: Additional details; docs/reference/protocol.md lists them for each code.
         self.data: dict[str, Any] = data if isinstance(data, dict) else {}
 
+    @property
+    def cause(self) -> Optional[str]:
+        """Tells apart errors with the same code, such as `caller_limit`; `None` from nodes before 0.3.0."""
+        return self.data.get("cause")
+
 
 class ParseError(RPCError):
     """-32700: the request is not valid JSON."""

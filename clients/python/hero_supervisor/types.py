@@ -151,6 +151,8 @@ class Attempt(Record):
     #: User and system time, and the largest resident size; `None` if unknown.
     cpu_seconds: Optional[float] = None
     peak_memory_bytes: Optional[int] = None
+    #: Why it did not complete, such as `exit`, `stopped` or `lost`.
+    cause: Optional[str] = None
 
 
 @dataclass(frozen=True)
@@ -198,6 +200,8 @@ class JobDetails(Record):
     run_at: Optional[datetime] = _time()
     #: Set only by `Client.get`, if secrets were replaced by `***`: how often in `stdout`, `stderr` and `result`.
     masked: Optional[Mapping[str, int]] = None
+    #: Set only by `Client.get`: why the job did not complete, such as `exit`, `stopped` or `dependency`.
+    cause: Optional[str] = None
 
 
 @dataclass(frozen=True)
@@ -282,6 +286,8 @@ class Event(Record):
     traceparent: Optional[str] = None
     #: The position for `Client.events(after=…)`, valid at any node. Set only on the last event of each page.
     cursor: Optional[str] = None
+    #: As in `JobDetails`, if the event ends an attempt or a job.
+    cause: Optional[str] = None
 
 
 @dataclass(frozen=True)

@@ -69,7 +69,8 @@ class ClusterTests(unittest.TestCase):
         eventually(lambda: client.runner_status(runner).running == 0, "the runner is done with it")
         client.retry(job.id)
         eventually(lambda: client.status(job.id).has_ended, "it has ended again")
-        self.assertEqual(client.get(job.id).attempt, 2)
+        details = client.get(job.id)
+        self.assertEqual((details.attempt, details.cause, details.attempts[0].cause), (2, "exit", "exit"))
         client.delete(job.id)
         with self.assertRaises(NotFound):
             client.status(job.id)
@@ -116,7 +117,8 @@ class ClusterTests(unittest.TestCase):
         self.assertEqual((invalid.exception.code, invalid.exception.data["field"]), (-32602, "params.job.timeout"))
         with self.assertRaises(NotFound) as unknown:
             client.call("job.status", ["nope"])
-        self.assertEqual((unknown.exception.message, unknown.exception.data), ('No job "nope"', {"job": "nope"}))
+        self.assertEqual((unknown.exception.message, unknown.exception.data["job"]), ('No job "nope"', "nope"))
+        self.assertEqual(unknown.exception.cause, "not_found")
         client.create(job := Job(runner, "a"))
         with self.assertRaises(Conflict):
             client.create(Job(runner, "b", id=job.id))
