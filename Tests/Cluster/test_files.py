@@ -201,7 +201,7 @@ def test_make_sees_an_edit_and_a_repeated_submission_is_compared_by_content(node
     content_id = node.call("files.commit", runner="peer", files=plain)["id"]
     assert node.call("job.get", job_id="make")["inputs"].startswith(f"{content_id}.")
     (project / "main").write_text("newer")
-    assert node.cli(*command, script, check=False).returncode == 1
+    assert "different fields" in node.cli(*command, script, check=False).stderr
 
 
 def test_a_download_creates_links_and_replaces_them_only_with_force(node):
