@@ -26,11 +26,14 @@ struct Shebang: Equatable {
   }
 
   /// Returns the command that runs a script file. The lookup happens inside the job, with its `PATH` and sandbox.
-  func command(file: String) -> [String] { ["/bin/sh", "-c", Self.dispatch, file, program] + words }
+  /// The script's arguments follow it.
+  func command(file: String) -> [String] {
+    ["/bin/sh", "-c", Self.dispatch, "sh", program, "\(words.count + 2)"] + words + [file]
+  }
 
   private static let dispatch = """
-    if command -v -- "$1" >/dev/null; then shift; exec "$@" "$0"; fi
+    if command -v -- "$1" >/dev/null; then shift 2; exec "$@"; fi
     printf 'warning: interpreter %s not found; running the script with /bin/sh\\n' "$1" >&2
-    exec /bin/sh "$0"
+    shift "$2"; exec /bin/sh "$@"
     """
 }
