@@ -3,6 +3,7 @@
 #define _GNU_SOURCE
 #include "launcher.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <grp.h>
@@ -95,11 +96,11 @@ static int is_child(pid_t child, pid_t parent) {
   return name_end && sscanf(name_end + 1, " %*c %d", &found) == 1 && found == parent;
 }
 
-/* Kills a process through a pidfd, because its parent may reap it and free its PID at any time. */
-static void kill_grandchild(pid_t child, pid_t parent) {
+/* Signals a process through a pidfd, because its parent may reap it and free its PID at any time. */
+static void signal_descendant(pid_t child, pid_t parent, int number) {
   int process = syscall(SYS_pidfd_open, child, 0);
   if (process < 0) return;
-  if (is_child(child, parent)) syscall(SYS_pidfd_send_signal, process, SIGKILL, 0, 0);
+  if (is_child(child, parent)) syscall(SYS_pidfd_send_signal, process, number, 0, 0);
   close(process);
 }
 
@@ -122,10 +123,43 @@ static void kill_children(pid_t process, int generations) {
     if (generations > 1) kill_children(child, generations - 1);
     /* Only this process reaps its children, so their PIDs cannot have been reused. */
     if (process == getpid()) kill(child, SIGKILL);
-    else kill_grandchild(child, process);
+    else signal_descendant(child, process, SIGKILL);
   }
 }
 
 /* A killed parent leaves its children to this process, so one generation a round is enough, except for processes that
    fork and end faster than they become children of this one. */
 void kill_descendants(int round) { kill_children(getpid(), round < 2 ? 1 : 4); }
+
+struct descendant {
+  pid_t process, parent;
+};
+/* Bounds the search in a job that keeps forking. Processes beyond it are killed after the grace period. */
+enum { MOST_DESCENDANTS = 8192 };
+
+/* Appends the children of all threads of `parent`, and returns the new count. */
+static int list_children(pid_t parent, struct descendant *list, int count) {
+  char path[64];
+  snprintf(path, sizeof path, "/proc/%d/task", parent);
+  DIR *threads = opendir(path);
+  if (!threads) return count;
+  for (struct dirent *thread; (thread = readdir(threads));) {
+    snprintf(path, sizeof path, "/proc/%d/task/%d/children", parent, atoi(thread->d_name));
+    FILE *children = fopen(path, "re");
+    if (!children) continue;
+    while (count < MOST_DESCENDANTS && fscanf(children, "%d", &list[count].process) == 1) list[count++].parent = parent;
+    fclose(children);
+  }
+  closedir(threads);
+  return count;
+}
+
+void terminate_other_groups(pid_t group) {
+  static struct descendant list[MOST_DESCENDANTS];
+  int count = list_children(getpid(), list, 0);
+  for (int i = 0; i < count; i++) count = list_children(list[i].process, list, count);
+  /* Children come first, because a parent that exits leaves them to this process. */
+  while (count-- > 0) {
+    if (getpgid(list[count].process) != group) signal_descendant(list[count].process, list[count].parent, SIGTERM);
+  }
+}

@@ -97,11 +97,6 @@ struct work {
   const void *filter;
 };
 
-/* main.c */
-
-/* Signals the job's process group, or its main process if that has not called setsid(2) yet. */
-void signal_job(pid_t job, int number);
-
 /* containment.c */
 
 /* Applies the order's resource limits and drops privileges to those of the job.
@@ -112,6 +107,8 @@ int limit_processes(const struct order *order);
 
 /* Kills this process's children and, from the third round on, deeper descendants too. */
 void kill_descendants(int round);
+/* Sends SIGTERM to this process's descendants outside the process group `group`. */
+void terminate_other_groups(pid_t group);
 
 /* order.c */
 
@@ -153,7 +150,7 @@ enum step enter_sandbox(const struct work *work);
 enum step filter_system_calls(const struct work *work);
 
 /* The main loop of the sandbox's init: waits for the job's main process, records its status and exits, which kills
-   every other process in the sandbox (pid_namespaces(7)). */
+   every other process in the sandbox (pid_namespaces(7)). After SIGTERM it waits for those too. */
 _Noreturn void run_sandbox_init(struct order *order, pid_t job);
 
 #endif

@@ -5,7 +5,7 @@
    the job controls (environment, PATH, arguments) affects a process with the node's privileges: the launcher has an
    empty environment, is statically linked, and looks nothing up. It is a subreaper (prctl(2)), so even daemonized
    processes are reparented to it. It kills them when the job's main process exits, on SIGQUIT, and when the node exits
-   (LIFE_DESCRIPTOR). It forwards SIGTERM to the job's process group.
+   (LIFE_DESCRIPTOR). It forwards SIGTERM to all of them, and then waits for all, not only for the main process.
 
    A wrapper such as bwrap runs with the job's privileges but the node's environment. It runs the launcher again
    (FLAG_INNER), which executes the command with the job's environment. The launcher's own arguments decide nothing,
@@ -234,7 +234,8 @@ static pid_t start(const struct work *work) {
   return child;
 }
 
-void signal_job(pid_t job, int number) {
+/* Signals the job's process group, or its main process if that has not called setsid(2) yet. */
+static void signal_job(pid_t job, int number) {
   if (kill(-job, number) != 0) kill(job, number);
 }
 
@@ -249,10 +250,11 @@ static void kill_group(void) {
 }
 
 /* Reaps exited children. Returns whether any children remain. */
-static int reap(struct order *order, pid_t job) {
+static int reap(struct order *order, pid_t job, int is_in_grace) {
   siginfo_t end = {0};
   /* Kill the process group before reaping its leader, while its ID cannot be reused. */
-  if (!order->has_ended && waitid(P_PID, job, &end, WEXITED | WNOHANG | WNOWAIT) == 0 && end.si_pid == job) {
+  if (!is_in_grace && !order->has_ended && waitid(P_PID, job, &end, WEXITED | WNOHANG | WNOWAIT) == 0 &&
+      end.si_pid == job) {
     kill(-job, SIGKILL);
   }
   for (;;) {
@@ -275,8 +277,10 @@ static int reap(struct order *order, pid_t job) {
 static void supervise(struct order *order, pid_t job) {
   struct pollfd life = {.fd = LIFE_DESCRIPTOR};
   int64_t deadline = 0;
-  for (int round = 0; reap(order, job);) {
-    if (order->has_ended || must_kill) {
+  /* A shell dies of SIGTERM immediately, while the program that it started may need the whole grace period. */
+  int is_in_grace = 0;
+  for (int round = 0; reap(order, job, is_in_grace);) {
+    if ((order->has_ended && !is_in_grace) || must_kill) {
       if (round == 0) {
         deadline = milliseconds() / 1000 + kill_seconds;
         if (!order->has_ended) signal_job(job, SIGKILL);
@@ -292,8 +296,11 @@ static void supervise(struct order *order, pid_t job) {
       ppoll(0, 0, &pause, &waiting_mask);
       continue;
     }
-    if (got_sigterm) {
+    if (got_sigterm && !order->has_ended) {
       got_sigterm = 0;
+      is_in_grace = 1;
+      /* A sandbox's init forwards the signal itself. */
+      if (!(order->flags & FLAG_SANDBOX)) terminate_other_groups(job);
       signal_job(job, SIGTERM);
     }
     if (ppoll(&life, 1, 0, &waiting_mask) > 0) must_kill = 1;

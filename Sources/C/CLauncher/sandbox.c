@@ -194,16 +194,18 @@ void run_sandbox_init(struct order *order, pid_t job) {
   sigaddset(&awaited, SIGTERM);
   /* Close everything: init must neither keep the job's streams open nor hold host descriptors in the sandbox. */
   close_range(0, ~0U, 0);
-  for (;;) {
+  for (int is_in_grace = 0;;) {
     int status;
     pid_t reaped;
     while ((reaped = waitpid(-1, &status, WNOHANG)) > 0) {
       if (reaped != job) continue;
       order->main_status = status;
       order->main_ended = 1;
-      _exit(0);
     }
+    if (order->main_ended && (!is_in_grace || reaped < 0)) _exit(0);
     /* All signals are blocked, so none is missed. */
-    if (sigwaitinfo(&awaited, 0) == SIGTERM) signal_job(job, SIGTERM);
+    if (sigwaitinfo(&awaited, 0) != SIGTERM) continue;
+    is_in_grace = 1;
+    kill(-1, SIGTERM);
   }
 }
