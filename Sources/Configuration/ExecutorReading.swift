@@ -24,9 +24,11 @@ struct ExecutorReading {
       findings.problem(path, "an executor's name \(error.reason)", source)
     }
 
-    let command: [String]? = reader.required(
-      "command", .list(of: .argument, atLeast: 1, what: "strings (the program and its arguments)"))
-    configuration = ExecutorConfiguration(name: executorName ?? .placeholder, command: command ?? [])
+    let words = SettingKind<[String]>.list(of: .argument, atLeast: 1, what: "strings (the program and its arguments)")
+    // Without a command, an entry adds to the built-in executor of its name.
+    let base = reader.node["command"] == nil ? Executors.builtIn.first { $0.name == executorName } : nil
+    let command: [String]? = base?.command ?? reader.required("command", words)
+    configuration = base ?? ExecutorConfiguration(name: executorName ?? .placeholder, command: command ?? [])
     let problemsBefore = findings.problems.count
     reader.fill(&configuration.payload, "payload", .word)
     let payloadIsValid = findings.problems.count == problemsBefore

@@ -206,5 +206,5 @@ public struct Executors: Sendable {
     }
   }
 
-  private static let builtIn: [ExecutorConfiguration] = [.shell, .python]
+  package static let builtIn: [ExecutorConfiguration] = [.shell, .python]
 }

@@ -21,7 +21,20 @@ struct Sandbox: Sendable {
       "passwd",
       "perl", "pki/ca-trust/extracted", "pki/tls/certs", "profile", "profile.d", "protocols", "python3", "resolv.conf",
       "rpc", "services", "ssl/certs", "ssl/openssl.cnf", "terminfo", "timezone",
-    ].map { "/etc/\($0)" }
+    ].map { "/etc/\($0)" } + runtimePatterns.flatMap(paths(matching:))
+
+  /// What Debian's language runtimes keep outside `/usr`, without the files that commonly hold credentials.
+  private static let runtimePatterns = [
+    "/etc/java-*", "/etc/maven/m2.conf", "/etc/maven/logging", "/etc/python3.*", "/etc/php/*/cli",
+    "/etc/php/*/mods-available", "/etc/R", "/etc/mono", "/etc/ImageMagick-*", "/var/lib/gems", "/var/lib/ghc",
+  ]
+
+  private static func paths(matching pattern: String) -> [String] {
+    var found = glob_t()
+    defer { globfree(&found) }
+    guard glob(pattern, 0, nil, &found) == 0 else { return [] }
+    return (0..<Int(found.gl_pathc)).compactMap { found.gl_pathv[$0].map { String(cString: $0) } }
+  }
 
   private static let devices = ["null", "zero", "full", "random", "urandom"].map { "/dev/\($0)" }
 

@@ -1,0 +1,58 @@
+"""What a job's processes get: arguments, a grace period, and runtimes in the sandbox."""
+
+import os
+import shutil
+
+import pytest
+from live_nodes import BINARY, Node, Sandbox, job, wait_for
+
+HANDLER = """
+import signal, sys, time
+def finish(*_):
+    time.sleep(0.3)
+    print("saved", flush=True)
+    sys.exit()
+signal.signal(signal.SIGTERM, finish)
+print("ready", flush=True)
+time.sleep(600)
+"""
+
+
+@pytest.fixture(scope="module", params=["plain", "sandbox"])
+def node(request):
+    if request.param == "sandbox" and os.geteuid() != 0:
+        pytest.skip("needs root")
+    executor = {"sandbox": True, "limits": {"cpu_seconds": 60}}
+    executors = {"shell": executor, "python": executor} if request.param == "sandbox" else {}
+    with Sandbox() as sandbox:
+        config = {"runners": [{"name": "r"}], "jobs": {"kill_grace_seconds": 3600}, "executors": executors}
+        node = Node(sandbox, BINARY, "n1", config)
+        node.variables["PATH"] = "/usr/bin:/bin"
+        yield node.start()
+
+
+def test_every_process_gets_the_grace_period(node):
+    script = 'setsid python3 -c "$CODE" & setsid -f python3 -c "$CODE"; python3 -c "$CODE"; true'
+    node.call("jobs.submit", jobs=[job("j", "r", script, env_vars={"CODE": HANDLER})])
+    wait_for("three handlers", lambda: node.cli("job", "logs", "j").stdout.count("ready") == 3)
+    node.call("job.stop", job_id="j")
+    assert node.cli("job", "logs", "--follow", "j", check=False).stdout.count("saved") == 3
+
+
+@pytest.mark.parametrize("line", ["/missing/sh -e", "/usr/bin/env missing", "/bin/bash -eu", "/usr/bin/env -S sh -e"])
+def test_a_script_gets_its_arguments(node, line):
+    script = job(line, "r", f'#!{line}\nprintf "<%s>" "$@"', args=["a b", "-c", ""])
+    assert node.call("job.run", job=script) == {"success": "<a b><-c><>"}
+
+
+@pytest.mark.parametrize(
+    ("executor", "payload"),
+    [
+        ("python", "import ssl, sqlite3; print(42)"),
+        ("shell", "perl -E 'say 42'"),
+        ("shell", "java -version && keytool -list -cacerts -storepass changeit >/dev/null && echo 42"),
+    ],
+)
+def test_runtimes_work(node, executor, payload):
+    assert shutil.which("java"), "install default-jre-headless"
+    assert node.call("job.run", job=job(payload, "r", payload, executor=executor)) == {"success": "42\n"}
