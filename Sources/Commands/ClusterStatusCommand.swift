@@ -1,5 +1,7 @@
 import ArgumentParser
 import JSONRPC
+import Supervisor
+import SupervisorAPI
 import Terminal
 
 /// `hero-supervisor cluster status`: the state of the cluster, as one node sees it.
@@ -12,7 +14,8 @@ struct ClusterStatusCommand: AsyncParsableCommand {
       probe timeouts. "handover" counts the jobs that wait to be transferred to the
       new owner of their runner, and those "in doubt": jobs that another node may
       have moved here, and has not confirmed yet. "alone" says why the node has
-      reached none of its peers.
+      reached none of its peers. "isolation" names the members that isolate jobs less
+      than their peers, and executors that are exempt from confinement.
 
       EXAMPLES
         hero-supervisor cluster status
@@ -47,6 +50,13 @@ struct ClusterStatusCommand: AsyncParsableCommand {
     ]
     if status["balanced"] == .bool(false) { rows.append(("queues", "uneven; run `hero-supervisor cluster rebalance`")) }
     for link in status["links"]?.elements ?? [] { rows.append(("link", Self.link(link))) }
+    let isolations = [NodeIsolation](json: status["isolation"])
+    for member in isolations {
+      rows += member.shortfalls(among: isolations).map { ("isolation", $0) }
+      for name in member.exposing where member.confinesJobs && member.executors[name] == .unconfined {
+        rows.append(("isolation", "\(member.node) does not confine \(name) jobs"))
+      }
+    }
     if let reason = status["alone"]?.stringValue { rows.append(("alone", reason)) }
     return rows
   }

@@ -31,8 +31,10 @@ struct ConfigCommand: ParsableCommand {
           0 valid; 2 invalid.
         """)
 
-    @Argument(help: "The configuration file.", completion: .file(extensions: ["json"]))
-    var file: String
+    @Argument(
+      help: "The configuration file. (default: $HERO_CONFIG, or node.json in the data directory)",
+      completion: .file(extensions: ["json"]))
+    var file: String?
 
     @Flag(help: "Treat warnings as errors.")
     var strict = false
@@ -41,8 +43,12 @@ struct ConfigCommand: ParsableCommand {
     var json = false
 
     func run() throws {
+      let environment = processEnvironment()
+      let file =
+        file ?? environment["HERO_CONFIG"].flatMap { $0.isEmpty ? nil : $0 }
+        ?? DataDirectory.configuration(in: DataDirectory.standard(environment: environment))
       let loader = ConfigurationLoader(
-        file: file, environment: processEnvironment(), appliesEnvironment: false, missingSecrets: .areWarnings)
+        file: file, environment: environment, appliesEnvironment: false, missingSecrets: .areWarnings)
       var problems: [ConfigurationProblem] = []
       var warnings: [ConfigurationProblem] = []
       do throws(ConfigurationError) { warnings = try loader.load().warnings } catch {

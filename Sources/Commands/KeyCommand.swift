@@ -80,6 +80,7 @@ struct KeyCreate: AsyncParsableCommand {
       params["expires_at"] = .string("\(Timestamp(milliseconds: Timestamp.now.milliseconds + time))")
     }
     let answer = try await client.call("key.create", .object(params))
+    if let warning = answer["warning"]?.stringValue { StandardStreams.error("warning: \(warning)\n") }
     if client.json { return StandardStreams.out(json: answer) }
     // Pass `.null` in place of the answer, which may hold the key and must not appear in an error message.
     guard let key = answer["key"]?.stringValue else { throw CommandFailure.unexpected("key.create", .null) }

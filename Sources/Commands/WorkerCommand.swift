@@ -43,6 +43,7 @@ struct WorkerCommand: AsyncParsableCommand {
     help: ArgumentHelp("trace, debug, info, notice, warning, error or critical. (log.level)", valueName: "level"),
     completion: .list(["trace", "debug", "info", "notice", "warning", "error", "critical"]))
   var logLevel: String?
+  @Flag(help: "Keep jobs from the worker's key, configuration and environment. (jobs.confine)") var confine = false
 
   func validate() throws {
     guard (1...10_000).contains(concurrency) else { throw ValidationError("--concurrency must be from 1 to 10000") }
@@ -61,7 +62,11 @@ struct WorkerCommand: AsyncParsableCommand {
     }
     // Only the executor and job settings apply to a worker, so the other sections' secrets may be missing.
     let loaded = try ConfigurationLoader.load(
-      file: file, flags: [FlagSetting(flag: "--log-level", path: "log.level", values: logLevel.map { [$0] } ?? [])],
+      file: file,
+      flags: [
+        FlagSetting(flag: "--log-level", path: "log.level", values: logLevel.map { [$0] } ?? []),
+        FlagSetting(flag: "--confine", path: "jobs.confine", values: confine ? ["true"] : []),
+      ],
       nodeName: worker.rawValue, dataDirectory: directory, missingSecrets: .areWarningsExceptInExecutors)
     let log = loaded.configuration.log
     LoggingSystem.bootstrap { LineLogHandler(label: $0, configuration: log) }
@@ -69,8 +74,10 @@ struct WorkerCommand: AsyncParsableCommand {
     for warning in loaded.warnings { logger.warning("\(warning)") }
     let node = try NodeConnection.open(client)
     let configuration = loaded.configuration
+    // The temporary directory holds only workspaces, and hiding it would forbid new files in /tmp.
+    let hidden = configuration.privatePaths.filter { !$0.hasPrefix(configuration.dataDirectory) } + keyFiles
     try await Task(executorPreference: node.loop) {
-      let executors = try configuration.makeExecutors(logger)
+      let executors = try configuration.makeExecutors(logger, hiding: hidden)
       // Marks the processes of this worker's jobs, so that the guard can find them.
       let instance = [UInt8].random(count: 16).hexadecimal
       let processes = ProcessGuard(
@@ -101,6 +108,14 @@ struct WorkerCommand: AsyncParsableCommand {
       await parts.workspaces.close()
       try result.get()
     }.value
+  }
+
+  /// The files with which the worker authenticates itself.
+  private var keyFiles: [String] {
+    let environment = processEnvironment()
+    let ofProfiles = (try? ClientProfiles(environment: environment))?.profiles.values.map(\.tlsKey) ?? []
+    let paths: [String?] = [client.secretFile, client.tlsKey, environment["HERO_TLS_KEY"]] + ofProfiles
+    return paths.compactMap(\.self).filter { !$0.isEmpty }.map(DataDirectory.absolute)
   }
 
   private static func parsed<N: Name>(_ option: String, _ text: String) throws(CommandFailure) -> N {

@@ -26,7 +26,7 @@ package struct ClientProfiles: Sendable {
   package var current: String?
 
   /// Follows the XDG Base Directory Specification.
-  private static func directory(_ environment: [String: String]) -> String? {
+  package static func directory(_ environment: [String: String]) -> String? {
     if let base = environment["XDG_CONFIG_HOME"], base.hasPrefix("/") { return "\(base)/hero-supervisor" }
     if let home = environment["HOME"], home.hasPrefix("/") { return "\(home)/.config/hero-supervisor" }
     return nil

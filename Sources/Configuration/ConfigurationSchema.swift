@@ -232,6 +232,8 @@ struct ConfigurationSchema {
     section.fill(&jobs.options.killGrace, "kill_grace_seconds", seconds: 0...3600)
     section.fill(&jobs.shutdownGrace, "drain_seconds", seconds: 0...86_400)
     section.fill(&jobs.controlGroups, "control_groups", .controlGroups)
+    section.fill(&jobs.confines, "confine", .bool)
+    section.fill(&jobs.privatePaths, "private_paths", .list(of: .absolutePath, what: "absolute paths"))
     jobs.options.slots = section.optional("slots", .int(0...RunnerSettings.maximumConcurrency))
     section.fill(&jobs.options.priorityAging, "priority_aging", .int(0...1_000_000))
     jobs.options.maxWaitingPerCaller = section.optional("max_waiting_per_caller", .int(1...1_000_000))

@@ -41,6 +41,7 @@ struct ExecutorReading {
     configuration.allowsNewPrivileges = reader.optional("allow_new_privileges", .bool)
     configuration.limits = reader.section("limits", Self.limits)
     reader.fill(&configuration.sandbox, "sandbox", .sandbox)
+    configuration.confines = reader.optional("confine", .bool)
     reader.finish()
 
     let (payload, wrapper, sandbox) = (configuration.payload, configuration.wrapper, configuration.sandbox)

@@ -52,14 +52,14 @@ package struct NodeConfiguration: Sendable {
   /// The absolute paths of all secrets referenced as `file:`.
   package var keyFiles: [String]
 
-  /// The paths that must be hidden from sandboxed jobs.
+  /// The paths that must be hidden from sandboxed and confined jobs.
   package var privatePaths: [String] {
-    var paths = [dataDirectory] + keyFiles
+    var paths = [dataDirectory] + keyFiles + jobs.privatePaths
     if let file { paths.append(DataDirectory.absolute(file)) }
     if let tls = api.tls { paths.append(tls.key) }
     if let tls = cluster.tls { paths.append(tls.privateKey) }
     if let key = cluster.tls?.caKey { paths.append(key) }
-    if case .sqlite(let path) = store { paths.append(path) }
+    if case .sqlite(let path) = store { paths += [path, "\(path)-wal", "\(path)-shm"] }
     if let path = log.auditFile { paths.append(path) }
     return paths
   }
@@ -151,6 +151,10 @@ package struct JobsConfiguration: Sendable {
   package var shutdownGrace = Duration.seconds(30)
   /// Whether each job gets a control group.
   package var controlGroups = ControlGroups.whereAvailable
+  /// Whether jobs of the node's user are kept from its private paths.
+  package var confines = false
+  /// Private paths in addition to the node's own.
+  package var privatePaths: [String] = []
 
   /// The values of `jobs.control_groups`: `true`, `false` and `"auto"`.
   package enum ControlGroups: String, Sendable { case always, never, whereAvailable }

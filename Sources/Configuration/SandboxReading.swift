@@ -44,7 +44,7 @@ extension SettingKind<SandboxSettings?> {
 
 extension SettingKind<String> {
   /// A normalized absolute path: no `.`, `..` or empty components.
-  fileprivate static let absolutePath = string("an absolute path such as \"/opt/tool\"") { path in
+  static let absolutePath = string("an absolute path such as \"/opt/tool\"") { path in
     let parts = path.split(separator: "/", omittingEmptySubsequences: false).dropFirst()
     let isPlain = path.hasPrefix("/") && !parts.isEmpty && !parts.contains { ["", ".", ".."].contains($0) }
     return isPlain && !path.utf8.contains(0)

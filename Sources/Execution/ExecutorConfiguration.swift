@@ -67,6 +67,8 @@ public struct ExecutorConfiguration: Hashable, Sendable {
   public var allowsNewPrivileges: Bool?
   /// The sandbox for its jobs; `nil` for none. On a root node, sandboxed jobs without a `user` run as `nobody`.
   public var sandbox: SandboxSettings?
+  /// Whether its jobs are confined, unless they have a sandbox or another user; `nil` follows `jobs.confine`.
+  package var confines: Bool?
 
   /// Creates a configuration; `Executors` resolves its user, wrapper and sandbox later.
   public init(

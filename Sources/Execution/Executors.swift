@@ -19,6 +19,7 @@ public struct ProcessExecutor: Sendable {
   /// The configured wrapper, with its program resolved to an absolute path.
   private let wrapper: [String]
   private let sandbox: Sandbox?
+  private(set) var confinement: Confinement?
 
   package struct Account: Sendable {
     package let uid: uid_t
@@ -30,7 +31,8 @@ public struct ProcessExecutor: Sendable {
   ///   - searchPath: the colon-separated directories in which to look up a wrapper's program.
   ///   - privatePaths: what no job in a sandbox may see.
   init(
-    _ configuration: ExecutorConfiguration, searchPath: String, privatePaths: [String] = []
+    _ configuration: ExecutorConfiguration, searchPath: String, privatePaths: [String] = [],
+    confinement: Confinement? = nil
   ) throws(InvalidExecutor) {
     func refusal(_ reason: String) -> InvalidExecutor { InvalidExecutor(executor: configuration.name, reason: reason) }
     self.configuration = configuration
@@ -41,6 +43,11 @@ public struct ProcessExecutor: Sendable {
     account = if let user { try Self.account(of: user, for: configuration.name) } else { nil }
     guard let settings = configuration.sandbox else {
       sandbox = nil
+      if runsAsOtherUser { return }
+      self.confinement = confinement
+      if confinement != nil, configuration.allowsNewPrivileges == true {
+        throw refusal("allow_new_privileges has no effect on confined jobs; also set \"confine\": false")
+      }
       return
     }
     if !wrapper.isEmpty {
@@ -125,7 +132,8 @@ public struct ProcessExecutor: Sendable {
   ) -> LaunchOrder {
     var order = LaunchOrder(command: command(for: job, payloadFile: payloadFile), environment: environment)
     if let account, runsAsOtherUser { order.identity = (account.uid, account.gid) }
-    order.forbidsNewPrivileges = isSandboxed || !(configuration.allowsNewPrivileges ?? !runsAsOtherUser)
+    order.forbidsNewPrivileges =
+      isSandboxed || confinement != nil || !(configuration.allowsNewPrivileges ?? !runsAsOtherUser)
     order.limits = configuration.limits
     // Without a cgroup limit, fall back to `RLIMIT_NPROC`. It counts all processes of a user, so skip it for a job that
     // runs unsandboxed as the node's user: the node and that user's other programs would use up the job's limit.
@@ -133,6 +141,7 @@ public struct ProcessExecutor: Sendable {
       order.limits.processes = order.limits.processes ?? ResourceLimits.defaultProcesses
     }
     order.sandbox = sandbox?.order(payloadFile: payloadFile)
+    order.confinement = confinement?.order(payloadFile: payloadFile)
     if !wrapper.isEmpty {
       order.wrapper = wrapper + [launcher.path]
       order.wrapperEnvironment = wrapperEnvironment()
@@ -170,10 +179,22 @@ public struct Executors: Sendable {
     _ configured: [ExecutorConfiguration] = [], searchPath: String = "/usr/local/bin:/usr/bin:/bin",
     privatePaths: [String] = []
   ) throws(InvalidExecutor) {
+    try self.init(configured, searchPath: searchPath, privatePaths: privatePaths, confines: false, hiding: privatePaths)
+  }
+
+  /// - Parameters:
+  ///   - confines: the default for the executors that do not set it.
+  ///   - hiddenPaths: what no confined job may use.
+  package init(
+    _ configured: [ExecutorConfiguration], searchPath: String, privatePaths: [String], confines: Bool,
+    hiding hiddenPaths: [String]
+  ) throws(InvalidExecutor) {
     var table: [ExecutorName: Executor] = [.echo: .echo]
     var (ofOtherUsers, isolating): ([ExecutorName], [ExecutorName]) = ([], [])
     for configuration in Self.builtIn + configured {
-      let process = try ProcessExecutor(configuration, searchPath: searchPath, privatePaths: privatePaths)
+      let process = try ProcessExecutor(
+        configuration, searchPath: searchPath, privatePaths: privatePaths,
+        confinement: configuration.confines ?? confines ? Confinement(hiding: hiddenPaths) : nil)
       table[configuration.name] = .process(process)
       if process.runsAsOtherUser { ofOtherUsers.append(configuration.name) }
       if process.runsAsOtherUser || process.isSandboxed { isolating.append(configuration.name) }
@@ -190,6 +211,13 @@ public struct Executors: Sendable {
 
   /// The names of all executors, sorted.
   public var names: [ExecutorName] { table.keys.sorted() }
+
+  /// The isolation of each executor that starts a process.
+  package var isolations: [ExecutorName: Isolation] {
+    table.compactMapValues { if case .process(let process) = $0 { process.isolation } else { nil } }
+  }
+
+  package func names(isolatedAs level: Isolation) -> [ExecutorName] { isolations.filter { $1 == level }.keys.sorted() }
 
   /// The executors that run jobs in a sandbox, sorted by name.
   public var sandboxed: [ProcessExecutor] {

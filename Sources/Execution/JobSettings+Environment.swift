@@ -2,18 +2,20 @@ import JobModel
 
 extension JobSettings {
   /// Returns the variables common to all jobs of an executor.
-  package func environment(of executor: ProcessExecutor) -> [VariableName: String] {
+  package func environment(of executor: ProcessExecutor, in workspace: String? = nil) -> [VariableName: String] {
     var variables = baseEnvironment
     if let home = executor.home { variables["HOME"] = home }
+    if let workspace { executor.confinement?.redirect(&variables, to: workspace) }
     return variables.merging(executor.configuration.environment) { $1 }
   }
 
   /// Returns a job's full environment: its variables override the executor's, and those that the node sets override
   /// both.
   package func environment(
-    of job: Job, _ executor: ProcessExecutor, runner: RunnerName, secrets: [VariableName: String] = [:]
+    of job: Job, _ executor: ProcessExecutor, runner: RunnerName, secrets: [VariableName: String] = [:],
+    in workspace: String? = nil
   ) -> [VariableName: String] {
-    var variables = environment(of: executor)
+    var variables = environment(of: executor, in: workspace)
     variables.merge(job.environment) { $1 }
     variables.merge(secrets) { $1 }
     if let trace = job.options?.trace, variables["TRACEPARENT"] == nil { variables["TRACEPARENT"] = trace.text }

@@ -12,6 +12,8 @@ package struct LaunchOrder: Sendable {
   var limits = ResourceLimits()
   /// The job's sandbox; `nil` for none.
   var sandbox: Sandbox?
+  /// The paths of `Confinement.order`; `nil` for an unconfined job. Excludes `sandbox`.
+  var confinement: [String]?
   /// Whether the job starts in a control group, whose directory is the launcher's descriptor 6.
   var hasGroup = false
   /// Whether the node waits for the job's command to be executed (`ExecPipe`).
@@ -29,7 +31,7 @@ package struct LaunchOrder: Sendable {
   /// The time from which the command must not start any more, as `GuardProcess.nowMilliseconds`; `nil` for no limit.
   package var deadline: Int64?
 
-  package static let version: UInt64 = 6
+  package static let version: UInt64 = 7
   /// The header consists of 28 fields of 64 bits.
   static let headerSize = 28 * 8
   /// The byte offset of the `LaunchReport` in the header.
@@ -60,6 +62,7 @@ package struct LaunchOrder: Sendable {
     var flags: UInt64 = (identity == nil ? 0 : 1) | (forbidsNewPrivileges ? 2 : 0) | (hasGroup ? 4 : 0)
     if reportsStart { flags |= 128 }
     if allowsReuse { flags |= 256 }
+    if confinement != nil { flags |= 512 }
     if let sandbox { flags |= 16 | (sandbox.hasUserNamespace ? 32 : 0) | (sandbox.hasNetwork ? 64 : 0) }
     return flags
   }
@@ -70,7 +73,7 @@ package struct LaunchOrder: Sendable {
   /// - Throws: `UVError.invalid` if a string contains a NUL byte, which would split it in two.
   func encoded(in directory: String) throws(UVError) -> [UInt8] {
     // "w" is `MOUNT_OWN`: the job's directory, writable.
-    let mounts = sandbox.map { $0.mounts + ["w\(directory)"] } ?? []
+    let mounts = (sandbox?.mounts ?? confinement).map { $0 + ["w\(directory)"] } ?? []
     let filter = sandbox?.filter ?? []
     let groups = [wrapper, wrapperEnvironment, mounts, command, environment]
     guard !groups.joined().contains(where: \.hasZeroByte) else {

@@ -70,6 +70,7 @@ package enum LaunchReport: Hashable, Sendable {
     case 10: "filter system calls"
     case 11: tooLate.operation
     case handOverStep: notTaken.operation
+    case 13: "confine the job"
     default: "run \(command)"
     }
   }

@@ -90,7 +90,7 @@ struct Sandbox: Sendable {
       memoryBytes: settings.memoryBytes)
   }
 
-  private static func path(_ path: String, isIn directory: String) -> Bool {
+  static func path(_ path: String, isIn directory: String) -> Bool {
     path == directory || directory != "/" && path.utf8.starts(with: "\(directory)/".utf8)
   }
 

@@ -131,8 +131,10 @@ public actor WorkExecution {
     let job = assignment.job
     var order = executor.order(
       for: job, payloadFile: payloadFile,
-      environment: settings.environment(of: job, executor, runner: attempt.runner, secrets: assignment.secrets)
-        .map { "\($0.key)=\($0.value)" },
+      environment: settings.environment(
+        of: job, executor, runner: attempt.runner, secrets: assignment.secrets, in: workspace.path
+      )
+      .map { "\($0.key)=\($0.value)" },
       wrapperEnvironment: { settings.environment(of: executor).map { "\($0.key)=\($0.value)" } }, by: launcher,
       groupBoundsProcesses: groups?.boundsProcesses ?? false)
     // If this process is paused before the spawn, the job may be running elsewhere by the time it resumes.

@@ -104,24 +104,3 @@ package struct ExecutionParts: Sendable {
     }
   }
 }
-
-extension NodeConfiguration {
-  /// The built-in executors and those of the configuration.
-  package func makeExecutors(_ logger: Logger) throws(CommandFailure) -> Executors {
-    let searchPath = processEnvironment()["PATH"] ?? "/usr/local/bin:/usr/bin:/bin"
-    let executors: Executors
-    do throws(InvalidExecutor) {
-      executors = try Executors(
-        self.executors, searchPath: searchPath, privatePaths: privatePaths)
-    } catch {
-      throw .usage("executors.\(error.executor): \(error.reason)")
-    }
-    if !executors.withheld.isEmpty {
-      func list(_ names: [ExecutorName]) -> String { names.map(\.rawValue).joined(separator: ", ") }
-      logger.notice(
-        "built-in executors are disabled except for runners that name them, since their jobs would run as the node's own user",
-        metadata: ["disabled": "\(list(executors.withheld))", "isolating": "\(list(executors.isolating))"])
-    }
-    return executors
-  }
-}

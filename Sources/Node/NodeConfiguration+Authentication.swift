@@ -42,6 +42,7 @@ extension NodeConfiguration {
     openings.listeners = [try api.listen.socketAddress]
     openings.executorsOfOtherUsers = executors.ofOtherUsers.map(\.rawValue)
     openings.executorsWithSandbox = executors.sandboxed.map(\.configuration.name.rawValue)
+    openings.confinesJobs = !executors.names(isolatedAs: .ofConfinement).isEmpty
     return OpenMethods.decide(auth.openMethods, openings)
   }
 }

@@ -167,7 +167,7 @@ public final class Authenticator: Sendable {
   func refusal(of call: APICall, withoutKey message: String) -> JSONRPCError? {
     guard let reason = openMethods.refusal(of: call.origin) else { return nil }
     if openMethods == .toThisMachine, case .proxy(let field) = call.origin { proxied.refused(call, field: field) }
-    return .unauthorized(message, since: reason)
+    return .unauthorized("\(message); auth.open_methods: true admits clients without one", since: reason)
   }
 
   /// The authentication metrics for `GET /metrics`.

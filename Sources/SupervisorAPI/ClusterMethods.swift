@@ -12,7 +12,8 @@ extension SupervisorAPI {
       },
       "cluster.status": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         try authenticator.admit(.reading, params, call).requireAllRunners()
-        return .clusterStatus(await registry.clusterStatus(), isBalanced: await registry.isBalanced)
+        let isolation = await registry.isolations()
+        return .clusterStatus(await registry.clusterStatus(), isBalanced: await registry.isBalanced, isolation)
       },
       "cluster.slots": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         try authenticator.admit(.reading, params, call).requireAllRunners()
@@ -104,7 +105,8 @@ extension JSON {
     ]
   }
 
-  fileprivate static func clusterStatus(_ status: ClusterStatus, isBalanced: Bool) -> JSON {
+  fileprivate static func clusterStatus(_ status: ClusterStatus, isBalanced: Bool, _ isolation: [NodeIsolation]) -> JSON
+  {
     func names(_ names: [NodeName]) -> JSON { .array(names.map { .string($0.rawValue) }) }
     let members = status.members.map { (key: $0.key, value: JSON.int(Int64($0.value))) }.sorted { $0.key < $1.key }
     return [
@@ -119,7 +121,7 @@ extension JSON {
       "handover": [
         "jobs": .int(Int64(status.jobsToTransfer)), "in_doubt": .int(Int64(status.jobsInDoubt)),
       ], "store": store(status.sharedStore), "links": .array(status.pathFaults.map(link)),
-      "alone": status.joinFailure.map(JSON.string) ?? .null, "balanced": .bool(isBalanced),
+      "alone": status.joinFailure.map(JSON.string) ?? .null, "balanced": .bool(isBalanced), "isolation": isolation.json,
     ]
   }
 

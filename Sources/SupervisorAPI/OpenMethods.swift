@@ -38,6 +38,8 @@ public enum OpenMethods: Hashable, Sendable {
     public var executorsOfOtherUsers: [String] = []
     /// Executors whose jobs run in a sandbox. If it shares the node's network, their calls to the API look local.
     public var executorsWithSandbox: [String] = []
+    /// Whether any jobs are confined. Their calls to the API look local too.
+    package var confinesJobs = false
 
     /// Describes a node with none of these signs.
     public init() {}
@@ -81,6 +83,6 @@ extension OpenMethods.Openings {
     if let executor = executorsOfOtherUsers.first {
       return "executors.\(executor).user is another user than the node's"
     }
-    return nil
+    return confinesJobs ? "jobs.confine isolates jobs from the node" : nil
   }
 }

@@ -268,6 +268,9 @@ private func callClusterWork(_ node: NodeSupervisor, _ peer: PeerCallTests.Recor
   try await peer.returning(true) { try await node.stopWork(lease) }
   try await peer.returning(run) { try await node.currentRun() }
   try await peer.returning(usage) { try await node.slotUsage() }
+  try await peer.returning(NodeIsolation(node: usage.node, executors: [.shell: .sandbox])) {
+    try await node.jobIsolation()
+  }
   let surveyed = RunnerName(trusted: "r")
   try await peer.returning(JobCounts(counts: [.failed: 3], capped: [.failed])) { try await node.countJobs(JobQuery()) }
   let oldest: QueueWait? = QueueWait(runner: surveyed, since: Timestamp(milliseconds: 1), milliseconds: 2)

@@ -14,7 +14,8 @@ import tempfile
 from ..command import Command
 from ..figures import Figures
 
-from . import arrays, beanstalk, bulk, growth, large, queues, refusals, scaling, servers, tasks, transactions, workers
+from . import arrays, beanstalk, bulk, confinement, growth, large, queues, refusals
+from . import scaling, servers, tasks, transactions, workers
 
 PARTS = {
     "transactions": transactions.measure,
@@ -26,6 +27,7 @@ PARTS = {
     "tasks-stops": tasks.measure_stops,
     "tasks-package": tasks.compare_packages,
     "arrays": arrays.measure,
+    "confinement": confinement.measure,
     **{f"large-{store}": functools.partial(large.measure, store) for store in ("sqlite", "postgres")},
     "refusals": refusals.measure,
     **{f"scaling-{dimension.name}": dimension.measure for dimension in scaling.DIMENSIONS},

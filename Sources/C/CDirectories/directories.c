@@ -3,8 +3,11 @@
 
 #include <dirent.h>
 #include <fcntl.h>
+#include <linux/landlock.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/sysmacros.h>
+#include <unistd.h>
 
 int hero_open_directory(int parent, const char *name) {
   return openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
@@ -27,3 +30,5 @@ int hero_describe(int descriptor, struct hero_file *file) {
 ssize_t hero_read_entries(int descriptor, void *buffer, size_t size) {
   return getdents64(descriptor, buffer, size);
 }
+
+long hero_landlock_version(void) { return syscall(SYS_landlock_create_ruleset, 0, 0, LANDLOCK_CREATE_RULESET_VERSION); }

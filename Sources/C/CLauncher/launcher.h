@@ -29,6 +29,7 @@ enum {
   FLAG_NETWORK = 64,          /* in the node's network namespace */
   FLAG_BEGIN = 128,           /* the node waits for EOF on BEGIN_DESCRIPTOR */
   FLAG_REUSE = 256,           /* after the job, offer to run another one (reuse.c) */
+  FLAG_CONFINE = 512,         /* keep the job from the hidden paths among `mounts` (confinement.c) */
 };
 
 /* Where the start of a job failed, for the node's error text. LaunchReport.swift has the same numbers. */
@@ -45,6 +46,7 @@ enum step {
   STEP_FILTER,
   STEP_DEADLINE,
   STEP_HANDOVER, /* written by the node before it sends a job to an idle launcher, and erased when that takes it */
+  STEP_CONFINE,
 };
 
 /* The kinds of sandbox mount. A mount string is one of these letters followed by an absolute path, such as "r/usr". */
@@ -54,11 +56,12 @@ enum {
   MOUNT_DEVICE = 'd', /* a device file */
   MOUNT_EMPTY = 't',  /* an empty, world-writable directory on tmpfs */
   MOUNT_PROCESSES = 'p',
+  MOUNT_HIDDEN = 'h', /* with FLAG_CONFINE, which mounts nothing and allows the paths of the first two kinds */
 };
 
 enum { LIMIT_MEMORY, LIMIT_CPU, LIMIT_FILES, LIMIT_PROCESSES, LIMIT_COUNT };
 
-#define ORDER_VERSION 6
+#define ORDER_VERSION 7
 #define UNLIMITED UINT64_MAX
 
 /* The header of the memory file, written by LaunchOrder.swift. NUL-terminated strings follow: the wrapper's argv
@@ -95,7 +98,18 @@ struct work {
   struct command wrapper, job;
   char **mounts;
   const void *filter;
+  int ruleset; /* with FLAG_CONFINE */
 };
+
+/* confinement.c */
+
+/* Returns a descriptor of the job's Landlock ruleset, or -1 with errno set, after which the launcher must exit. */
+int make_ruleset(const struct work *work);
+/* Enforces a ruleset on this process and all that it starts. Returns -1 with errno set. */
+int confine(int ruleset);
+/* The files that `make_ruleset` keeps open for the next job. They keep their file systems from being unmounted. */
+int has_rules(void);
+void forget_rules(void);
 
 /* containment.c */
 

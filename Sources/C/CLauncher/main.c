@@ -178,6 +178,7 @@ static enum step begin(const struct work *work, pid_t parent, int launcher) {
   if (lower_priority(work->order) != 0) return STEP_SESSION;
   if (work->order->flags & FLAG_SANDBOX) return become_sandbox(work, launcher);
   enum step failed = restrict_process(work->order);
+  if (!failed && (work->order->flags & FLAG_CONFINE) && confine(work->ruleset) != 0) failed = STEP_CONFINE;
   return failed ? failed : become_job(work, parent);
 }
 
@@ -303,7 +304,9 @@ static void supervise(struct order *order, pid_t job) {
       if (!(order->flags & FLAG_SANDBOX)) terminate_other_groups(job);
       signal_job(job, SIGTERM);
     }
-    if (ppoll(&life, 1, 0, &waiting_mask) > 0) must_kill = 1;
+    int events = ppoll(&life, 1, has_rules() ? &(struct timespec){.tv_sec = 1} : 0, &waiting_mask);
+    if (events == 0) forget_rules();
+    if (events > 0) must_kill = 1;
   }
 }
 
@@ -328,12 +331,18 @@ static int run(struct order *order) {
     order->failed_step = STEP_ORDER;
     return -1;
   }
+  if ((order->flags & FLAG_CONFINE) && (work.ruleset = make_ruleset(&work)) < 0) {
+    order->error = errno;
+    order->failed_step = STEP_CONFINE;
+    return -1;
+  }
   /* The job inherits a score by which it is OOM-killed before the node. Setting it in the job's process instead would
      cost each job its own entries in /proc. */
   int raises_score = node_score < order->oom_score;
   if (raises_score) set_oom_score(order->oom_score);
   pid_t child = start(&work);
   if (raises_score) set_oom_score(node_score);
+  if (order->flags & FLAG_CONFINE) close(work.ruleset);
   if (child < 0) return -1;
   /* The child has shared this flag, and a change of its user sets it to fs.suid_dumpable. */
   prctl(PR_SET_DUMPABLE, 0);

@@ -31,7 +31,8 @@ struct ClusterInit: AsyncParsableCommand {
   var recover: String?
 
   func run() async throws {
-    let plan = try options.plan()
+    var plan = try options.plan()
+    plan.confines = options.confines(byDefault: plan.isService)
     guard plan.apiAddress.port != 0 else {
       throw CommandFailure.usage("--api: port 0 cannot be used, because the join token names the port")
     }
@@ -76,8 +77,7 @@ struct ClusterInit: AsyncParsableCommand {
       recover == nil ? "" : "First restore the backup, as the node's user, with `hero-supervisor store import`.\n"
     StandardStreams.out(
       """
-      Set up \(plan.node.nodeName) in \(plan.node.dataDirectory), with its API at https://\(plan.apiAddress).
-      \(storeNote)Move \(recoveryFile) to a safe place off this machine; it holds the cluster's keys.
+      \(plan.heading)\(storeNote)Move \(recoveryFile) to a safe place off this machine; it holds the cluster's keys.
 
       \(restore)\(options.startInstructions(for: plan))Then, within \(JoinToken.defaultSeconds / 3600) hours, run this on each other machine:
         hero-supervisor cluster join \(token.text)

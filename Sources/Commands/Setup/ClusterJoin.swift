@@ -2,6 +2,7 @@ import ArgumentParser
 import Configuration
 import Glibc
 import JSONRPC
+import Supervisor
 import SupervisorAPI
 import Terminal
 
@@ -32,9 +33,10 @@ struct ClusterJoin: AsyncParsableCommand {
   var endpoint: [String] = []
 
   func run() async throws {
-    let plan = try options.plan()
+    var plan = try options.plan()
     let request = try JoinRequest(readToken(), endpoints: endpoint, for: plan)
-    let usesPostgres = try await request.check()
+    let (usesPostgres, members) = try await request.check()
+    plan.confines = options.confines(byDefault: members.contains(where: \.confinesJobs))
     guard usesPostgres || plan.postgresURL == nil else {
       throw CommandFailure.usage("--postgres: this cluster uses SQLite")
     }
@@ -43,10 +45,13 @@ struct ClusterJoin: AsyncParsableCommand {
       if let url = plan.postgresURL { credentials.parts[.postgresURL] = url }
       try plan.install(credentials, seeds: seeds, in: directory)
     }
+    let all = members + [plan.isolation]
+    for shortfall in all.flatMap({ $0.shortfalls(among: all) }) {
+      StandardStreams.error("warning: \(shortfall); give both the same executors and jobs.confine\n")
+    }
     if options.json { return StandardStreams.out(json: .object(plan.summary)) }
     StandardStreams.out(
-      "Set up \(plan.node.nodeName) in \(plan.node.dataDirectory), with its API at https://\(plan.apiAddress).\n"
-        + options.startInstructions(for: plan))
+      plan.heading + options.startInstructions(for: plan))
   }
 
   private func readToken() throws(CommandFailure) -> JoinToken {

@@ -1,6 +1,7 @@
 import Configuration
 import EventLoop
 import JSONRPC
+import Supervisor
 import SupervisorAPI
 import SupervisorClient
 import TLS
@@ -35,12 +36,13 @@ struct JoinRequest {
   }
 
   /// Checks the token, the name and the way to the cluster port, without changing anything.
-  /// - Returns: whether the cluster uses PostgreSQL.
-  func check() async throws(CommandFailure) -> Bool {
+  func check() async throws(CommandFailure) -> (usesPostgres: Bool, members: [NodeIsolation]) {
     let answer = try await call(isDryRun: true)
     var reasons: [String] = []
     for seed in Self.seeds(in: answer) {
-      guard let reason = await connectionProblem(at: seed) else { return answer["store"] == "postgres" }
+      guard let reason = await connectionProblem(at: seed) else {
+        return (answer["store"] == "postgres", [NodeIsolation](json: answer["isolation"]))
+      }
       reasons.append("\(seed): \(reason)")
     }
     throw CommandFailure(

@@ -13,6 +13,22 @@ struct NodePlan {
 
   /// The name, directory, addresses and store that the flags select.
   let node: NodeConfiguration
+  var confines = false
+
+  /// Whether the data directory is that of the packaged service.
+  var isService: Bool { node.dataDirectory == DataDirectory.standard(environment: [:], isRoot: true) }
+
+  /// The isolation that the node will report. Read it as the owner of the data directory.
+  var isolation: NodeIsolation {
+    let level: Isolation = !confines ? .unconfined : isService ? .confined : .ofConfinement
+    return NodeIsolation(node: node.nodeName, executors: [.shell: level, .python: level])
+  }
+
+  /// The first lines of the report for people.
+  var heading: String {
+    "Set up \(node.nodeName) in \(node.dataDirectory), with its API at https://\(apiAddress).\n"
+      + (confines ? "Jobs are confined (jobs.confine): they cannot open the node's keys or use sudo.\n" : "")
+  }
 
   /// The connection string of `--postgres`.
   var postgresURL: Secret? { if case .postgres(let postgres) = node.store { postgres.url } else { nil } }
@@ -22,7 +38,7 @@ struct NodePlan {
   var summary: JSONObject {
     [
       "node": .string(node.nodeName.rawValue), "data_directory": .string(node.dataDirectory),
-      "api": .string("https://\(apiAddress)"),
+      "api": .string("https://\(apiAddress)"), "confine": .bool(confines),
     ]
   }
 
@@ -68,6 +84,7 @@ struct NodePlan {
     settings["auth"] = ["admin_secrets": [secret(.adminKeys)]]
     if credentials.parts[.secretKeys] != nil { settings["secrets"] = ["keys": [secret(.secretKeys)]] }
     if credentials.parts[.postgresURL] != nil { settings["store"] = ["postgres": ["url": secret(.postgresURL)]] }
+    if confines { settings["jobs"] = ["confine": true] }
     settings["runners"] = [["name": "default", "workers": "cluster"]]
     return .object(settings)
   }

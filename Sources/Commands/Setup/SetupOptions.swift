@@ -36,6 +36,13 @@ struct SetupOptions: ParsableArguments {
       valueName: "url"))
   var postgres: String?
 
+  @Flag(
+    inversion: .prefixedNo,
+    help:
+      "Keep jobs from the node's keys and data. (default: for init, only in the service's data directory; for join, as in the cluster)"
+  )
+  var confine: Bool?
+
   @Flag(help: "Print JSON.") var json = false
 
   /// Validates the flags by the rules of `node`, and checks that the data directory is unused.
@@ -79,9 +86,17 @@ struct SetupOptions: ParsableArguments {
     return NodePlan(node: node)
   }
 
+  /// Decides whether the new node confines its jobs, and warns if it should but cannot.
+  func confines(byDefault: Bool) -> Bool {
+    guard confine ?? byDefault else { return false }
+    guard let obstacle = Confinement.obstacle else { return true }
+    StandardStreams.error("warning: jobs will not be confined, and can read the node's keys: \(obstacle)\n")
+    return false
+  }
+
   /// Tells the user how to start the node.
   func startInstructions(for plan: NodePlan) -> String {
-    if plan.node.dataDirectory == DataDirectory.standard(environment: [:], isRoot: true) {
+    if plan.isService {
       return "Start it (without systemd, run `hero-supervisor node`):\n  systemctl enable --now hero-supervisor\n"
     }
     guard let dataDir else { return "Start it:\n  hero-supervisor node\n" }

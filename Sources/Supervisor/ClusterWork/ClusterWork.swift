@@ -44,6 +44,13 @@ final class ClusterWork: Sendable {
       granted: granted.filter { !$0.value.isEmpty })
   }
 
+  var isolation: NodeIsolation {
+    let executors = execution.executors
+    let unusable = Set(executors.withheld).subtracting(local.configured.values.flatMap { $0.executors ?? [] })
+    return NodeIsolation(
+      node: execution.settings.node, executors: executors.isolations.filter { !unusable.contains($0.key) })
+  }
+
   func stop(_ lease: WorkLease) async -> Bool { await execution.work.stop(lease) }
 
   /// Call it on the loop.

@@ -329,6 +329,8 @@ public distributed actor NodeSupervisor {
     return run
   }
 
+  distributed func jobIsolation() async -> NodeIsolation { clusterWork.isolation }
+
   distributed func slotUsage() async -> SlotUsage { clusterWork.slotUsage }
 
   // MARK: Jobs

@@ -60,6 +60,7 @@ extension SupervisorAPI {
         try await reserve(node, for: claim, isDryRun: isDryRun)
         let seeds = JSON.array(await contacts().map { .string($0.address) })
         var answer: JSONObject = ["seeds": seeds, "store": joinSource?.usesPostgres == true ? "postgres" : "sqlite"]
+        answer["isolation"] = await registry.isolations().json
         if !isDryRun { answer["cluster"] = credentials }
         return .object(answer)
       },

@@ -24,6 +24,11 @@ extension SupervisorAPI {
         try await create(name, key, by: grant)
         var answer: JSONObject = ["name": .string(name.rawValue), "key": .string(secret)]
         key.describe(in: &answer)
+        if key.scopes.contains(.user), !key.scopes.contains(.admin),
+          let warning = await registry.isolations().keyWarning
+        {
+          answer["warning"] = .string(warning)
+        }
         return .object(answer)
       },
       "key.list": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in

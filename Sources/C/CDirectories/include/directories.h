@@ -21,5 +21,7 @@ int hero_open_directory_path(int parent, const char *name);
 int hero_describe(int descriptor, struct hero_file *file);
 /* getdents64(2). */
 ssize_t hero_read_entries(int descriptor, void *buffer, size_t size);
+/* The kernel's Landlock ABI, or -1 with errno set. */
+long hero_landlock_version(void);
 
 #endif
