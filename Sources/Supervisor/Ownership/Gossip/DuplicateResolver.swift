@@ -152,7 +152,7 @@ actor DuplicateResolver: NodeActor {
   }
 
   private func artifacts(of record: JobRecord) async throws(JobStoreError) -> String? {
-    try await (services.store as? any FileStore)?.artifacts(of: record)
+    try await services.abilities.full?.artifacts(of: record)
   }
 
   private func find(_ id: JobID) async throws(JobStoreError) -> JobRecord? {
