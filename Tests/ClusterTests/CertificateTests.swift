@@ -39,6 +39,27 @@ struct CertificateTests {
     }.value
   }
 
+  @Test("admits a peer of the previous protocol only with the cluster key", arguments: [true, false])
+  func olderPeer(hasKey: Bool) async throws {
+    try await withDirectory { directory in
+      let issued = try ["a", "b"].map { try certificates(try authority.node($0, names: [$0])) }
+      let a = try await TestNode("a", directory: directory) { $0.certificates = issued[0] }
+      let b = try await TestNode("b", join: [a.address], directory: directory) {
+        $0.certificates = issued[1]
+        $0.protocols = 6...6
+        $0.joinTimeout = .zero
+        if !hasKey { $0.keys = [testKey(2)] }
+      }
+      await b.cluster.join()
+      let isDecided = await eventually {
+        hasKey ? await a.cluster.members.count == 2 : a.log.all.contains { $0.contains("has another cluster key") }
+      }
+      #expect(isDecided)
+      #expect(await a.cluster.members.count == (hasKey ? 2 : 1))
+      for node in [a, b] { await node.stop() }
+    }
+  }
+
   @Test("ends its link when it is over, and the next is refused by its name and date")
   func expiry() async throws {
     // A busy machine may need longer than a certificate lasts to make the first link: then with one that lasts longer.
