@@ -118,7 +118,8 @@ struct ClusterSnapshot: Hashable, Sendable {
 
   private func scheduleChanges(since before: ClusterSnapshot) -> [ClusterChange] {
     guard schedules != before.schedules else { return [] }
-    return Set(schedules.keys).union(before.schedules.keys).sorted().flatMap { name in
+    let changed = schedules.compactMap { before.schedules[$0.key] == $0.value ? nil : $0.key }
+    return (changed + before.schedules.keys.filter { schedules[$0] == nil }).sorted().flatMap { name in
       Self.kinds(from: before.schedules[name], to: schedules[name]).map {
         ClusterChange(kind: $0, node: nil, schedule: name)
       }
