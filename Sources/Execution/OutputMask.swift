@@ -1,3 +1,5 @@
+import Glibc
+
 /// Replaces secrets in one output stream with `***`. The result does not depend on how the stream is split into chunks.
 package struct OutputMask: Sendable {
   private let patterns: MaskPatterns
@@ -20,8 +22,11 @@ package struct OutputMask: Sendable {
   package mutating func pass(_ chunk: UnsafeRawBufferPointer) -> [UInt8] {
     var position = released + held.count
     held.append(contentsOf: chunk)
+    // Without escape sequences, both matchers would find the same.
+    let hasEscape = chunk.baseAddress.flatMap { memchr($0, 0x1B, chunk.count) } != nil
+    let isPlain = !hasEscape && visible.agrees(with: state, at: partialMatch(before: position))
     for byte in chunk {
-      let visibleStart = visible.match(byte, at: position, in: patterns)
+      let visibleStart = isPlain ? nil : visible.match(byte, at: position, in: patterns)
       position += 1
       state = patterns.next(state, byte)
       var start = position - patterns.matchLength(at: state)
@@ -30,8 +35,12 @@ package struct OutputMask: Sendable {
       while let last = matches.last, last.upperBound > start { start = min(start, matches.removeLast().lowerBound) }
       matches.append(start..<position)
     }
-    return release(upTo: min(position - patterns.prefixLength(at: state), visible.pendingStart ?? position))
+    let partial = partialMatch(before: position)
+    if isPlain { visible.advance(to: state, at: partial) }
+    return release(upTo: min(partial.lowerBound, visible.pendingStart ?? position))
   }
+
+  private func partialMatch(before end: Int) -> Range<Int> { (end - patterns.prefixLength(at: state))..<end }
 
   /// Returns what was held back, at the end of the stream.
   package mutating func finish() -> [UInt8] {

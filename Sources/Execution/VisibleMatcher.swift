@@ -13,6 +13,14 @@ struct VisibleMatcher: Sendable {
   /// Where a match that is still incomplete begins.
   var pendingStart: Int? { positions.first }
 
+  /// Whether it is where a matcher that skips nothing is: in this state, with a partial match at these positions.
+  func agrees(with state: Int, at prefix: Range<Int>) -> Bool {
+    place == .text && self.state == state && positions.elementsEqual(prefix)
+  }
+
+  /// Catches up with such a matcher.
+  mutating func advance(to state: Int, at prefix: Range<Int>) { (self.state, positions) = (state, ArraySlice(prefix)) }
+
   /// Takes the byte at `position`, and returns the start of the longest match that it completes.
   mutating func match(_ byte: UInt8, at position: Int, in patterns: MaskPatterns) -> Int? {
     if skips(byte) {
