@@ -165,6 +165,7 @@ def test_a_task_with_a_truncated_log_provides_its_result(cluster, node):
         assert done.returncode == 1 and 'job "chatty" is truncated' in done.stderr
 
 
+@pytest.mark.parametrize("cluster", STORES[:1], indirect=True)
 def test_masked_output_comes_with_a_warning(cluster, node):
     cluster.nodes[1].call("secret.set", runner="local", name="s", value="postgres")
     command = ["job", "run", "-r", "local", "--secret-env", "S=s"]

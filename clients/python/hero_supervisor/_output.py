@@ -90,6 +90,8 @@ class Output:
         """Adds to the parameters of `work.finish` how often secrets were replaced."""
         counts = {name: masked.count for name, masked in self._filters.items()}
         counts["result"] = self.mask.in_result if "success" in outcome else 0
+        if self.is_empty:  # The node then serves the result as stdout.
+            counts["stdout"] = counts["result"]
         return {**outcome, "masked": counts} if any(counts.values()) else outcome
 
     def next_chunk(self) -> Optional[dict[str, Any]]:

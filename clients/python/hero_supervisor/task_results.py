@@ -164,7 +164,9 @@ class TaskGroup(Generic[R]):
             results = self._client._calls.batch("job.result", params)
         except HeroError:
             return {}
-        return {window[index].id: found["success"] for index, found in results.items() if "success" in found}
+        texts = {window[index].id: found["success"] for index, found in results.items() if "success" in found}
+        # `TaskResult.result` also warns if a secret was masked.
+        return {job_id: text for job_id, text in texts.items() if "***" not in text}
 
 
 def _remaining(deadline: Optional[float]) -> Optional[float]:

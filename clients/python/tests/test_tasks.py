@@ -118,6 +118,9 @@ class TaskTests(unittest.TestCase):
         app.client.set_secret("tasks", "pin", "4711")
         call = execute.options(secret_env={"P": "pin"}).submit("import os; returned = [int(os.environ['P']), 1]")
         self.assertEqual(call.result(60), ["***", 1])
+        self.assertEqual(call.details().masked, {"stdout": 1, "stderr": 0, "result": 1})
+        with self.assertLogs("hero_supervisor", "WARNING"):
+            self.assertEqual(execute.options(secret_env={"P": "pin"}).map(["returned = 4711"]).result(60), ["***"])
 
     def test_children_are_replaced_on_request_and_die_with_the_worker(self):
         worker, task = self.start_worker("other", "--max-tasks-per-child", "2"), execute.options(runner="other")
