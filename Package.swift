@@ -139,10 +139,18 @@ let package = Package(
         .product(name: "HeapModule", package: "swift-collections"),
         .product(name: "DequeModule", package: "swift-collections"),
       ], swiftSettings: swift),
+    // What users define. It knows no API method, registry, queue or process.
+    .target(
+      name: "Catalog",
+      dependencies: [
+        "CTimeZone", "Cluster", "EventLoop", "ExactText", "Gossip", "JobFiles", "JobModel", "JSONRPC", "TLS",
+        "Terminal",
+        .product(name: "HeapModule", package: "swift-collections"),
+      ], swiftSettings: swift),
     .target(
       name: "Supervisor",
       dependencies: [
-        "CTimeZone", "Cluster", "EventLoop", "ExactText", "Execution", "Gossip", "JobFiles", "JobModel", "Queueing",
+        "Catalog", "Cluster", "EventLoop", "ExactText", "Execution", "Gossip", "JobFiles", "JobModel", "Queueing",
         .product(name: "Logging", package: "swift-log"), .product(name: "DequeModule", package: "swift-collections"),
       ], swiftSettings: swift),
     // What both stores share.
@@ -166,7 +174,8 @@ let package = Package(
     .target(
       name: "SupervisorAPI",
       dependencies: [
-        "CEmbeddedFiles", "Cluster", "Dashboard", "Supervisor", "Gossip", "JobFiles", "JSONRPC", "HTTPServer", "TLS",
+        "CEmbeddedFiles", "Catalog", "Cluster", "Dashboard", "Supervisor", "Gossip", "JobFiles", "JSONRPC",
+        "HTTPServer", "TLS",
         "COpenSSL",
         "EventLoop", "ExactText",
         .product(name: "Logging", package: "swift-log"),

@@ -41,12 +41,8 @@ struct JobFields: ParsableArguments {
   func job() throws(CommandFailure) -> NewJob {
     let id = self.id ?? Self.randomID()
     let now = JSON.string("\(Timestamp.now)")
-    let defaults: JSONObject = [
-      "id": .string(id), "caller_id": .string("cli:\(Self.userName())"), "context_id": "cli", "payload": "",
-      "executor": "shell", "timeout": 0, "env_vars": [:], "created_at": now,
-      "updated_at": now,
-    ]
-    var job = NewJob(id: id, fields: defaults)
+    let own: JSONObject = ["id": .string(id), "context_id": "cli", "payload": "", "created_at": now, "updated_at": now]
+    var job = NewJob(id: id, fields: own.withJobDefaults(caller: "cli:\(Self.userName())"))
     job.fields["runner"] = runner.map { .string($0) }
     try timing.add(to: &job)
     try files.add(to: &job.fields)

@@ -1,4 +1,5 @@
 import Supervisor
+import Terminal
 
 extension SettingKind<SandboxSettings?> {
   /// `true` for the default sandbox, an object to override its defaults, or `false` for none.

@@ -1,6 +1,5 @@
 import JSONRPC
 import Supervisor
-import SupervisorAPI
 import Terminal
 
 extension SettingKind<[Schedule]> {
@@ -23,9 +22,8 @@ extension SettingKind<[Schedule]> {
           }
           schedules.append(schedule)
         } catch {
-          let field = error.data?["field"]?.stringValue ?? "\(path)[\(index)]"
-          let problem = (MessageText.after(field: field, in: error.message) ?? error.message[...])
-            .drop { $0 == ":" || $0 == " " }
+          let (field, remark) = error.fault ?? ("\(path)[\(index)]", error.message)
+          let problem = remark.drop { $0 == ":" || $0 == " " }
           findings.problem(
             field.hasPrefix("\(path)") ? field : "\(path)[\(index)].\(field)", String(problem), node.source)
         }

@@ -1,3 +1,5 @@
+import Terminal
+
 /// Reads one object of the configuration key by key. Each key is named once, with its kind and its default; from that
 /// come the value, every error with its path, the schema, and the list that `config show` prints.
 struct SettingReader {

@@ -23,7 +23,7 @@ final class AlertDirectory: Sendable {
     }
   }
 
-  static let kind = RecordKind(rawValue: 34)
+  static let kind = RecordKind.alert
   private let state = Mutex<[ExactText: (entry: Entry, record: Record)]>([:])
 
   /// The entries by record name.

@@ -60,7 +60,7 @@ actor AlertMonitor {
   private func conditions(_ members: [Member]) async -> [ExactText: (condition: AlertCondition, webhook: String)] {
     var all = AlertCondition.all(in: members) + AlertCondition.all(in: records.schedules)
     for schedule in records.schedules.all.map(\.schedule) {
-      guard let record = await records.keeper.record(ScheduleNotes.runsKind, schedule.name.rawValue), !record.isRemoved,
+      guard let record = await records.keeper.record(.scheduleRuns, schedule.name.rawValue), !record.isRemoved,
         let runs = try? [ScheduleRun](wireBytes: record.body), let miss = AlertCondition.miss(of: schedule, in: runs)
       else { continue }
       all.append(miss)

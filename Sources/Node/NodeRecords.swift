@@ -50,16 +50,11 @@ struct NodeRecords {
     }
   }
 
-  /// The kinds that describe members. They stay out of a shared store: they must work while it is down, and must not
-  /// outlive the members.
-  private static let memberKinds: Set<RecordKind> = [
-    .forgottenMember, .isolatedMember, LabelDirectory.kind, Departure.kind,
-  ]
-
   /// Loads the records of a shared store, and keeps later changes there.
   func use(_ store: NodeStore) async throws(CommandFailure) {
     guard case .postgres(let database, _) = store else { return }
-    do throws(RecordsUnwritable) { try await keeper.use(database, except: Self.memberKinds) } catch {
+    let excluded = Set(RecordKind.table.keys.filter { $0.reach == .members })
+    do throws(RecordsUnwritable) { try await keeper.use(database, except: excluded) } catch {
       throw .failed("cannot read the keys, schedules and runner settings from the database: \(error.reason)")
     }
   }

@@ -58,7 +58,7 @@ final class StoreSnapshot: ExportSource {
       records = try await store.allRecords()
       logs = try await store.webhookCheckpoints().map { ($0.webhook, $0.node, $0.position) }
     }
-    records = records.filter(ExportCoverage.exports)
+    records = records.filter { $0.kind.reach == .export }
   }
 
   /// Leaves out the staged jobs that still belong to their giver, if it is one of `nodes` and so exports them itself.

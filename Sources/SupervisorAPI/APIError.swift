@@ -50,13 +50,6 @@ extension JSONRPCError {
     }
   }
 
-  /// Builds `invalidParams` (-32602) from a reason that continues the field's name, such as "must not be empty".
-  static func invalidField(_ field: String, _ reason: String) -> JSONRPCError {
-    JSONRPCError(
-      code: ErrorCode.invalidParams, message: "Invalid params: \(field) \(reason)",
-      data: ["field": .string(field), "expected": .string(reason)])
-  }
-
   /// Builds the error for nodes that cannot be reached (-32005).
   /// - Parameters:
   ///   - outcome: `not_done` or `unknown`, for a call that was routed to a single node.
@@ -126,4 +119,11 @@ func mapErrors<Value>(
   _ body: () async throws(SupervisorError) -> Value
 ) async throws(JSONRPCError) -> Value {
   do { return try await body() } catch { throw JSONRPCError(error) }
+}
+
+/// Like `mapErrors`, for a writer of the catalog, which throws its own refusals and the errors of its host.
+func mapCatalogErrors<Value>(_ body: () async throws -> Value) async throws(JSONRPCError) -> Value {
+  do { return try await body() } catch let error as SupervisorError { throw JSONRPCError(error) } catch {
+    throw error as? JSONRPCError ?? .internalError("\(error)")
+  }
 }

@@ -117,12 +117,13 @@ public struct AuditTrail: Sendable {
     if keeps(method) { emit(.acceptance, method, params, call, keys, code: nil) }
   }
 
-  /// Records one of the changes that a call has made.
+  /// Records one of the changes that a call has made or attempted.
   func changedInPart(
-    _ method: String, _ names: [String: String], _ params: Params, _ call: APICall, _ keys: Authenticator
+    _ method: String, _ names: [String: String], _ params: Params, _ call: APICall, _ keys: Authenticator,
+    code: Int? = nil
   ) {
     let subjects = names.map { AuditEntry.Subject(kind: $0.key, name: $0.value) }
-    if keeps(method) { emit(.change, method, params, call, keys, code: nil, adding: subjects) }
+    if keeps(method) { emit(.change, method, params, call, keys, code: code, adding: subjects) }
   }
 
   /// Records that a call's key was rejected for some of its jobs.

@@ -21,7 +21,7 @@ extension SupervisorAPI {
       "store.resume": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.require([.admin], params, call, fields: ["secret"])
         let wasPaused = registry.overrides.isHeld
-        try await removeRecord(RestoreHold.subject.kind, RestoreHold.subject.name.rawValue)
+        try await catalog.records.remove([.restoreHold], each: [RestoreHold.subject.name])
         return ["was_paused": .bool(wasPaused)]
       },
     ]

@@ -1,4 +1,5 @@
 import EventLoop
+import Gossip
 import JSONRPC
 import Supervisor
 
@@ -23,7 +24,7 @@ extension SupervisorAPI {
         var jobs: [Job] = []
         jobs.reserveCapacity(elements.count)
         // The members of an array share their uploads.
-        var checked: Set<[String?]> = []
+        var checked: [[String?]: [ClusterFeature]] = [:]
         for (index, element) in elements.enumerated() {
           await registry.yieldBetweenBatches(at: index)
           do throws(JSONRPCError) {
@@ -34,10 +35,11 @@ extension SupervisorAPI {
               object.withJobDefaults(caller: grant.caller?.rawValue), path: params.field("jobs[\(index)]"))
             let job = try fields.asJob().traced(by: call.trace).reading(from: grant.runners)
             try authorize(job, grant)
-            if !job.features.isEmpty {
+            let features = job.clusterFeatures
+            if !features.isEmpty {
               let uploads = [job.runner.rawValue, job.attachments.stdin, job.attachments.inputs]
-              if !checked.contains(uploads) { try await checkAttachments(of: job) }
-              checked.insert(uploads)
+              if checked[uploads] != features { try await checkSupport(for: job) }
+              checked[uploads] = features
             }
             reportIgnoredFields(ofJob: fields, call)
             jobs.append(job)
@@ -178,21 +180,6 @@ extension SupervisorAPI {
       ]
       return call.marking(result, lacking: unreachable)
     }
-  }
-}
-
-extension JSONObject {
-  private static let jobDefaults: JSONObject = [
-    "context_id": "", "executor": "shell", "timeout": 0, "env_vars": [:], "created_at": "", "updated_at": "",
-  ]
-
-  /// Adds the fields that the contract's `Job` requires and `jobs.submit` does not.
-  /// - Parameter caller: the `caller_id` to which the key is bound.
-  fileprivate func withJobDefaults(caller: String?) -> JSONObject {
-    var job = self
-    if job["caller_id"] == nil { job["caller_id"] = .string(caller ?? "") }
-    for (key, value) in Self.jobDefaults.members where job[key] == nil { job[key] = value }
-    return job
   }
 }
 

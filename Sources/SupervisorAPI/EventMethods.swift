@@ -62,7 +62,9 @@ extension SupervisorAPI {
     var excess = JSON.object(job).text.utf8.count + overhead - maximumResponseBytes
     guard excess > 0 else { return job }
     var (job, omitted): (JSONObject, [JSON]) = (job, [])
-    let sizes = [JobField.result, .payload, .environment].map { ($0.rawValue, job[$0.rawValue]?.text.utf8.count ?? 0) }
+    let sizes = [ListedField.result, .payload, .environment].map {
+      ($0.rawValue, job[$0.rawValue]?.text.utf8.count ?? 0)
+    }
     for (field, size) in sizes.sorted(by: { $0.1 > $1.1 }) where excess > 0 && size > 0 {
       job[field] = nil
       omitted.append(.string(field))
@@ -126,7 +128,7 @@ extension JSON {
 
   /// The answer of `job.get`.
   fileprivate static func details(_ details: JobDetails, dependents: [JobID]) -> JSONObject {
-    var members = JobField.standard.compactMap { field in
+    var members = ListedField.standard.compactMap { field in
       job(details.record, field).map { (key: field.rawValue, value: $0) }
     }
     members += details.record.job.options?.members ?? []

@@ -64,11 +64,11 @@ extension SupervisorAPI {
     ]
   }
 
-  /// Throws unless the cluster supports the attachments of a new job, and has its uploads.
-  func checkAttachments(of job: Job) async throws(JSONRPCError) {
+  /// Throws unless the cluster supports the options of a new job, and has its uploads.
+  func checkSupport(for job: Job) async throws(JSONRPCError) {
     try await mapFileErrors {
-      try await registry.require(.attachments)
-      try await registry.files.checkUploads(of: job)
+      for feature in job.clusterFeatures { try await registry.require(feature) }
+      if !job.features.isEmpty { try await registry.files.checkUploads(of: job) }
     }
   }
 

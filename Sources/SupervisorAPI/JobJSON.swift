@@ -3,88 +3,16 @@ import ExactText
 import JSONRPC
 import Supervisor
 
-// Parses and encodes jobs in the JSON format of the API contract, `openrpc.json`.
-
-extension Params {
-  /// Parses a required field as a validated name, such as a `JobID`.
-  func name<N: Name>(_ field: String) throws(JSONRPCError) -> N {
-    let text = try string(field)
-    do { return try N(text) } catch { throw .invalidField(self.field(field), error.reason) }
-  }
-
-  func optionalName<N: Name>(_ field: String) throws(JSONRPCError) -> N? {
-    optional(field) == nil ? nil : try name(field)
-  }
-
-  /// Parses the field `job`. All ten fields of the schema are required, although the node sets the timestamps itself.
-  /// Our extensions (`JobOptions`) are optional.
-  func job() throws(JSONRPCError) -> Job { try params("job").asJob() }
-
-  /// Parses this object as a job.
-  func asJob() throws(JSONRPCError) -> Job {
-    _ = try string("created_at")
-    _ = try string("updated_at")
-    let executor: ExecutorName = try name("executor")
-    return Job(
-      id: try name("id"), callerID: try stringWithoutNUL("caller_id"), contextID: try stringWithoutNUL("context_id"),
-      payload: try payload(for: executor), runner: try name("runner"), executor: executor,
-      timeoutSeconds: try timeout(), environment: try environment(),
-      // The contract's fields are all required, so an object of that size has no others.
-      options: object.count > JobField.contract.count ? try jobOptions() : nil)
-  }
-
-  /// Parses the payload, rejecting a shell script with a byte order mark: the shell would read it as an invisible part
-  /// of the first command's name. Other executors, such as Python, handle it themselves.
-  private func payload(for executor: ExecutorName) throws(JSONRPCError) -> String {
-    let payload = try string("payload")
-    if executor == .shell, payload.utf8.beginsWithByteOrderMark {
-      throw invalid("payload", expected: "a script without a byte order mark before it")
-    }
-    return payload
-  }
-
-  /// Parses a string without NUL, which neither a process environment nor a store column can hold.
-  private func stringWithoutNUL(_ name: String) throws(JSONRPCError) -> String {
-    let text = try string(name)
-    if text.hasZeroByte { throw invalid(name, expected: "a string without NUL") }
-    return text
-  }
-
-  /// Parses the timeout in seconds. The limit of one year keeps clock arithmetic from overflowing.
-  private func timeout() throws(JSONRPCError) -> Double {
-    let expected = "a number of seconds from 0 to 31536000"
-    let value = try required("timeout", expected)
-    guard let seconds = value.doubleValue, seconds >= 0, seconds <= 31_536_000 else {
-      throw invalid("timeout", expected: expected, got: value)
-    }
-    return seconds
-  }
-
-  private func environment() throws(JSONRPCError) -> [VariableName: String] {
-    if object["env_vars"]?.objectValue?.isEmpty == true { return [:] }
-    let variables = try params("env_vars")
-    guard variables.object.count <= Job.maximumVariables else {
-      throw .invalidParams(field: variables.path, expected: "at most \(Job.maximumVariables) variables")
-    }
-    var environment: [VariableName: String] = [:]
-    environment.reserveCapacity(variables.object.count)
-    for (key, value) in variables.object.members {
-      guard let name = try? VariableName(key) else { throw variables.invalid(key, expected: VariableName.expectation) }
-      guard case .string(let text) = value else { throw variables.invalid(key, expected: "a string", got: value) }
-      environment[name] = text
-    }
-    return environment
-  }
-}
+// Encodes jobs in the JSON format of the API contract, `openrpc.json`.
 
 extension JSON {
   /// The contract's `Job`.
   static func job(_ record: JobRecord) -> JSON {
-    .object(JSONObject(members: JobField.contract.map { ($0.rawValue, job(record, $0) ?? .null) }))
+    .object(JSONObject(members: ListedField.contract.map { ($0.rawValue, job(record, $0) ?? .null) }))
   }
 
   /// Encodes one field of a job. Returns `nil` for an absent `result` or `not_before`.
-  static func job(_ record: JobRecord, _ field: JobField) -> JSON? {
+  static func job(_ record: JobRecord, _ field: ListedField) -> JSON? {
     let job = record.job
     return switch field {
     case .id: .string(job.id.rawValue)
@@ -107,12 +35,6 @@ extension JSON {
     case .after:
       job.options.flatMap { $0.after.isEmpty ? Optional.none : JSON.array($0.after.map { .string($0.rawValue) }) }
     }
-  }
-
-  static func environment(_ variables: [VariableName: String]) -> JSON {
-    .object(
-      JSONObject(
-        members: variables.sorted { $0.key < $1.key }.map { (key: $0.key.rawValue, value: .string($0.value)) }))
   }
 
   /// Writes the result of `job.status` without building a JSON tree, since this is the most frequently called method.
@@ -149,8 +71,6 @@ extension JSON {
     case .error(let reason): ["error": .string(reason)]
     }
   }
-
-  static func time(_ time: Timestamp?) -> JSON { time.map { .string($0.description) } ?? .null }
 
   /// Encodes whole seconds as an integer, which is how clients send them.
   private static func number(_ seconds: Double) -> JSON {

@@ -8,7 +8,7 @@ extension SupervisorAPI {
     [
       "jobs.create": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let (job, grant) = try acceptJob(params, call)
-        if !job.features.isEmpty { try await checkAttachments(of: job) }
+        if job.options != nil { try await checkSupport(for: job) }
         // `creating` maps errors and records the key's name as the cause of the job's events.
         try await creating(by: grant, call) { () async throws(SupervisorError) in try await registry.create(job) }
         return .string(job.id.rawValue)
@@ -16,7 +16,7 @@ extension SupervisorAPI {
       "job.run": Method<APICall>(parameters: ["params"], tooBigHint: "read the output with job.logs") {
         (params, call) async throws(JSONRPCError) in
         let (job, grant) = try acceptJob(params, call)
-        if !job.features.isEmpty { try await checkAttachments(of: job) }
+        if job.options != nil { try await checkSupport(for: job) }
         audit?.accepted("job.run", params, call, authenticator)
         if let seconds = try params.waitSeconds() {
           try await start(job, grant, call)
@@ -31,7 +31,7 @@ extension SupervisorAPI {
       // end. Waiting would only delay later responses.
       .notified { (params, call) async throws(JSONRPCError) in
         let (job, grant) = try acceptJob(params, call)
-        if !job.features.isEmpty { try await checkAttachments(of: job) }
+        if job.options != nil { try await checkSupport(for: job) }
         audit?.accepted("job.run", params, call, authenticator)
         try await start(job, grant, call)
         return .null
@@ -103,7 +103,7 @@ extension SupervisorAPI {
     return (job, grant)
   }
 
-  private static let knownJobFields = JobField.contract.map(\.rawValue) + JobOptions.fields
+  private static let knownJobFields = JobField.all.map(\.name)
 
   /// Reports the unknown fields of a valid job, such as a misspelled option.
   func reportIgnoredFields(ofJob job: Params, _ call: APICall) {

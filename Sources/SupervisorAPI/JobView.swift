@@ -3,7 +3,7 @@ import JSONRPC
 import Supervisor
 
 /// A field of a job in a list, by its name in JSON.
-enum JobField: String, CaseIterable {
+enum ListedField: String, CaseIterable {
   case id
   case callerID = "caller_id"
   case contextID = "context_id"
@@ -22,7 +22,7 @@ enum JobField: String, CaseIterable {
   static let standard = allCases.filter { $0 != .command && $0 != .after }
 
   /// The fields of the schema `Job` in the API contract, `openrpc.json`, in the order in which they are written.
-  static let contract: [JobField] = [
+  static let contract: [ListedField] = [
     .id, .callerID, .contextID, .payload, .runner, .executor, .timeout, .environment, .createdAt, .updatedAt,
   ]
 
@@ -43,13 +43,13 @@ enum JobField: String, CaseIterable {
 
 /// The fields that a list shows for each job. Payload, variables and result may be megabytes.
 struct JobView: Sendable {
-  fileprivate let fields: [JobField]
+  fileprivate let fields: [ListedField]
   /// What the response calls this view.
   var name = "fields"
 
   /// All but payload, variables and result.
-  static let summary = JobView(fields: JobField.standard.filter(\.part.isEmpty), name: "summary")
-  static let full = JobView(fields: JobField.standard, name: "full")
+  static let summary = JobView(fields: ListedField.standard.filter(\.part.isEmpty), name: "summary")
+  static let full = JobView(fields: ListedField.standard, name: "full")
 
   /// The parts of each record that the store must load.
   var parts: JobParts { fields.reduce(into: []) { $0.formUnion($1.part) } }
@@ -76,7 +76,7 @@ struct JobView: Sendable {
   }
 
   /// - Parameter omits: whether to leave out a field, given its encoded size in bytes.
-  private func write(_ record: JobRecord, into bytes: inout [UInt8], omits: (JobField, Int) -> Bool) {
+  private func write(_ record: JobRecord, into bytes: inout [UInt8], omits: (ListedField, Int) -> Bool) {
     var separator = UInt8(ascii: "{")
     for field in fields {
       guard let value = JSON.job(record, field) else { continue }
@@ -107,8 +107,8 @@ extension Params {
       }
     }
     guard optional("view") == nil else { throw invalid("fields", expected: "no fields beside view") }
-    let wanted = Set(try choices("fields", \JobField.rawValue) ?? [])
+    let wanted = Set(try choices("fields", \ListedField.rawValue) ?? [])
     // The id is always included.
-    return JobView(fields: JobField.allCases.filter { $0 == .id || wanted.contains($0) })
+    return JobView(fields: ListedField.allCases.filter { $0 == .id || wanted.contains($0) })
   }
 }

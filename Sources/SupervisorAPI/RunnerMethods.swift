@@ -24,20 +24,12 @@ extension SupervisorAPI {
         let queue: QueueName = try params.name("queue")
         try grant.require(name)
         try grant.require(queue)
-        let hasOverrides = RunnerOverrides.fields.contains { params.object[$0] != nil }
-        // Validate first, so that invalid settings do not leave a runner registered.
-        if hasOverrides { try await requireSupport(forSettingsIn: params) }
-        try await registerRunner(name, queue: queue)
-        if hasOverrides {
-          try await updateOverrides(of: name) { present throws(JSONRPCError) in
-            try params.runnerOverrides(over: present)
-          }
-        }
+        try await mapCatalogErrors { try await catalog.runners.register(name, queue: queue, settings: params) }
         reportIgnoredFields(params, except: ["secret", "name", "queue"] + RunnerOverrides.fields, call)
         return .null
       },
       "remove_runner": runnerMethod(scopes: [.register]) { (name, _) throws(SupervisorError) in
-        try await removeRunner(name)
+        try await catalog.runners.remove(name)
         return .null
       },
       "start_runner": runnerMethod(scopes: [.register]) { (name, _) throws(SupervisorError) in
@@ -80,25 +72,6 @@ extension SupervisorAPI {
         }
       },
     ]
-  }
-
-  func registerRunner(_ name: RunnerName, queue: QueueName) async throws(JSONRPCError) {
-    // A removal that was interrupted must not leave its secrets to the next runner of this name.
-    if registry.wasRemoved(name) { await removeSecrets(of: name) }
-    try await mapErrors { () async throws(SupervisorError) in try await registry.register(name, queue: queue) }
-  }
-
-  func removeRunner(_ name: RunnerName) async throws(SupervisorError) {
-    do throws(SupervisorError) { try await registry.remove(name) } catch {
-      if registry.wasRemoved(name) { await removeSecrets(of: name) }
-      // A runner that was dropped from the configuration file has left its secrets behind.
-      guard error == .runnerNotFound(name), !registry.isKnown(name), !secrets.list(of: name).isEmpty,
-        await registry.unreadiness == nil
-      else { throw error }
-    }
-    await removeSecrets(of: name)
-    await forgetOverrides(of: name)
-    try? await removeRecord(AppliedKind.runner.recordKind, name.rawValue)
   }
 
   /// Encodes a status, taking the paused flag from the local copy of the replicated record.

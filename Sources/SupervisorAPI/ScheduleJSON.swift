@@ -71,32 +71,3 @@ extension Params {
   /// Parses how many runs of each schedule to return.
   func runCount() throws(JSONRPCError) -> Int { try optionalInt("runs", in: 0...ScheduleRun.maximumKept) ?? 0 }
 }
-
-extension Schedule {
-  /// The fields of `schedule.create`, except the name.
-  var definition: JSON { .object(JSONObject(members: timingMembers.members + [("job", jobJSON)])) }
-
-  fileprivate var timingMembers: JSONObject {
-    var object = JSONObject()
-    switch timing {
-    case .cron(let expression, let zone):
-      object["cron"] = .string(expression.text)
-      object["time_zone"] = .string(zone)
-    case .every(let seconds): object["every_seconds"] = .int(seconds)
-    }
-    object["jitter_seconds"] = .int(Int64(jitterSeconds))
-    object["overlap"] = .string(overlap.rawValue)
-    object["catch_up"] = .string(catchUp.rawValue)
-    return object
-  }
-
-  fileprivate var jobJSON: JSON {
-    let shown: JSONObject = [
-      "runner": .string(job.runner.rawValue), "executor": .string(job.executor.rawValue),
-      "payload": .string(job.payload), "timeout": .double(job.timeoutSeconds), "caller_id": .string(job.callerID),
-      "context_id": .string(job.contextID),
-      "env_vars": JSON.environment(job.environment),
-    ]
-    return .object(JSONObject(members: shown.members + (job.options?.members ?? [])))
-  }
-}

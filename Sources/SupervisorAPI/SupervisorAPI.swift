@@ -21,6 +21,7 @@ public struct SupervisorAPI: Sendable {
   package var joinSource: (any JoinSource)?
   /// The secrets of jobs; empty and without a key unless the node sets it.
   package var secrets: SecretVault
+  var catalog: CatalogWriters { CatalogWriters(host: registry, records: RecordWriter(records), vault: secrets) }
 
   /// Creates the API of one node.
   /// - Parameters:
@@ -54,18 +55,9 @@ public struct SupervisorAPI: Sendable {
   }
 
   /// The rules for the kinds of replicated record that the API uses, to pass to `RecordKeeper`.
-  public static let recordRules = RecordRules([
-    StoredSecret.kind: StoredSecret.rule, Login.kind: Login.rule,
-    AppliedKind.runner.recordKind: RunnerDirectory.rule, AppliedKind.schedule.recordKind: RunnerDirectory.rule,
-    IssuedToken.kind: IssuedToken.rule, NameReservation.kind: NameReservation.rule,
-    Creator.keyKind: Creator.rule, Creator.tokenKind: Creator.rule,
-    CreatedKey.kind: CreatedKey.rule, RestoreHold.subject.kind: RecordRule(),
-    RunnerDirectory.kind: RunnerDirectory.rule, Schedule.kind: Schedule.rule,
-    Schedule.firingKind: Schedule.rule, LabelDirectory.kind: LabelDirectory.rule,
-    ScheduleNotes.problemKind: Schedule.rule, ScheduleNotes.sourceKind: Schedule.rule,
-    ScheduleNotes.triggersKind: Schedule.rule, ScheduleNotes.runsKind: Schedule.rule, Departure.kind: Departure.rule,
-    // `AlertDirectory.kind`, which is declared above this module.
-    RecordKind(rawValue: 34): Schedule.rule,
+  public static let recordRules = RecordRules(adding: [
+    .key: CreatedKey.rule, .login: Login.rule, .joinToken: IssuedToken.rule, .nameReservation: NameReservation.rule,
+    .keyCreator: Creator.rule, .tokenCreator: Creator.rule,
   ])
 
   /// All methods, by name.

@@ -4,7 +4,8 @@ import JobFiles
 // An older node ignores the fields that it does not know, and would run a job without its arguments.
 
 extension SupervisorClient {
-  private static let featuresByField = [
+  /// A test compares this with `JobField`, whose module would bring the whole cluster into a client.
+  static let featuresByField = [
     "args": "args", "stdin": "files", "inputs": "files", "artifacts": "files", "input_from": "files",
     "secret_env": "secrets",
   ]

@@ -251,3 +251,10 @@ def test_several_files_are_merged_and_a_prune_names_what_it_deletes(node):
 
     [entry] = wait_for("the audit entry", deletions)
     assert (entry["runner"], entry["secrets"]) == ("second", "token")
+
+
+def test_more_schedules_than_one_batch(node):
+    file = {"name": "many", "schedules": [schedule(f"many-{number}", "fixed") for number in range(501)]}
+    assert len(node.call("config.apply", **file)["changes"]) == 501
+    assert len(node.call("config.apply", name="many", prune=True)["changes"]) == 501
+    assert not [entry for entry in node.call("schedule.list") if entry["name"].startswith("many-")]

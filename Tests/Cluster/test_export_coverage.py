@@ -1,4 +1,4 @@
-"""Every table and column is either exported or listed as derived. ExportCoverageTests does the same for records.
+"""Every table and column is either exported or listed as derived. CatalogTableTests does the same for records.
 
 After a migration, add the new name here. If it holds what a user stored, first carry it in Sources/StoreTransfer.
 """

@@ -135,6 +135,7 @@ def test_invalid_input_submits_nothing(node):
         ("b: {paylod: x}", 'did you mean "payload"'),
         ("../b: {payload: x}", "a name has"),
         ("b: {payload: x, priority: 500}", "bad.yaml: steps.b.priority"),
+        ("b: {payload: x, secret_env: {id: bad name}}", "bad.yaml: steps.b.secret_env.id: expected"),
         ("b: {payload: x, runner: nobody}", "nobody"),
     ]:
         (node.sandbox.path / "bad.yaml").write_text(f"steps:\n  a: {{payload: x}}\n  {step}\n")

@@ -4,6 +4,7 @@ import Supervisor
 import TestKit
 import Testing
 
+@testable import Catalog
 @testable import Configuration
 @testable import SupervisorAPI
 

@@ -1,6 +1,7 @@
 import ExactText
 import Testing
 
+@testable import Catalog
 @testable import SupervisorAPI
 
 @Suite("Stored secrets")

@@ -1,6 +1,7 @@
 import Foundation
 import Testing
 
+@testable import Catalog
 @testable import Supervisor
 
 struct CronExpressionTests {

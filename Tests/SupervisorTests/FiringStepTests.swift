@@ -2,6 +2,7 @@ import Gossip
 import TestKit
 import Testing
 
+@testable import Catalog
 @testable import Supervisor
 
 struct FiringStepTests {

@@ -7,6 +7,14 @@ struct LayeringTests {
   func `queues, execution and stores import neither each other nor the cluster`(target: String) throws {
     var forbidden = ["Queueing", "Execution", "SQLiteJobStore", "PostgresJobStore", "Cluster", "Supervisor"]
     if !target.contains("Store") { forbidden += ["JobStoreSupport", "Gossip"] }
+    try expect(target, lacks: forbidden)
+  }
+
+  @Test func `the catalog imports no API, registry, queue or execution code`() throws {
+    try expect("Catalog", lacks: ["SupervisorAPI", "Supervisor", "Queueing", "Execution", "HTTPServer"])
+  }
+
+  private func expect(_ target: String, lacks forbidden: [String]) throws {
     let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent().path + "/../../Sources/\(target)"
     let files = try FileManager.default.subpathsOfDirectory(atPath: folder).filter { $0.hasSuffix(".swift") }
     #expect(!files.isEmpty)

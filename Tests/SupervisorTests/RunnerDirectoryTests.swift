@@ -1,6 +1,7 @@
 import Gossip
 import Testing
 
+@testable import Catalog
 @testable import JobModel
 @testable import Supervisor
 

@@ -1,5 +1,6 @@
 import Testing
 
+@testable import Catalog
 @testable import JobModel
 @testable import Supervisor
 

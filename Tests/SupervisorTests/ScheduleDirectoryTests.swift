@@ -1,6 +1,7 @@
 import Gossip
 import Testing
 
+@testable import Catalog
 @testable import Supervisor
 
 struct ScheduleDirectoryTests {

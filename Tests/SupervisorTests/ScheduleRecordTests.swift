@@ -1,6 +1,7 @@
 import Cluster
 import Testing
 
+@testable import Catalog
 @testable import Supervisor
 
 struct ScheduleRecordTests {

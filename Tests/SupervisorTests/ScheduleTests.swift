@@ -2,6 +2,7 @@ import Foundation
 import Gossip
 import Testing
 
+@testable import Catalog
 @testable import JobModel
 @testable import Supervisor
 

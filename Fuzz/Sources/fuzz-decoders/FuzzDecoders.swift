@@ -4,6 +4,7 @@
 
 import COpenSSL
 
+@testable import Catalog
 @testable import Cluster
 @testable import Configuration
 @testable import Gossip

@@ -1,4 +1,5 @@
 import JSONRPC
+import Supervisor
 import Terminal
 
 /// The files of one `apply`, merged into the parameters of one call.
@@ -8,7 +9,7 @@ struct AppliedFiles {
   /// The file and position of each entry, by its position in `fields`, such as `runners[3]`.
   private var origins: [String: String] = [:]
 
-  private static let lists = ["runners", "schedules"]
+  private static let lists = DefinitionKind.all.map(\.list)
 
   init(_ paths: [String]) throws(CommandFailure) {
     for path in paths { files.append(try DefinitionFile(path, keys: ["name"] + Self.lists)) }

@@ -47,10 +47,8 @@ struct ApplyCommand: AsyncParsableCommand {
     do throws(ClientError) { return try await node.client.call("config.apply", .object(params)) } catch {
       switch error {
       case .rpc(ErrorCode.invalidParams, let message, let data):
-        guard let field = data?["field"]?.stringValue, let problem = MessageText.after(field: field, in: message) else {
-          throw .usage(message)
-        }
-        throw .usage("\(definitions.place(of: field))\(problem)")
+        let fault = JSONRPCError(code: ErrorCode.invalidParams, message: message, data: data).fault
+        throw .usage(fault.map { definitions.place(of: $0.field) + $0.remark } ?? message)
       case .rpc(ErrorCode.methodNotFound, _, _):
         throw CommandFailure(message: "the node does not support apply; upgrade it", status: .refused)
       default: throw node.failure(error, calling: "config.apply")

@@ -1,5 +1,6 @@
 import Configuration
 import JSONRPC
+import Supervisor
 import Terminal
 
 /// A YAML file of runners, schedules or steps. The field decides a scalar's type, so `no` and `010` remain text.
@@ -10,11 +11,9 @@ struct DefinitionFile {
   private let definedNames: Set<String>
 
   /// The numeric fields, besides those that end in `seconds`.
-  private static let numbers: Set = [
-    "concurrency", "max_attempts", "retry_on", "timeout", "priority", "starts", "factor", "jitter", "for",
-  ]
+  private static let numbers = JobField.names(of: .number).union(["concurrency", "starts", "factor", "jitter", "for"])
   /// The fields whose keys are the user's names.
-  private static let namings: Set = ["steps", "env_vars", "secret_env", "input_from"]
+  private static let namings = JobField.names(of: .names).union(["steps"])
 
   /// - Parameter keys: the valid top-level keys. Those that begin with `x-` may hold anchors, and are dropped.
   init(_ path: String, keys: [String]) throws(CommandFailure) {
@@ -35,7 +34,9 @@ struct DefinitionFile {
     let runners = document["runners"]?.elements.compactMap { $0["name"]?.text } ?? []
     definedNames = Set(runners).union(document["steps"]?.members.map(\.key) ?? [])
     fields = object(members.filter { !$0.key.hasPrefix("x-") })
-    try refuseKeys(of: fields, otherThan: keys, at: "")
+    do throws(InvalidDefinition) { try InvalidDefinition.refuseKeys(of: fields, otherThan: keys) } catch {
+      throw problem(error.path, error.message)
+    }
   }
 
   /// Points out what copying from a web page leaves behind, which the parser's errors do not name.
@@ -50,11 +51,6 @@ struct DefinitionFile {
   }
 
   func problem(_ path: String, _ message: String) -> CommandFailure { .usage("\(name): \(path): \(message)") }
-
-  func refuseKeys(of object: JSONObject, otherThan keys: [String], at prefix: String) throws(CommandFailure) {
-    guard let key = object.keys.first(where: { !keys.contains($0) }) else { return }
-    throw problem(prefix + key, "unknown key; \(didYouMean(key, among: keys) ?? "use " + keys.joined(separator: ", "))")
-  }
 
   /// A field without a value counts as omitted. A name and a payload are always text, even `null`.
   private func isOmitted(_ key: String, _ value: YAMLValue) -> Bool {

@@ -35,13 +35,13 @@ final class ForegroundGroup: Sendable {
   }
 
   private func command(_ verb: String) -> String {
-    "`hero-supervisor job \(verb) \(group.context == group.prefix ? "" : "--context ")\(group.context)`"
+    "`hero-supervisor job \(verb) \(group.run.context == group.run.prefix ? "" : "--context ")\(group.run.context)`"
   }
 
   private func follow() async throws(CommandFailure) {
     defer { console.clearProgress() }
     let start = ContinuousClock.now
-    var watch = ContextWatch(group.members.map(\.id), context: group.context, on: group.node)
+    var watch = ContextWatch(group.members.map(\.id), context: group.run.context, on: group.node)
     var incomplete = 0
     var waiting = WaitingReason()
     while let ends = try await watch.next() {
@@ -80,7 +80,7 @@ final class ForegroundGroup: Sendable {
     let times = Set(ends.compactMap(\.createdAt)).compactMap { Timestamp(rfc3339: $0) }
     guard let first = times.min(), let last = times.max() else { return [:] }
     let query: JSON = [
-      "context_id": .string(group.context), "status": "completed", "fields": ["result"], "limit": 1000,
+      "context_id": .string(group.run.context), "status": "completed", "fields": ["result"], "limit": 1000,
       "created_from": .string("\(first)"),
       "created_before": .string("\(Timestamp(milliseconds: last.milliseconds + 1))"),
     ]
@@ -94,7 +94,7 @@ final class ForegroundGroup: Sendable {
   }
 
   /// - Returns: whether all of the member's output and artifacts were delivered.
-  private func report(_ member: JobGroup.Member, _ output: MemberOutput) async -> Bool {
+  private func report(_ member: JobGraph.Member, _ output: MemberOutput) async -> Bool {
     if printsJSON {
       console.clearProgress()
       StandardStreams.out(output.json.text + "\n")

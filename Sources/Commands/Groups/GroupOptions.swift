@@ -2,6 +2,7 @@ import ArgumentParser
 import Configuration
 import ExactText
 import JSONRPC
+import Supervisor
 import Terminal
 
 /// The options with which `job run` and `job submit` make several jobs.
@@ -44,24 +45,18 @@ struct GroupOptions: ParsableArguments {
     let items = try items()
     guard steps != nil || items != nil else { return nil }
     let prefix = fields.id ?? "\(steps == nil ? "array" : "pipeline")-\([UInt8].random(count: 8).hexadecimal)"
-    var group = JobGroup(
-      node: try NodeConnection.open(client), prefix: prefix, context: fields.flags.contextID ?? prefix,
-      mayExist: fields.id != nil)
+    let run = JobGraph.Run(prefix: prefix, context: fields.flags.contextID)
+    let node = try NodeConnection.open(client)
     var template = try fields.job()
     let sample = steps?.firstStep(without: template.offsets.map(\.field)) ?? items?.first.map { "\($0.0)" }
-    if fields.id != nil, let sample, let notice = await template.adoptTimes(of: group.id(of: sample), on: group.node) {
+    if fields.id != nil, let sample, let notice = await template.adoptTimes(of: run.id(of: sample), on: node) {
       StandardStreams.error(notice)
     }
-    if let steps {
-      try await steps.add(to: &group, template, fields)
-    } else if items?.isEmpty == false {
-      try await fields.upload(into: &template, on: group.node)
-      for (index, item) in items ?? [] {
-        group.add(
-          "\(index)", template.fields, variables: ["HERO_INDEX": .string("\(index)"), "HERO_ITEM": .string(item)])
-      }
-    }
-    return group
+    if items?.isEmpty == false { try await fields.upload(into: &template, on: node) }
+    let graph = try await steps?.graph(over: template, fields, on: node)
+    return JobGroup(
+      node: node, run: run, mayExist: fields.id != nil, pipelineFile: steps?.file.name,
+      members: (graph ?? .array(items ?? [])).expanded(as: run, over: template.fields))
   }
 
   private func items() throws(CommandFailure) -> [(number: Int, text: String)]? {

@@ -3,66 +3,49 @@ import Supervisor
 import SupervisorClient
 import Terminal
 
-/// The jobs of an array or a pipeline. To a node they are ordinary jobs that share a `context_id`.
+/// Submits the jobs of an array or a pipeline.
 struct JobGroup: Sendable {
-  struct Member {
-    /// The index or the step's name.
-    let name: String
-    let id: String
-    /// The members of an array share this storage.
-    let template: JSONObject
-    let variables: JSONObject
-  }
-
   let node: NodeConnection
-  /// What the ids begin with.
-  let prefix: String
-  let context: String
+  let run: JobGraph.Run
   /// Whether the user chose the prefix, so that an earlier command may have submitted some of the ids.
   let mayExist: Bool
   /// The file that defines the steps; `nil` for an array.
-  var pipelineFile: String?
-  private(set) var members: [Member] = []
+  let pipelineFile: String?
+  let members: [JobGraph.Member]
 
   /// About a thousand small jobs. It also keeps a call below a node's limit of 50,000 JSON values.
   private static let batchBytes = 256 << 10
   /// How often a batch is sent during a failover or an overload, a second apart.
   private static let maximumTries = 30
 
-  func id(of name: String) -> String { "\(prefix).\(name)" }
-
-  mutating func add(_ name: String, _ template: JSONObject, variables: JSONObject) {
-    members.append(Member(name: name, id: id(of: name), template: template, variables: variables))
-  }
-
   /// Submits the jobs in order, and those of a pipeline atomically. Returns early if the task is cancelled.
   func submit() async throws(CommandFailure) {
     if members.isEmpty { return StandardStreams.error("the list is empty; no job was submitted\n") }
-    StandardStreams.error("context: \(context)\n")
+    StandardStreams.error("context: \(run.context)\n")
     var rest = members[...]
     var accepted = 0
     do throws(CommandFailure) {
       while !rest.isEmpty, !Task.isCancelled {
         var (jobs, bytes): ([JSON], Int) = ([], 0)
         while bytes < Self.batchBytes || pipelineFile != nil, let member = rest.popFirst() {
-          jobs.append(job(member))
+          jobs.append(.object(member.job))
           bytes += jobs[jobs.count - 1].text.utf8.count
         }
         // A cancelled call could still create its jobs after the caller has stopped the others.
         let call = Task { [jobs] in await Result.of { () async throws(CommandFailure) in try await send(jobs) } }
         let refusals = try await call.value.get()
         accepted += jobs.count - refusals.count
-        if let refusal = Self.cause(among: refusals) { throw failure(refusal) }
+        if let refusal = Self.culprit(among: refusals) { throw failure(refusal) }
       }
     } catch {
       var failure = error
       let isChanged = mayExist && pipelineFile == nil && failure.code == ErrorCode.conflict
-      if isChanged { failure.hints = ["--id \(prefix) was used for other jobs; choose a new one"] }
+      if isChanged { failure.hints = ["--id \(run.prefix) was used for other jobs; choose a new one"] }
       if accepted > 0 {
         failure.hints.append(
-          "\(accepted) of \(members.count) jobs were submitted; `hero-supervisor job stop --context \(context)` stops them"
+          "\(accepted) of \(members.count) jobs were submitted; `hero-supervisor job stop --context \(run.context)` stops them"
         )
-        if !isChanged { failure.hints.append("to submit the rest, repeat the command with --id \(prefix)") }
+        if !isChanged { failure.hints.append("to submit the rest, repeat the command with --id \(run.prefix)") }
       }
       throw failure
     }
@@ -73,15 +56,7 @@ struct JobGroup: Sendable {
     try await submit()
     if members.isEmpty, !client.json { return }
     guard client.json else { return StandardStreams.out(name: members.map(\.id).joined(separator: "\n")) }
-    StandardStreams.out(json: ["context_id": .string(context), "ids": .array(members.map { .string($0.id) })])
-  }
-
-  private func job(_ member: Member) -> JSON {
-    var job = member.template
-    job["id"] = .string(member.id)
-    job["context_id"] = .string(context)
-    job.merge(member.variables, into: "env_vars")
-    return .object(job)
+    StandardStreams.out(json: ["context_id": .string(run.context), "ids": .array(members.map { .string($0.id) })])
   }
 
   /// - Returns: the outcomes of the jobs that were refused.
@@ -95,13 +70,13 @@ struct JobGroup: Sendable {
       guard result.elements.count == jobs.count else { throw .unexpected("jobs.submit", result) }
       let refusals = result.elements.filter { $0["error"] != nil }
       if isAtomic, pipelineFile == nil,
-        ErrorCause(of: refusals.first?["error"] ?? .null) == .callerLimit
+        Self.culprit(among: refusals)?["error"].flatMap(ErrorCause.init(of:)) == .callerLimit
       {
         // A limit on waiting jobs may admit only a part of the batch.
         (isAtomic, tries) = (false, 0)
         continue
       }
-      guard tries < Self.maximumTries, let cause = Self.cause(among: refusals).map(failure), cause.isTransient else {
+      guard tries < Self.maximumTries, let cause = Self.culprit(among: refusals).map(failure), cause.isTransient else {
         return refusals
       }
       if tries == 1 { StandardStreams.error("warning: \(cause.message); trying again\n") }
@@ -110,21 +85,21 @@ struct JobGroup: Sendable {
   }
 
   /// An atomic call also refuses the jobs that are not at fault.
-  private static func cause(among refusals: [JSON]) -> JSON? {
-    refusals.first { ErrorCause(of: $0["error"] ?? .null) != .refusedWithOthers } ?? refusals.first
+  private static func culprit(among refusals: [JSON]) -> JSON? {
+    refusals.first { $0["error"].flatMap(ErrorCause.init(of:)) != .refusedWithOthers } ?? refusals.first
   }
 
   private func failure(_ outcome: JSON) -> CommandFailure {
     let error = outcome["error"] ?? JSON.null
     var (message, data) = (error[cell: "message"], error["data"])
-    let step = pipelineFile.map { "\($0): steps\(outcome[cell: "id"].dropFirst(prefix.count))" }
-    if let field = data?["field"]?.stringValue, let problem = MessageText.after(field: field, in: message) {
+    let step = pipelineFile.map { "\($0): steps\(outcome[cell: "id"].dropFirst(run.prefix.count))" }
+    let code = Int(error["code"]?.intValue ?? 0)
+    if let (field, remark) = JSONRPCError(code: code, message: message, data: data).fault {
       // The field is `params.jobs[N].NAME` or `params.job.NAME`.
       let name = field.trimmingPrefix("params.").drop { $0 != "." }
-      if let step { return .usage("\(step)\(name)\(problem)") }
-      (message, data) = ("job\(name)\(problem)", ["field": .string("job\(name)")])
+      if let step { return .usage("\(step)\(name)\(remark)") }
+      (message, data) = ("job\(name)\(remark)", ["field": .string("job\(name)")])
     }
-    let code = Int(error["code"]?.intValue ?? 0)
     var failure = node.failure(.rpc(code: code, message: message, data: data), calling: "jobs.submit")
     if let step { failure.message = "\(step): \(failure.message)" }
     return failure

@@ -4,8 +4,7 @@ import Gossip
 
 /// What a node held when it stopped. It is a replicated record, since the node cannot be asked afterwards.
 package struct Departure: Hashable, Sendable {
-  package static let kind = RecordKind(rawValue: 25)
-  package static let rule = RecordRule(droppedAt: { $0.version + 30 * 24 * 3_600_000 })
+  package static let kind = RecordKind.departure
 
   /// Identifies the run of the node that it describes (`MemberProfile.startedAt`).
   let run: UInt64

@@ -4,9 +4,9 @@ import Synchronization
 /// A thread-safe cache of all nodes' labels, fed by replicated records.
 public final class LabelDirectory: Sendable {
   /// The kind of the label records; there is one record per node.
-  public static let kind = RecordKind(rawValue: 7)
+  public static let kind = RecordKind.labels
   /// Keeps tombstones for 30 days.
-  public static let rule = RecordRule(droppedAt: { $0.isRemoved ? $0.version + 30 * 24 * 3_600_000 : nil })
+  public static let rule = RecordRule.standard
 
   private struct State {
     var labels: [MemberName: NodeLabels] = [:]

@@ -3,7 +3,7 @@ import Gossip
 
 // What `config.apply` checks before it changes anything.
 
-extension RunnerRegistry {
+extension RunnerRegistry: CatalogHost {
   /// Whether the cluster has another member.
   package nonisolated var hasPeers: Bool { view.ownership.members.keys.contains { $0 != node.member } }
 
@@ -19,6 +19,20 @@ extension RunnerRegistry {
       names.formUnion(theirs)
     }
     return names
+  }
+
+  /// Says that a runner has, or may have, unfinished jobs; `nil` if it has none.
+  package func unfinishedJobs(of name: RunnerName) async throws(SupervisorError) -> String? {
+    var filter = JobQuery()
+    (filter.runner, filter.limit, filter.parts) = (name, 1, [])
+    // This follows a job that moves on between two queries, even into a retry.
+    for status in [JobStatus.created, .queued, .running, .queued] {
+      filter.status = status
+      let page = try await query(filter)
+      if !page.jobs.isEmpty { return "it has unfinished jobs" }
+      if let node = page.unreachable.first { return "node \(node), which is down, may have unfinished jobs" }
+    }
+    return nil
   }
 
   /// Why this node would reject a job if its runner had these overrides; `nil` if it would not.

@@ -32,7 +32,8 @@ extension RunnerRegistry {
         frontier += ids.filter { after[$0] == nil && seen.insert($0).inserted }
       }
     }
-    return Self.blockedByCycle(after)
+    let entries = after.map { (id: $0.key, dependencies: $0.value) }
+    return Set(DependencyOrder(entries).blocked.map { entries[$0].id })
   }
 
   /// Looks up the dependencies of the unfinished jobs among `ids`. Returns what was found by the deadline.
@@ -60,27 +61,5 @@ extension RunnerRegistry {
       group.cancelAll()
       return found
     }
-  }
-
-  /// Returns the jobs of a dependency graph that are in a cycle or depend on one.
-  /// - Parameter after: the dependencies of each job that has any.
-  static func blockedByCycle(_ after: [JobID: [JobID]]) -> Set<JobID> {
-    var dependents: [JobID: [JobID]] = [:]
-    var pendingCounts: [JobID: Int] = [:]
-    for (id, others) in after {
-      let waiting = others.filter { after[$0] != nil }
-      pendingCounts[id] = waiting.count
-      for other in waiting { dependents[other, default: []].append(id) }
-    }
-    // Kahn's algorithm: repeatedly remove jobs without pending dependencies. The rest are blocked by a cycle.
-    var free = pendingCounts.filter { $0.value == 0 }.map(\.key)
-    while let id = free.popLast() {
-      pendingCounts[id] = nil
-      for dependent in dependents[id] ?? [] {
-        pendingCounts[dependent]! -= 1
-        if pendingCounts[dependent] == 0 { free.append(dependent) }
-      }
-    }
-    return Set(pendingCounts.keys)
   }
 }

@@ -6,12 +6,12 @@ import Logging
 /// Applies the schedules of a node's configuration when it starts.
 package struct ConfiguredSchedules {
   private let registry: RunnerRegistry
-  private let records: RecordKeeper
+  private let writer: ScheduleWriter
   private let logger: Logger
 
   package init(_ registry: RunnerRegistry, _ records: RecordKeeper, logger: Logger) {
     self.registry = registry
-    self.records = records
+    writer = ScheduleWriter(host: registry, records: RecordWriter(records))
     self.logger = logger
   }
 
@@ -19,7 +19,7 @@ package struct ConfiguredSchedules {
   package func apply(_ configured: [Schedule]) async {
     let names = Set(configured.map(\.name))
     for schedule in configured {
-      await save(schedule.name) { try await store(schedule) }
+      await save(schedule.name) { try await writer.save([schedule], from: .configuration) }
     }
     for schedule in registry.schedules.all.map(\.schedule) {
       if !names.contains(schedule.name) { await save(schedule.name) { try await markRemoved(schedule.name) } }
@@ -31,23 +31,9 @@ package struct ConfiguredSchedules {
 
   private func save(_ name: ScheduleName, _ write: () async throws -> Void) async {
     do { try await write() } catch {
-      let reason = (error as? RecordsUnwritable)?.reason ?? "\(error)"
+      let reason = CatalogWriters.reason(for: error)
       logger.error("cannot save a configured schedule", metadata: ["schedule": "\(name)", "reason": "\(reason)"])
     }
-  }
-
-  private func store(_ configured: Schedule) async throws {
-    let name = configured.name
-    let schedule = configured.created(at: registry.scheduleTime)
-    try await registry.requireSupport(for: schedule.following(registry.schedules[name]?.schedule))
-    let subject = Record.Subject(kind: Schedule.kind, name: ExactText(name.rawValue))
-    _ = try await records.change(subject) { (known, _) throws(Never) in
-      let present = known.flatMap { $0.isRemoved ? nil : Schedule(name: name, body: $0.body) }
-      if let present, schedule.repeats(present) { return nil }
-      return .set(body: schedule.following(present).body)
-    }
-    guard registry.schedules.notes(of: name).source != .config else { return }
-    try await records.setNote(ScheduleNotes.sourceKind, of: name, to: ScheduleNotes.Source.config.rawValue)
   }
 
   private func markRemoved(_ name: ScheduleName) async throws {
@@ -56,6 +42,6 @@ package struct ConfiguredSchedules {
     guard notes.source == .config, let node = notes.sourceNode,
       node == registry.node.member || !registry.view.isPresent(node)
     else { return }
-    try await records.setNote(ScheduleNotes.sourceKind, of: name, to: ScheduleNotes.Source.removedFromConfig.rawValue)
+    try await writer.note(.removedFromConfig, of: [ExactText(name.rawValue)])
   }
 }

@@ -11,7 +11,7 @@ extension RunnerRegistry {
 
   /// Throws if a member could not read a schedule. Otherwise no such member can join from now on.
   package func requireSupport(for schedule: Schedule) async throws(SupervisorError) {
-    if !schedule.job.features.isEmpty { try await require(.attachments) }
+    for feature in schedule.job.clusterFeatures { try await require(feature) }
     if schedule.body.count > Record.maximumBodyBytes {
       try await require(.largeRecords, for: "a schedule of more than \(Record.maximumBodyBytes) bytes")
     }

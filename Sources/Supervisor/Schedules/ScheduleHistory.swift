@@ -45,7 +45,7 @@ struct ScheduleHistory: Sendable {
     let (now, directory) = (registry.scheduleTime, registry.schedules)
     let known = directory.notes(of: name).runs
     if runs.isEmpty || ScheduleRun.latest(known + runs, at: now).wireBytes == known.wireBytes { return true }
-    let subject = Record.Subject(kind: ScheduleNotes.runsKind, name: ExactText(name.rawValue))
+    let subject = Record.Subject(kind: .scheduleRuns, name: ExactText(name.rawValue))
     let written = try? await records.change(subject) { (record, _) throws(Never) in
       guard directory[name] != nil else { return nil }
       return .set(body: ScheduleRun.latest((record.map(ScheduleNotes.runs(in:)) ?? []) + runs, at: now).wireBytes)

@@ -67,7 +67,7 @@ actor ScheduleMonitor {
     let known = registry.schedules.notes(of: name).problem
     guard known?.reason != problem || known != nil && known?.author != registry.node.member else { return }
     // The keeper logs a failed write, and the next check repeats it.
-    try? await records.setNote(ScheduleNotes.problemKind, of: name, to: problem)
+    try? await records.setNote(.scheduleProblem, of: name, to: problem)
   }
 
   private func checkClock() {

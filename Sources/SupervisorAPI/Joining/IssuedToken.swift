@@ -8,7 +8,7 @@ import TLS
 ///
 /// The record's name is the token's id. Its body is the SHA-256 and two big-endian times in milliseconds.
 package struct IssuedToken: Sendable {
-  package static let kind = RecordKind(rawValue: 13)
+  package static let kind = RecordKind.joinToken
   static let rule = RecordRule(droppedAt: { IssuedToken($0)?.droppedAt })
 
   enum State: String { case valid, expired, revoked }

@@ -43,7 +43,7 @@ extension SupervisorAPI {
       "token.revoke": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.require([.admin], params, call, fields: ["secret", "id"])
         let id: KeyName = try params.name("id")
-        try await changeRecord(IssuedToken.kind, id.rawValue) { (known, _) throws(JSONRPCError) in
+        try await catalog.records.change(IssuedToken.kind, id.rawValue) { (known, _) throws(JSONRPCError) in
           guard let known else { throw .notFound("token", id.rawValue) }
           return known.isRemoved ? nil : .remove(body: known.body)
         }
@@ -119,7 +119,7 @@ extension SupervisorAPI {
         "The name \"\(node)\" is taken by the member at \(member.address) (\(member.state))",
         data: ["node": .string(node.rawValue), "state": .string(member.state)])
     }
-    try await changeRecord(NameReservation.kind, node.rawValue) { (known, _) throws(JSONRPCError) in
+    try await catalog.records.change(NameReservation.kind, node.rawValue) { (known, _) throws(JSONRPCError) in
       guard !NameReservation.blocks(known, claim) else {
         throw .conflict(
           "The name \"\(node)\" is taken by a node that joined within the last hour and has not started yet",

@@ -8,7 +8,7 @@ import Supervisor
 /// The body identifies the joiner, which may repeat its call. This only gives an early error: if two nodes get one name
 /// anyway, the handshake stops the second.
 package enum NameReservation {
-  package static let kind = RecordKind(rawValue: 14)
+  package static let kind = RecordKind.nameReservation
   private static let milliseconds: UInt64 = 3_600_000
   static let rule = RecordRule(droppedAt: { $0.version + milliseconds })
 

@@ -18,7 +18,7 @@ struct CallerName: Name {
 /// The replicated description of a key created at run time. It holds the hash, never the secret.
 struct CreatedKey: Hashable, Sendable {
   /// The kind of its record.
-  static let kind = RecordKind(rawValue: 2)
+  static let kind = RecordKind.key
   /// The space in a record for runner names, including one length byte each.
   static let maximumRunnerBytes = Record.maximumBodyBytes - fixedBytes
 

@@ -8,8 +8,6 @@ import TLS
 ///
 /// It is a second record of the same name, because older nodes reject a key or token that has an unknown field.
 struct Creator {
-  static let keyKind = RecordKind(rawValue: 15)
-  static let tokenKind = RecordKind(rawValue: 16)
   static let rule = RecordRule(droppedAt: { (try? Creator(wireBytes: $0.body))?.droppedAt })
 
   /// The key's name as in the audit log.
@@ -20,7 +18,7 @@ struct Creator {
   let droppedAt: UInt64?
 
   fileprivate static func kind(describing kind: RecordKind) -> RecordKind {
-    kind == CreatedKey.kind ? keyKind : tokenKind
+    kind == CreatedKey.kind ? .keyCreator : .tokenCreator
   }
 }
 
@@ -46,8 +44,8 @@ extension SupervisorAPI {
     check: @escaping @Sendable (Record?, RecordMap) throws(JSONRPCError) -> Void
   ) async throws(JSONRPCError) {
     let creator = Creator(name: keyName(of: grant), digest: SHA256.digest(body), droppedAt: droppedAt).wireBytes
-    let subjects = [kind, Creator.kind(describing: kind)].map { Record.Subject(kind: $0, name: ExactText(name)) }
-    try await changeRecords(subjects) { (subject, known, all) throws(JSONRPCError) in
+    try await catalog.records.change([kind, Creator.kind(describing: kind)], each: [ExactText(name)]) {
+      (subject, known, all) throws(JSONRPCError) in
       guard subject.kind == kind else { return .set(body: creator) }
       try check(known, all)
       return .set(body: body)

@@ -3,7 +3,7 @@ import JSONRPC
 import Supervisor
 
 /// The restrictions that a key places on an authorized call.
-struct Grant: Hashable, Sendable {
+struct Grant: Hashable, CatalogAccess {
   /// The runners whose jobs are accessible; `nil` for all.
   let runners: Set<RunnerName>?
   /// The `caller_id` of the jobs that the key may create, start and retry; `nil` for any.

@@ -97,7 +97,7 @@ extension SupervisorAPI {
   }
 
   private func revoke(_ name: KeyName) async throws(JSONRPCError) {
-    try await changeRecord(CreatedKey.kind, name.rawValue) { (known, _) throws(JSONRPCError) in
+    try await catalog.records.change(CreatedKey.kind, name.rawValue) { (known, _) throws(JSONRPCError) in
       guard let known else { throw .notFound("key", name.rawValue) }
       return known.isRemoved ? nil : .remove(body: known.body)
     }

@@ -7,7 +7,7 @@ import Supervisor
 /// The record is named after a hash of the token. Its body is the masked hash (32 bytes), the expiry in milliseconds
 /// (8, big-endian) and the holder.
 struct Login: Sendable {
-  static let kind = RecordKind(rawValue: 35)
+  static let kind = RecordKind.login
   static let lifetimeSeconds: Int64 = 7 * 24 * 3600
   /// A logout is kept for a day after the expiry, by when the token has expired on every node despite clock skew.
   static let rule = RecordRule(droppedAt: { Login(body: $0.body).map { UInt64(clamping: $0.expiry) + 86_400_000 } })

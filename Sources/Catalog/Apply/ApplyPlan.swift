@@ -1,0 +1,149 @@
+import Cluster
+import ExactText
+import Gossip
+import JSONRPC
+import JobModel
+
+/// The changes that bring the cluster to some definitions. Planning checks all of them, and changes nothing.
+package struct ApplyPlan: Sendable {
+  package struct Change: Sendable {
+    let noun: String
+    let value: any Definition
+    /// The owner when the plan was made.
+    let formerOwner: ApplyRequest.Owner?
+    let before: JSON?
+    let after: JSON?
+    /// The secrets that are deleted with it.
+    package var secrets: [String] = []
+
+    package var name: ExactText { value.key }
+    package var action: String {
+      after == nil ? "delete" : before == nil ? "create" : formerOwner == nil ? "adopt" : "update"
+    }
+
+    package var json: JSON {
+      var object: JSONObject = [
+        "kind": .string(noun), "name": .string(name.rawValue), "action": .string(action), "before": before ?? .null,
+        "after": after ?? .null,
+      ]
+      if !secrets.isEmpty { object["secrets"] = .array(secrets.map { .string($0) }) }
+      return .object(object)
+    }
+  }
+
+  /// Changes that are written together. Either all or none of them are deletions.
+  package struct Batch: Sendable {
+    package let kind: DefinitionKind
+    package let changes: [Change]
+  }
+
+  package private(set) var batches: [Batch] = []
+  package var changes: [Change] { batches.flatMap(\.changes) }
+  package internal(set) var warnings: [String] = []
+  /// For each runner, a definition that remains and needs it, such as `schedule "nightly"`.
+  private(set) var users: [RunnerName: String] = [:]
+  private let request: ApplyRequest
+  private let catalog: CatalogWriters
+  private let access: any CatalogAccess
+  /// By noun and name: the stored definitions, overlaid with the wanted ones.
+  private var outcomes: [String: [ExactText: any Definition]] = [:]
+  /// By noun: what was applied under this name and is no longer wanted.
+  private var leftovers: [String: [any Definition]] = [:]
+
+  package init(_ request: ApplyRequest, prunes: Bool, _ catalog: CatalogWriters, _ access: any CatalogAccess)
+    async throws
+  {
+    (self.request, self.catalog, self.access) = (request, catalog, access)
+    for kind in DefinitionKind.all { try await planWanted(kind, kind.writer(catalog)) }
+    for kind in DefinitionKind.all.reversed() {
+      if prunes { try await planDeletions(kind, kind.writer(catalog)) }
+      for value in leftovers[kind.noun] ?? [] where !prunes && access.allows(value.runner) {
+        warnings.append("\(kind.noun) \(value.key.rawValue) is no longer in the file; it remains until it is pruned")
+      }
+    }
+  }
+
+  /// Returns a definition of an earlier kind as it will be.
+  func outcome<Value: Definition>(_ kind: DefinitionKind, _ name: ExactText) -> Value? {
+    outcomes[kind.noun]?[name] as? Value
+  }
+
+  private func owner(_ kind: DefinitionKind, _ name: ExactText) async -> ApplyRequest.Owner? {
+    await catalog.records.keeper?.record(kind.ownerRecord, name.rawValue)?.text.map { ApplyRequest.Owner(trusted: $0) }
+  }
+
+  private mutating func planWanted<Writer: DefinitionWriter>(_ kind: DefinitionKind, _ writer: Writer) async throws {
+    let configured = Set(try await writer.configured())
+    let stored = await writer.stored()
+    var all = Dictionary(stored.map { ($0.key, $0) }) { $1 }
+    var changes: [Change] = []
+    for case let value as Writer.Value in request.definitions[kind.noun] ?? [] {
+      let (name, present) = (value.key, all.updateValue(value, forKey: value.key))
+      try access.require(value.runner)
+      try writer.authorize(value, access)
+      if let present, !access.allows(present.runner) { throw kind.conflict(name, "exists for another runner") }
+      if configured.contains(name) { throw kind.conflict(name, "is defined in a node's configuration") }
+      let former = await owner(kind, name)
+      if present != nil, let former, former != request.owner {
+        throw kind.conflict(name, "was applied under the name \"\(former)\"")
+      }
+      let (before, after) = (present?.definition, try await writer.check(value, over: present, in: &self).definition)
+      guard before != after || former == nil else { continue }
+      changes.append(Change(noun: kind.noun, value: value, formerOwner: former, before: before, after: after))
+    }
+    guard all.count <= max(kind.limit, stored.count) else {
+      throw JSONRPCError.wrongState("The limit of \(kind.limit) \(kind.list) would be exceeded", data: [:])
+    }
+    add(changes, of: kind)
+    outcomes[kind.noun] = all
+    guard let wanted = request.definitions[kind.noun] else { return }
+    let kept = configured.union(wanted.map { $0.key })
+    for value in stored where !kept.contains(value.key) {
+      if await owner(kind, value.key) == request.owner { leftovers[kind.noun, default: []].append(value) }
+    }
+  }
+
+  private mutating func planDeletions<Writer: DefinitionWriter>(_ kind: DefinitionKind, _ writer: Writer) async throws {
+    var changes: [Change] = []
+    for case let value as Writer.Value in leftovers[kind.noun] ?? [] {
+      try access.require(value.runner)
+      let secrets = try await writer.checkDeletion(of: value, in: self)
+      changes.append(
+        Change(
+          noun: kind.noun, value: value, formerOwner: request.owner, before: value.definition, after: .none,
+          secrets: secrets))
+      outcomes[kind.noun]?[value.key] = nil
+    }
+    add(changes, of: kind)
+    for (name, value) in outcomes[kind.noun, default: [:]].sorted(by: { $0.key > $1.key }) {
+      users[value.runner] = "\(kind.noun) \"\(name.rawValue)\""
+    }
+  }
+
+  private mutating func add(_ changes: [Change], of kind: DefinitionKind) {
+    for start in stride(from: 0, to: changes.count, by: kind.batchSize) {
+      batches.append(Batch(kind: kind, changes: Array(changes[start...].prefix(kind.batchSize))))
+    }
+  }
+
+  /// Makes a batch durable. The owner is recorded first, so that an interruption leaves nothing that cannot be pruned.
+  package func make(_ batch: Batch) async throws {
+    let (kind, owner) = (batch.kind, request.owner)
+    let planned = Dictionary(batch.changes.map { ($0.name, $0) }) { $1 }
+    try await catalog.records.change([kind.ownerRecord], each: batch.changes.map(\.name)) {
+      (subject, known, _) throws(JSONRPCError) in
+      let present = known?.text.map { ApplyRequest.Owner(trusted: $0) }
+      if present == owner { return nil }
+      guard present == planned[subject.name]?.formerOwner else {
+        throw kind.conflict(subject.name, "was changed by another call")
+      }
+      return .set(body: Array(owner.rawValue.utf8))
+    }
+    try await write(batch.changes, kind.writer(catalog))
+  }
+
+  private func write<Writer: DefinitionWriter>(_ changes: [Change], _ writer: Writer) async throws {
+    let values = changes.compactMap { $0.value as? Writer.Value }
+    if changes[0].after == nil { try await writer.delete(values) } else { try await writer.apply(values, access) }
+  }
+}

@@ -1,0 +1,42 @@
+import ExactText
+import JSONRPC
+import JobModel
+
+/// The definitions that a call of `config.apply` asks for, each valid by itself.
+package struct ApplyRequest: Sendable {
+  /// The name under which they are applied.
+  struct Owner: Name {
+    let rawValue: String
+    init(trusted: String) { rawValue = trusted }
+  }
+
+  let owner: Owner
+  /// By `DefinitionKind.noun`. A kind that the client may not know is absent.
+  private(set) var definitions: [String: [any Definition]] = [:]
+
+  private static let maximumEntries = 2000
+
+  package init(_ params: Params, _ catalog: CatalogWriters) throws {
+    owner = try params.name("name")
+    for kind in DefinitionKind.all where kind.isKnownToAllClients || params.optional(kind.list) != nil {
+      let writer = kind.writer(catalog)
+      definitions[kind.noun] = try Self.entries(of: kind, in: params).map { try writer.parse($0) }
+    }
+  }
+
+  package func defines(_ kind: DefinitionKind) -> Bool { definitions[kind.noun]?.isEmpty == false }
+
+  private static func entries(of kind: DefinitionKind, in params: Params) throws -> [Params] {
+    let expected = "a list of at most \(maximumEntries) objects, each with a name"
+    let objects = try params.list(kind.list, count: 0...maximumEntries, expected: expected) { $0.objectValue } ?? []
+    let entries = objects.enumerated().map { Params($1, path: params.field("\(kind.list)[\($0)]")) }
+    var names: Set<ExactText> = []
+    for entry in entries {
+      try entry.refuseOthers(than: ["name"] + kind.fields)
+      guard names.insert(ExactText(try entry.string("name"))).inserted else {
+        throw entry.invalid("name", expected: "a name that no earlier entry has")
+      }
+    }
+    return entries
+  }
+}

@@ -1,0 +1,77 @@
+import ExactText
+import Gossip
+import JSONRPC
+import JobModel
+
+/// A kind of definition that `apply` manages.
+package struct DefinitionKind: Sendable {
+  package let noun: String
+  /// The fields of an entry, besides `name`.
+  let fields: [String]
+  /// The record that holds the name under which a definition was applied.
+  let ownerRecord: RecordKind
+  /// The scope of the keys that may change it.
+  package let scope: String
+  /// What all members must support before it is changed.
+  package let feature: ClusterFeature
+  /// Whether an entry needs the scope even if it changes nothing, because that reveals the definition.
+  package var isConfidential = true
+  /// Whether every client knows the kind. Any other is pruned only if the request has its list, which may be empty.
+  var isKnownToAllClients = false
+  /// How many may exist in the cluster.
+  var limit = Int.max
+  var batchSize = 500
+  let writer: @Sendable (CatalogWriters) -> any DefinitionWriter
+
+  /// A kind follows those that it refers to. They are written in this order, and deleted in reverse.
+  package static let all = [runner, schedule]
+
+  /// Each registration is a call to the runner's owner, and its settings must follow immediately.
+  static let runner = DefinitionKind(
+    noun: "runner", fields: ["queue", "node"] + RunnerOverrides.fields, ownerRecord: .runnerOwner, scope: "register",
+    feature: .apply, isConfidential: false, isKnownToAllClients: true, batchSize: 1, writer: { $0.runners })
+  static let schedule = DefinitionKind(
+    noun: "schedule", fields: ["job"] + Schedule.fields, ownerRecord: .scheduleOwner, scope: "user", feature: .apply,
+    isKnownToAllClients: true, limit: ScheduleWriter.maximumSchedules, writer: { $0.schedules })
+
+  /// Its key in a file and in `config.apply`.
+  package var list: String { noun + "s" }
+
+  /// - Parameter reason: completes `The runner "NAME" …`.
+  func conflict(_ name: ExactText, _ reason: String) -> JSONRPCError {
+    .conflict("The \(noun) \"\(name.rawValue)\" \(reason)", data: [noun: .string(name.rawValue)])
+  }
+}
+
+protocol Definition: Sendable {
+  /// Its name.
+  var key: ExactText { get }
+  /// The runner to which a key needs access, and which cannot be pruned while this remains.
+  var runner: RunnerName { get }
+  /// What `apply` compares and shows.
+  var definition: JSON { get }
+}
+
+/// What differs between the kinds. `ApplyPlan` adds ownership, the diff and pruning.
+protocol DefinitionWriter: Sendable {
+  associatedtype Value: Definition
+
+  func parse(_ entry: Params) throws -> Value
+  /// All that exist, sorted by name.
+  func stored() async -> [Value]
+  /// The names that a node's configuration defines.
+  func configured() async throws -> [ExactText]
+  /// Checks what the key needs besides access to the runner.
+  func authorize(_ value: Value, _ access: any CatalogAccess) throws
+  /// Throws if the definition cannot be stored. Returns it as it would be.
+  func check(_ value: Value, over present: Value?, in plan: inout ApplyPlan) async throws -> Value
+  /// Throws if the definition must stay. Returns the names of the secrets that would be deleted with it.
+  func checkDeletion(of value: Value, in plan: ApplyPlan) async throws -> [String]
+  func apply(_ values: [Value], _ access: any CatalogAccess) async throws
+  /// Also removes the records of their owner.
+  func delete(_ values: [Value]) async throws
+}
+
+extension DefinitionWriter {
+  func checkDeletion(of value: Value, in plan: ApplyPlan) async throws -> [String] { [] }
+}

@@ -1,0 +1,53 @@
+import Gossip
+import JSONRPC
+import JobModel
+
+/// The one writer of each kind of definition. They throw their own refusals as `JSONRPCError`, and pass on the host's
+/// `SupervisorError`.
+package struct CatalogWriters: Sendable {
+  package let records: RecordWriter
+  package let runners: RunnerWriter
+  package let schedules: ScheduleWriter
+  package let secrets: SecretWriter
+
+  package init(host: any CatalogHost, records: RecordWriter, vault: SecretVault) {
+    self.records = records
+    secrets = SecretWriter(host: host, records: records, vault: vault)
+    runners = RunnerWriter(host: host, records: records, secrets: secrets)
+    schedules = ScheduleWriter(host: host, records: records)
+  }
+
+  /// Describes a writer's error for the log.
+  package static func reason(for error: any Error) -> String {
+    (error as? JSONRPCError).map { $0.data?["reason"]?.stringValue ?? $0.message } ?? "\(error)"
+  }
+}
+
+/// The running cluster, as far as definitions depend on it. `RunnerRegistry` implements and documents it.
+package protocol CatalogHost: Actor {
+  nonisolated var overrides: RunnerDirectory { get }
+  nonisolated var schedules: ScheduleDirectory { get }
+  nonisolated var scheduleTime: Int64 { get }
+  nonisolated var hasPeers: Bool { get }
+  var unreadiness: String? { get async }
+  var list: [RunnerName] { get }
+
+  nonisolated func queue(of name: RunnerName) -> QueueName?
+  nonisolated func wasRemoved(_ name: RunnerName) -> Bool
+  nonisolated func firing(forResuming name: ScheduleName) -> Firing?
+  func configuredRunners() async throws(SupervisorError) -> Set<RunnerName>
+  func unfinishedJobs(of name: RunnerName) async throws(SupervisorError) -> String?
+  func problem(of job: Job, queue: QueueName, overrides: RunnerOverrides) async -> String?
+  func require(_ feature: ClusterFeature, for subject: String?) async throws(SupervisorError)
+  func requireSupport(for schedule: Schedule) async throws(SupervisorError)
+  func register(_ name: RunnerName, queue: QueueName) async throws(SupervisorError)
+  func remove(_ name: RunnerName) async throws(SupervisorError)
+}
+
+/// What a caller's key may change.
+package protocol CatalogAccess: Sendable {
+  func allows(_ runner: RunnerName) -> Bool
+  func require(_ runner: RunnerName) throws(JSONRPCError)
+  func require(_ queue: QueueName) throws(JSONRPCError)
+  func require(_ job: Job) throws(JSONRPCError)
+}

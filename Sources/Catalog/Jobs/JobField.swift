@@ -1,0 +1,131 @@
+import Gossip
+import JSONRPC
+import JobModel
+
+/// A field of a job, as users write it in submissions, schedules and the steps of pipelines.
+package struct JobField: Sendable {
+  /// Where a field is allowed besides a submission.
+  package enum Context: Sendable { case schedule, step }
+
+  /// What a value in a YAML file becomes.
+  package enum Form: Sendable {
+    case text, number
+    /// A mapping whose keys the user chooses. A step's entries add to those of its pipeline.
+    case names
+  }
+
+  package let name: String
+  package private(set) var form = Form.text
+  package private(set) var contexts: [Context] = [.schedule, .step]
+  /// Stands in for an omitted field, except in the contract's methods.
+  package private(set) var defaultValue: JSON?
+  /// What all members must support, because an older one would ignore the field.
+  package private(set) var feature: ClusterFeature?
+  private(set) var parse: (@Sendable (Params, String, inout JobOptions) throws(JSONRPCError) -> Void)?
+  fileprivate var show: (@Sendable (JobOptions) -> JSON?)?
+
+  package static let all = contract + options
+
+  /// The contract's `Job`, which never changes. Every job has these fields, so `asJob` parses them directly.
+  package static let contract = [
+    JobField(name: "id", contexts: []),
+    JobField(name: "runner"),
+    JobField(name: "payload"),
+    JobField(name: "executor", defaultValue: "shell"),
+    JobField(name: "timeout", form: .number, defaultValue: 0),
+    JobField(name: "env_vars", form: .names, defaultValue: .object([:])),
+    JobField(name: "caller_id", defaultValue: ""),
+    JobField(name: "context_id", contexts: [.schedule], defaultValue: ""),
+    JobField(name: "created_at", contexts: [], defaultValue: ""),
+    JobField(name: "updated_at", contexts: [], defaultValue: ""),
+  ]
+
+  /// The optional fields, in the order in which they are shown.
+  package static let options: [JobField] = [
+    JobField(name: "priority", form: .number).option(\.priority, Params.priority) { .int(Int64($0)) },
+    JobField(name: "run_at", contexts: [.step]).option(\.runAt, Params.time) { JSON.time($0) },
+    JobField(name: "start_before", contexts: [.step]).option(\.startBefore, Params.time) { JSON.time($0) },
+    JobField(name: "after", contexts: [.step]).option(\.after, Params.jobIDs) { JSON(strings: $0.map(\.rawValue)) },
+    JobField(name: "on_failure", contexts: [.step]).option(\.onFailure, Params.dependencyPolicy) {
+      .string($0.rawValue)
+    },
+    JobField(name: "limit").option(\.limit, Params.concurrencyLimit) { $0?.json },
+    JobField(name: "unique").option(\.unique, Params.uniqueKey) { $0?.json },
+    JobField(name: "traceparent", contexts: []).option(\.trace, Params.traceContext) { $0.map { .string($0.text) } },
+    JobField(name: "max_attempts", form: .number).option(\.retry.maxAttempts, Params.attemptLimit) {
+      $0.map { .int(Int64($0)) }
+    },
+    JobField(name: "retry_on", form: .number).option(\.retry.conditions, Params.retryConditions) { $0?.json },
+    JobField(name: "backoff").option(\.retry.backoff, Params.backoff) { $0?.json },
+    JobField(name: "stdin", contexts: [.step]).attachment(\.attachments.stdin, Params.fileSet),
+    JobField(name: "inputs", contexts: [.step]).attachment(\.attachments.inputs, Params.fileSet),
+    JobField(name: "args").attachment(\.attachments.arguments, Params.arguments),
+    JobField(name: "artifacts").attachment(\.attachments.artifacts, Params.artifactPaths),
+    JobField(name: "input_from", form: .names, contexts: [.step]).attachment(
+      \.attachments.inputFrom, Params.inputSources),
+    JobField(name: "secret_env", form: .names).attachment(\.attachments.secretEnvironment, Params.secretVariables),
+  ]
+
+  package static func names(in context: Context) -> [String] {
+    all.filter { $0.contexts.contains(context) }.map(\.name)
+  }
+  package static func names(of form: Form) -> Set<String> { Set(all.filter { $0.form == form }.map(\.name)) }
+
+  private typealias Parser<Value> = @Sendable (Params) -> (String) throws(JSONRPCError) -> Value
+
+  /// Binds the field to a property. The property's initial value is its default, which is not shown.
+  private func option<Value: Equatable & Sendable>(
+    _ property: any WritableKeyPath<JobOptions, Value> & Sendable, _ parser: @escaping Parser<Value>,
+    printer: @escaping @Sendable (Value) -> JSON?
+  ) -> JobField {
+    var field = self
+    let initial = JobOptions.plain[keyPath: property]
+    field.parse = { (job, name, options) throws(JSONRPCError) in options[keyPath: property] = try parser(job)(name) }
+    field.show = { $0[keyPath: property] == initial ? Optional.none : printer($0[keyPath: property]) }
+    return field
+  }
+
+  /// Like `option`, for a field that is shown as its column stores it.
+  private func attachment<Value: Equatable & Sendable>(
+    _ property: any WritableKeyPath<JobOptions, Value> & Sendable, _ parser: @escaping Parser<Value>
+  ) -> JobField {
+    var field = option(property, parser) { [name] value in
+      var options = JobOptions()
+      options[keyPath: property] = value
+      return JSONObject(members: options.attachments.members)[name]
+    }
+    field.feature = .attachments
+    return field
+  }
+}
+
+extension JobOptions {
+  /// The options that were set, as `job.get` shows them.
+  package var members: [(key: String, value: JSON)] {
+    JobField.options.compactMap { field in field.show?(self).map { (field.name, $0) } }
+  }
+}
+
+extension Job {
+  /// What all members must support before the job is accepted.
+  package var clusterFeatures: [ClusterFeature] {
+    guard let options else { return [] }
+    return JobField.options.reduce(into: []) { features, field in
+      guard let feature = field.feature, !features.contains(feature), case .some = field.show?(options) else { return }
+      features.append(feature)
+    }
+  }
+}
+
+extension JSONObject {
+  /// Adds the omitted fields of a job that have a default.
+  /// - Parameter caller: replaces the default of `caller_id`.
+  package func withJobDefaults(caller: String?) -> JSONObject {
+    var job = self
+    if let caller, job["caller_id"] == nil { job["caller_id"] = .string(caller) }
+    for field in JobField.contract {
+      if let value = field.defaultValue, job[field.name] == nil { job[field.name] = value }
+    }
+    return job
+  }
+}

@@ -1,0 +1,88 @@
+import EventLoop
+import ExactText
+import JSONRPC
+import JobModel
+
+extension Params {
+  /// Parses the field `job`. All ten fields of the schema are required, although the node sets the timestamps itself.
+  /// Our extensions (`JobOptions`) are optional.
+  package func job() throws(JSONRPCError) -> Job { try params("job").asJob() }
+
+  /// Parses this object as a job.
+  package func asJob() throws(JSONRPCError) -> Job {
+    _ = try string("created_at")
+    _ = try string("updated_at")
+    let executor: ExecutorName = try name("executor")
+    return Job(
+      id: try name("id"), callerID: try stringWithoutNUL("caller_id"), contextID: try stringWithoutNUL("context_id"),
+      payload: try payload(for: executor), runner: try name("runner"), executor: executor,
+      timeoutSeconds: try timeout(), environment: try environment(),
+      // The contract's fields are all required, so an object of that size has no others.
+      options: object.count > JobField.contract.count ? try jobOptions() : nil)
+  }
+
+  /// The optional fields of a job.
+  private func jobOptions() throws(JSONRPCError) -> JobOptions {
+    var options = JobOptions()
+    for field in JobField.options where optional(field.name) != nil { try field.parse?(self, field.name, &options) }
+    if let runAt = options.runAt, let deadline = options.startBefore, deadline <= runAt {
+      throw invalid("start_before", expected: "a time after run_at (\(runAt)), or the job can never start")
+    }
+    options.after += Set(options.attachments.inputFrom.values).subtracting(options.after).sorted()
+    return options
+  }
+
+  /// Parses the payload, rejecting a shell script with a byte order mark: the shell would read it as an invisible part
+  /// of the first command's name. Other executors, such as Python, handle it themselves.
+  private func payload(for executor: ExecutorName) throws(JSONRPCError) -> String {
+    let payload = try string("payload")
+    if executor == .shell, payload.utf8.beginsWithByteOrderMark {
+      throw invalid("payload", expected: "a script without a byte order mark before it")
+    }
+    return payload
+  }
+
+  /// Parses a string without NUL, which neither a process environment nor a store column can hold.
+  private func stringWithoutNUL(_ name: String) throws(JSONRPCError) -> String {
+    let text = try string(name)
+    if text.hasZeroByte { throw invalid(name, expected: "a string without NUL") }
+    return text
+  }
+
+  /// Parses the timeout in seconds. The limit of one year keeps clock arithmetic from overflowing.
+  private func timeout() throws(JSONRPCError) -> Double {
+    let expected = "a number of seconds from 0 to 31536000"
+    let value = try required("timeout", expected)
+    guard let seconds = value.doubleValue, seconds >= 0, seconds <= 31_536_000 else {
+      throw invalid("timeout", expected: expected, got: value)
+    }
+    return seconds
+  }
+
+  private func environment() throws(JSONRPCError) -> [VariableName: String] {
+    if object["env_vars"]?.objectValue?.isEmpty == true { return [:] }
+    let variables = try params("env_vars")
+    guard variables.object.count <= Job.maximumVariables else {
+      throw .invalidParams(field: variables.path, expected: "at most \(Job.maximumVariables) variables")
+    }
+    var environment: [VariableName: String] = [:]
+    environment.reserveCapacity(variables.object.count)
+    for (key, value) in variables.object.members {
+      guard let name = try? VariableName(key) else { throw variables.invalid(key, expected: VariableName.expectation) }
+      guard case .string(let text) = value else { throw variables.invalid(key, expected: "a string", got: value) }
+      environment[name] = text
+    }
+    return environment
+  }
+}
+
+extension JSON {
+  package static func environment(_ variables: [VariableName: String]) -> JSON {
+    .object(
+      JSONObject(
+        members: variables.sorted { $0.key < $1.key }.map { (key: $0.key.rawValue, value: .string($0.value)) }))
+  }
+
+  package static func time(_ time: Timestamp?) -> JSON { time.map { .string($0.description) } ?? .null }
+
+}

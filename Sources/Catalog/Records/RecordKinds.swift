@@ -1,0 +1,84 @@
+import Gossip
+
+// The kinds of replicated record. `Gossip` numbers its own: 1, 3 and 8. A number is never reused.
+
+extension RecordKind {
+  package static let key = RecordKind(rawValue: 2)
+  package static let runnerSettings = RecordKind(rawValue: 4)
+  package static let schedule = RecordKind(rawValue: 5)
+  package static let lastFiring = RecordKind(rawValue: 6)
+  package static let labels = RecordKind(rawValue: 7)
+  package static let joinToken = RecordKind(rawValue: 13)
+  package static let nameReservation = RecordKind(rawValue: 14)
+  package static let keyCreator = RecordKind(rawValue: 15)
+  package static let tokenCreator = RecordKind(rawValue: 16)
+  package static let scheduleProblem = RecordKind(rawValue: 17)
+  package static let scheduleSource = RecordKind(rawValue: 18)
+  package static let scheduleTriggers = RecordKind(rawValue: 19)
+  package static let departure = RecordKind(rawValue: 25)
+  package static let restoreHold = RecordKind(rawValue: 27)
+  package static let secret = RecordKind(rawValue: 29)
+  package static let runnerOwner = RecordKind(rawValue: 31)
+  package static let scheduleOwner = RecordKind(rawValue: 32)
+  package static let scheduleRuns = RecordKind(rawValue: 33)
+  package static let alert = RecordKind(rawValue: 34)
+  package static let login = RecordKind(rawValue: 35)
+
+  /// How far a record travels beyond the members' disks.
+  package enum Reach: Sendable {
+    /// It describes a member. It must work while a shared store is down, and must not outlive the members.
+    case members
+    /// Into a shared store. Nodes work it out again, or it is true only of this cluster.
+    case store
+    /// Into a shared store and into exports.
+    case export
+  }
+
+  /// A kind without a rule expires by its own contents, so the module that decodes them supplies the rule.
+  package static let table: [RecordKind: (reach: Reach, rule: RecordRule?)] = [
+    .forgottenMember: (.members, nil),
+    .isolatedMember: (.members, nil),
+    .labels: (.members, .standard),
+    .departure: (.members, RecordRule(droppedAt: { $0.version + 30 * 86_400_000 })),
+
+    .joinToken: (.store, nil),
+    .tokenCreator: (.store, nil),
+    .nameReservation: (.store, nil),
+    .login: (.store, nil),
+    .scheduleProblem: (.store, .standard),
+    .restoreHold: (.store, RecordRule()),
+
+    .key: (.export, nil),
+    .keyCreator: (.export, nil),
+    .runnerSettings: (.export, .standard),
+    .runnerOwner: (.export, .standard),
+    .schedule: (.export, .standard),
+    .scheduleOwner: (.export, .standard),
+    .scheduleSource: (.export, .standard),
+    .scheduleTriggers: (.export, .standard),
+    .scheduleRuns: (.export, .standard),
+    .lastFiring: (.export, .standard),
+    .alert: (.export, .standard),
+    // A node may return with a deleted secret after a long time.
+    .secret: (.export, .keepingTombstones(days: 365)),
+  ]
+
+  /// The protocol floor is exported, and so is a kind that only a newer peer knows, since it may be a user's.
+  package var reach: Reach { Self.table[self]?.reach ?? .export }
+}
+
+extension RecordRule {
+  package static let standard = keepingTombstones(days: 30)
+
+  /// The newest record wins. Its `version` serves as the time of the change, in milliseconds since 1970.
+  fileprivate static func keepingTombstones(days: UInt64) -> RecordRule {
+    RecordRule(droppedAt: { $0.isRemoved ? $0.version + days * 86_400_000 : nil })
+  }
+}
+
+extension RecordRules {
+  /// The rules of `RecordKind.table`, and those that it leaves to other modules.
+  package init(adding others: [RecordKind: RecordRule]) {
+    self.init(RecordKind.table.compactMapValues { $0.rule }.merging(others) { $1 })
+  }
+}

@@ -1,0 +1,176 @@
+import ExactText
+import Gossip
+import JobModel
+import Synchronization
+
+/// Runner settings changed at run time. A `nil` field falls back to the configuration and the defaults. Overrides are a
+/// replicated record, so every node knows them and they survive the loss of any node.
+public struct RunnerOverrides: Hashable, Sendable {
+  /// How many jobs may run at a time.
+  public var concurrency: Int?
+  /// The executors that jobs may use.
+  public var executors: Set<ExecutorName>?
+  /// What happens to a running job when its node dies.
+  public var onNodeLoss: NodeLossPolicy?
+  /// The attempt limit, retry conditions and backoff; each falls back separately.
+  public var retry = RetryPolicy()
+  /// The timeout for jobs that set none; 0 means no limit.
+  public var defaultTimeoutSeconds: Double?
+  /// Whether the owner, remote workers or both execute the jobs.
+  public var workers: RunnerWorkers?
+  /// How long a remote worker's lease lasts without renewal.
+  public var leaseSeconds: Int?
+  /// The rate limit on job starts.
+  public var rate: StartRate?
+  /// Label terms that the owner must satisfy.
+  public var required: [NodeTerm]?
+  /// Label terms that placement tries to satisfy.
+  public var preferred: [NodeTerm]?
+  /// Whether the runner accepts jobs but starts none.
+  public var isPaused = false
+
+  /// Creates a value that overrides nothing.
+  public init() {}
+
+  /// Copies a runner's effective settings, whether overridden or not, so that the API can report them (`runner.get`).
+  public init(_ settings: RunnerSettings, isPaused: Bool) {
+    concurrency = settings.concurrency
+    executors = settings.executors
+    onNodeLoss = settings.onNodeLoss
+    retry = RetryPolicy(maxAttempts: settings.maxAttempts, conditions: settings.retryOn, backoff: settings.backoff)
+    defaultTimeoutSeconds = settings.defaultTimeoutSeconds
+    workers = settings.workers
+    leaseSeconds = settings.leaseSeconds
+    rate = settings.rate
+    required = settings.nodes.required.isEmpty ? nil : settings.nodes.required
+    preferred = settings.nodes.preferred.isEmpty ? nil : settings.nodes.preferred
+    self.isPaused = isPaused
+  }
+
+  /// The configured settings with these on top. Overrides can only narrow the executors: the configuration decides
+  /// with which privileges jobs run, and no API key may raise them.
+  /// - Parameter withheld: the executors that a runner may use only if its configuration names them.
+  package func applied(to settings: RunnerSettings, withheld: [ExecutorName]) -> RunnerSettings {
+    var settings = settings
+    settings.concurrency = concurrency ?? settings.concurrency
+    if let executors {
+      settings.executors = settings.executors?.intersection(executors) ?? executors.subtracting(withheld)
+    }
+    settings.onNodeLoss = onNodeLoss ?? settings.onNodeLoss
+    settings.maxAttempts = retry.maxAttempts ?? settings.maxAttempts
+    settings.retryOn = retry.conditions ?? settings.retryOn
+    settings.backoff = retry.backoff ?? settings.backoff
+    settings.defaultTimeoutSeconds = defaultTimeoutSeconds ?? settings.defaultTimeoutSeconds
+    settings.workers = workers ?? settings.workers
+    if settings.workers == .cluster, concurrency == nil, settings.concurrency == 1, !settings.isSerial {
+      settings.concurrency = RunnerSettings.maximumConcurrency
+    }
+    settings.leaseSeconds = leaseSeconds ?? settings.leaseSeconds
+    settings.rate = rate ?? settings.rate
+    settings.nodes.required = required ?? settings.nodes.required
+    settings.nodes.preferred = preferred ?? settings.nodes.preferred
+    return settings
+  }
+}
+
+extension RunnerOverrides {
+  /// The encoded form: one `key=value` line per override. Lists are tab-separated; no name contains tabs or newlines.
+  public var text: String {
+    var lines: [String] = []
+    if let concurrency { lines.append("concurrency=\(concurrency)") }
+    if let executors { lines.append("executors=\(executors.sorted().map(\.rawValue).joined(separator: "\t"))") }
+    if let onNodeLoss { lines.append("on_node_loss=\(onNodeLoss.rawValue)") }
+    if let defaultTimeoutSeconds { lines.append("default_timeout_seconds=\(defaultTimeoutSeconds)") }
+    if let workers { lines.append("workers=\(workers.rawValue)") }
+    if let leaseSeconds { lines.append("lease_seconds=\(leaseSeconds)") }
+    if let rate { lines.append("rate=\(rate.text)") }
+    for (name, terms) in [("require", required), ("prefer", preferred)] {
+      if let terms { lines.append("\(name)=\(terms.map(\.text).joined(separator: "\t"))") }
+    }
+    if isPaused { lines.append("paused=1") }
+    return (lines + retry.words).joined(separator: "\n")
+  }
+
+  /// Parses `text`, ignoring keys that only newer nodes know.
+  public init(text: String) {
+    for (name, value) in text.assignments(separatedBy: "\n") {
+      switch ExactText(name) {
+      case "concurrency": concurrency = Int(value).map { max($0, 1) }
+      case "executors": executors = Set(value.fields(separatedBy: "\t").map(ExecutorName.init(trusted:)))
+      case "on_node_loss": onNodeLoss = NodeLossPolicy(exactly: value)
+      case "default_timeout_seconds": defaultTimeoutSeconds = Double(value)
+      case "workers": workers = RunnerWorkers(exactly: value)
+      case "lease_seconds": leaseSeconds = Int(value).flatMap { JobLease.lengths.contains($0) ? $0 : nil }
+      case "require": required = value.fields(separatedBy: "\t").compactMap { NodeTerm($0) }
+      case "prefer": preferred = value.fields(separatedBy: "\t").compactMap { NodeTerm($0) }
+      case "rate": rate = StartRate(text: value)
+      case "paused": isPaused = true
+      default: retry.read(name, value)
+      }
+    }
+  }
+}
+
+/// A thread-safe cache of all runners' overrides, fed by replicated records.
+public final class RunnerDirectory: Sendable {
+  /// The kind of the override records; there is at most one record per runner.
+  public static let kind = RecordKind.runnerSettings
+  /// Keeps the tombstone of a removed record for 30 days.
+  public static let rule = RecordRule.standard
+
+  private struct State {
+    var overrides: [RunnerName: RunnerOverrides] = [:]
+    var isHeld = false
+    var holdObserver: (@Sendable () -> Void)?
+    var observer: (@Sendable (RunnerName) -> Void)?
+  }
+  // Needs a lock: at startup, `RecordKeeper` calls `learn` for the records on disk from outside the event loop.
+  private let state = Mutex(State())
+
+  /// Creates an empty directory.
+  public init() {}
+
+  /// The overrides of a runner; empty if it has none. The `RestoreHold` pauses every runner.
+  public subscript(name: RunnerName) -> RunnerOverrides {
+    state.withLock { state in
+      var overrides = state.overrides[name] ?? RunnerOverrides()
+      if state.isHeld { overrides.isPaused = true }
+      return overrides
+    }
+  }
+
+  /// Whether the `RestoreHold` is in force.
+  package var isHeld: Bool { state.withLock { $0.isHeld } }
+
+  /// - Parameter observer: called when the `RestoreHold` begins or ends.
+  package func observeHold(_ observer: @escaping @Sendable () -> Void) { state.withLock { $0.holdObserver = observer } }
+
+  /// The runners that have overrides.
+  package var names: [RunnerName] { state.withLock { Array($0.overrides.keys) } }
+
+  /// The overrides of every runner that has any.
+  package var all: [RunnerName: RunnerOverrides] { state.withLock { $0.overrides } }
+
+  /// Applies an override record or the `RestoreHold`. Ignores records of other kinds.
+  public func learn(_ record: Record) {
+    if record.subject == RestoreHold.subject {
+      let observer = state.withLock { state in
+        state.isHeld = !record.isRemoved
+        return state.holdObserver
+      }
+      observer?()
+    }
+    guard record.kind == Self.kind, let name = try? RunnerName(record.name.rawValue) else { return }
+    let overrides = record.isRemoved ? nil : RunnerOverrides(text: String(decoding: record.body, as: UTF8.self))
+    let observer = state.withLock { state in
+      state.overrides[name] = overrides
+      return state.observer
+    }
+    observer?(name)
+  }
+
+  /// - Parameter observer: called after each change.
+  package func observe(_ observer: @escaping @Sendable (RunnerName) -> Void) {
+    state.withLock { $0.observer = observer }
+  }
+}

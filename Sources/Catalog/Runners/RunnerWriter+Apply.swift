@@ -1,0 +1,76 @@
+import ExactText
+import JSONRPC
+import JobModel
+
+struct RunnerDefinition: Definition {
+  let runner: RunnerName
+  let queue: QueueName
+  /// Never paused, since a pause is not part of a definition.
+  let overrides: RunnerOverrides
+
+  var key: ExactText { ExactText(runner.rawValue) }
+  var definition: JSON { .object(JSONObject(members: [("queue", .string(queue.rawValue))] + overrides.members)) }
+}
+
+extension RunnerWriter: DefinitionWriter {
+  func parse(_ entry: Params) throws -> RunnerDefinition {
+    let name: RunnerName = try entry.name("name")
+    var overrides = try entry.runnerOverrides(over: RunnerOverrides())
+    if let node = try entry.optionalString("node") {
+      guard let term = NodeTerm("node=\(node)") else { throw entry.invalid("node", expected: "a node's name") }
+      overrides.preferred = [term] + (overrides.preferred ?? [])
+    }
+    _ = try overrides.paused(true).checkedBody(field: entry.path)
+    let queue: QueueName = try entry.optionalName("queue") ?? QueueName(trusted: name.rawValue)
+    return RunnerDefinition(runner: name, queue: queue, overrides: RunnerOverrides(text: overrides.text))
+  }
+
+  func stored() async -> [RunnerDefinition] {
+    await host.list.compactMap { name in
+      host.queue(of: name).map {
+        RunnerDefinition(runner: name, queue: $0, overrides: host.overrides[name].paused(false))
+      }
+    }
+  }
+
+  func configured() async throws -> [ExactText] { try await host.configuredRunners().map { ExactText($0.rawValue) } }
+
+  func authorize(_ value: RunnerDefinition, _ access: any CatalogAccess) throws { try access.require(value.queue) }
+
+  func check(_ value: RunnerDefinition, over present: RunnerDefinition?, in plan: inout ApplyPlan) throws
+    -> RunnerDefinition
+  {
+    guard let present, present.queue != value.queue else { return value }
+    throw DefinitionKind.runner.conflict(
+      value.key, "has the queue \"\(present.queue)\"; remove the runner to change that")
+  }
+
+  func checkDeletion(of value: RunnerDefinition, in plan: ApplyPlan) async throws -> [String] {
+    if let user = plan.users[value.runner] {
+      throw DefinitionKind.runner.conflict(value.key, "cannot be pruned, because \(user) uses it")
+    }
+    try await requireIdle(value.runner)
+    return secrets.names(of: value.runner)
+  }
+
+  func apply(_ values: [RunnerDefinition], _ access: any CatalogAccess) async throws {
+    for value in values {
+      try await register(value.runner, queue: value.queue)
+      try await change(value.runner) { value.overrides.paused($0.isPaused) }
+    }
+  }
+
+  func delete(_ values: [RunnerDefinition]) async throws {
+    for value in values {
+      // One of its schedules may have fired since the plan was made.
+      try await requireIdle(value.runner)
+      try await remove(value.runner)
+    }
+  }
+
+  private func requireIdle(_ name: RunnerName) async throws {
+    guard let reason = try await host.unfinishedJobs(of: name) else { return }
+    throw JSONRPCError.wrongState(
+      "The runner \"\(name)\" cannot be pruned, because \(reason)", data: ["runner": .string(name.rawValue)])
+  }
+}

@@ -1,0 +1,90 @@
+import Gossip
+import JobModel
+import Synchronization
+
+/// A thread-safe cache of the cluster's schedules and their latest firings, fed by replicated records.
+public final class ScheduleDirectory: Sendable {
+  /// A schedule together with its latest firing.
+  public struct Entry: Hashable, Sendable {
+    /// The current definition.
+    public let schedule: Schedule
+    /// The latest firing; `nil` if there has been none.
+    public let last: Firing?
+    /// The node that wrote `last`.
+    package let author: MemberName?
+  }
+
+  private struct State {
+    var schedules: [ScheduleName: Schedule] = [:]
+    var firings: [ScheduleName: (firing: Firing, author: MemberName)] = [:]
+    var notes: [ScheduleName: ScheduleNotes] = [:]
+    var firingErrors: [ScheduleName: String] = [:]
+    var problems: [ScheduleName: String] = [:]
+    var observer: (@Sendable (ScheduleName) -> Void)?
+  }
+  // Needs a lock: at startup, `RecordKeeper` calls `learn` for the records on disk from outside the event loop.
+  private let state = Mutex(State())
+
+  /// Creates an empty directory.
+  public init() {}
+
+  /// The entry for a schedule; `nil` if it is unknown or was removed.
+  public subscript(name: ScheduleName) -> Entry? {
+    state.withLock { state in state.schedules[name].map { Self.entry($0, state) } }
+  }
+
+  /// All entries, sorted by name.
+  public var all: [Entry] {
+    state.withLock { state in state.schedules.values.map { Self.entry($0, state) } }
+      .sorted { $0.schedule.name < $1.schedule.name }
+  }
+
+  /// The schedules without their firings.
+  package var definitions: [ScheduleName: Schedule] { state.withLock { $0.schedules } }
+
+  /// Returns a schedule's notes, which are empty if it is unknown.
+  package func notes(of name: ScheduleName) -> ScheduleNotes { state.withLock { $0.notes[name] } ?? ScheduleNotes() }
+
+  /// The failing schedules with their reasons, as `ScheduleMonitor` last found them.
+  package var problems: [ScheduleName: String] {
+    get { state.withLock { $0.problems } }
+    set { state.withLock { $0.problems = newValue } }
+  }
+
+  /// Why this node's latest firing of a schedule failed, unless the schedule has changed since.
+  package func firingError(of schedule: Schedule) -> String? { state.withLock { $0.firingErrors[schedule.name] } }
+
+  package func setFiringError(_ reason: String?, of name: ScheduleName) {
+    state.withLock { $0.firingErrors[name] = reason }
+  }
+
+  private static func entry(_ schedule: Schedule, _ state: State) -> Entry {
+    let last = state.firings[schedule.name]
+    return Entry(schedule: schedule, last: last?.firing, author: last?.author)
+  }
+
+  /// Applies a schedule, firing or note record. Ignores records of other kinds.
+  public func learn(_ record: Record) {
+    guard
+      record.kind == Schedule.kind || record.kind == Schedule.firingKind || ScheduleNotes.kinds.contains(record.kind),
+      let name = try? ScheduleName(record.name.rawValue)
+    else { return }
+    let observer = state.withLock { state in
+      if record.kind == Schedule.kind {
+        state.schedules[name] = record.isRemoved ? nil : Schedule(name: name, body: record.body)
+        state.firingErrors[name] = nil
+      } else if record.kind != Schedule.firingKind {
+        state.notes[name, default: ScheduleNotes()].learn(record)
+      } else {
+        state.firings[name] = record.isRemoved ? nil : Firing(body: record.body).map { ($0, record.author) }
+      }
+      return state.observer
+    }
+    if record.kind == Schedule.kind || record.kind == .scheduleProblem { observer?(name) }
+  }
+
+  /// - Parameter observer: called whenever a schedule or its problem has changed.
+  package func observe(_ observer: @escaping @Sendable (ScheduleName) -> Void) {
+    state.withLock { $0.observer = observer }
+  }
+}

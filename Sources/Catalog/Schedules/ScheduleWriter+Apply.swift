@@ -1,0 +1,45 @@
+import ExactText
+import JSONRPC
+import JobModel
+
+extension ScheduleWriter: DefinitionWriter {
+  func parse(_ entry: Params) throws -> Schedule {
+    let schedule = try entry.schedule(named: try entry.name("name"), over: nil, at: host.scheduleTime)
+    try entry.refuseMisleadingCron(of: schedule)
+    do throws(JSONRPCError) { _ = try schedule.checkedBody() } catch {
+      throw entry.invalid("job", expected: error.data?["expected"]?.stringValue ?? error.message)
+    }
+    return schedule
+  }
+
+  func stored() -> [Schedule] { host.schedules.all.map(\.schedule) }
+
+  func configured() -> [ExactText] {
+    stored().filter { host.schedules.notes(of: $0.name).source == .config }.map(\.key)
+  }
+
+  func authorize(_ schedule: Schedule, _ access: any CatalogAccess) throws { try access.require(schedule.job) }
+
+  func check(_ schedule: Schedule, over present: Schedule?, in plan: inout ApplyPlan) async throws -> Schedule {
+    let (kind, job) = (DefinitionKind.schedule, schedule.job)
+    guard let runner: RunnerDefinition = plan.outcome(.runner, ExactText(job.runner.rawValue)) else {
+      throw JSONRPCError.notFound("runner", job.runner.rawValue)
+    }
+    if runner.overrides.executors?.contains(job.executor) == false {
+      throw kind.conflict(schedule.key, "uses executor \"\(job.executor)\", which its runner excludes")
+    }
+    if let problem = await host.problem(of: job, queue: runner.queue, overrides: runner.overrides) {
+      // Another node may have other executors.
+      guard host.hasPeers else { throw kind.conflict(schedule.key, "cannot run: \(problem)") }
+      plan.warnings.append("schedule \(schedule.name) could not run on this node: \(problem)")
+    }
+    if case .cron(let cron, _) = schedule.timing, let warning = cron.warning {
+      plan.warnings.append("schedule \(schedule.name): \(warning)")
+    }
+    return schedule.following(present)
+  }
+
+  func apply(_ schedules: [Schedule], _ access: any CatalogAccess) async throws {
+    try await save(schedules, from: .apply(access))
+  }
+}

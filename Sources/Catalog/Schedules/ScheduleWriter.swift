@@ -1,0 +1,138 @@
+import Cluster
+import ExactText
+import Gossip
+import JSONRPC
+import JobModel
+
+/// Makes all changes to schedules.
+package struct ScheduleWriter: Sendable {
+  /// Where a definition comes from, which decides what happens to an existing schedule of its name.
+  package enum Source: Sendable {
+    /// The schedule must be new, or the same.
+    case api
+    /// Replaces it, if the key may. The plan has checked the limit.
+    case apply(any CatalogAccess)
+    /// Replaces it regardless of the limit, since nobody is there to see a refusal.
+    case configuration
+  }
+
+  static let maximumSchedules = 2000
+
+  let host: any CatalogHost
+  private let records: RecordWriter
+
+  package init(host: any CatalogHost, records: RecordWriter) { (self.host, self.records) = (host, records) }
+
+  /// Parses and checks the schedule that a call asks for.
+  package func definition(
+    _ name: ScheduleName, _ params: Params, _ access: any CatalogAccess, over present: Schedule?
+  ) throws(JSONRPCError) -> Schedule {
+    let schedule = try params.schedule(named: name, over: present, at: host.scheduleTime)
+    if schedule.timing != present?.timing { try params.refuseMisleadingCron(of: schedule) }
+    try access.require(schedule.job)
+    guard schedule.runner == present?.runner || host.queue(of: schedule.runner) != nil else {
+      throw .notFound("runner", schedule.runner.rawValue)
+    }
+    _ = try schedule.checkedBody()
+    return schedule
+  }
+
+  /// Stores whole definitions. Repeating the call changes nothing.
+  package func save(_ schedules: [Schedule], from source: Source) async throws {
+    let (names, now) = (schedules.map(\.key), host.scheduleTime)
+    let wanted = Dictionary(zip(names, schedules.map { $0.created(at: now) })) { $1 }
+    let new = Set(schedules.filter { host.schedules[$0.name] == nil }.map(\.key))
+    for schedule in schedules {
+      if case .api = source, !new.contains(schedule.key) { continue }
+      try await host.requireSupport(for: schedule.following(host.schedules[schedule.name]?.schedule))
+    }
+    try await records.change([.schedule], each: names) { (subject, known, all) throws(JSONRPCError) in
+      let (schedule, present) = (wanted[subject.name]!, Schedule(known))
+      let isRepeat = present.map(schedule.repeats) == true
+      switch source {
+      case .api where isRepeat, .configuration where isRepeat: return nil
+      case .api: try Self.admit(schedule.name, over: known, isNew: new.contains(subject.name), among: all)
+      case .apply(let access): if let present { try access.require(present.runner) }
+      case .configuration: break
+      }
+      return .set(body: try schedule.following(present).checkedBody())
+    }
+    switch source {
+    // Version 0.1.0 leaves the note behind when it deletes a schedule.
+    case .api: try await note(.api, of: Array(new))
+    case .apply: try await note(.api, of: names)
+    case .configuration: try await note(.config, of: names)
+    }
+  }
+
+  private static func admit(_ name: ScheduleName, over known: Record?, isNew: Bool, among all: RecordMap)
+    throws(JSONRPCError)
+  {
+    guard known?.isRemoved != false else {
+      throw .conflict(
+        "Schedule \"\(name)\" already exists with different settings; update or delete it",
+        data: ["schedule": .string(name.rawValue)])
+    }
+    guard isNew else { throw .unavailable("the schedule is being deleted", retryAfterMilliseconds: 100) }
+    guard all.liveCount(of: .schedule) < maximumSchedules else {
+      throw .wrongState("The limit of \(maximumSchedules) schedules is reached", data: [:])
+    }
+  }
+
+  /// Changes the fields that a call names.
+  package func update(_ schedule: Schedule, _ params: Params, _ access: any CatalogAccess) async throws {
+    let name = schedule.name
+    try await host.requireSupport(for: try definition(name, params, access, over: schedule))
+    try await change(name) { present throws(JSONRPCError) in
+      present = try definition(name, params, access, over: present)
+    }
+    if host.schedules.notes(of: name).source == .removedFromConfig { try await note(.api, of: [schedule.key]) }
+  }
+
+  package func setPaused(_ isPaused: Bool, _ name: ScheduleName) async throws(JSONRPCError) {
+    if !isPaused {
+      try await records.change(.lastFiring, name.rawValue) { (_, _) throws(JSONRPCError) in
+        host.firing(forResuming: name).map { .set(body: $0.body) }
+      }
+    }
+    try await change(name) { $0.isPaused = isPaused }
+  }
+
+  package func delete(_ schedules: [Schedule]) async throws(JSONRPCError) {
+    // The owner goes later, so that an interruption leaves nothing that cannot be pruned.
+    try await records.remove([.schedule], each: schedules.map(\.key))
+    try await records.remove([.lastFiring, .scheduleOwner] + ScheduleNotes.kinds, each: schedules.map(\.key))
+  }
+
+  /// Tells the runner's owner about triggered runs, so that the overlap policy applies to them.
+  package func note(triggers: [Int64], of name: ScheduleName) async throws(JSONRPCError) {
+    try await records.change(.scheduleTriggers, name.rawValue) { (_, _) throws(JSONRPCError) in
+      .set(body: ScheduleNotes.body(triggers: triggers))
+    }
+  }
+
+  package func note(_ source: ScheduleNotes.Source, of names: [ExactText]) async throws(JSONRPCError) {
+    if source == .api { return try await records.remove([.scheduleSource], each: names) }
+    try await records.change([.scheduleSource], each: names) { (_, known, _) throws(JSONRPCError) in
+      known?.text == source.rawValue ? nil : .set(body: Array(source.rawValue.utf8))
+    }
+  }
+
+  private func change(
+    _ name: ScheduleName, _ change: @escaping @Sendable (inout Schedule) throws(JSONRPCError) -> Void
+  ) async throws(JSONRPCError) {
+    try await records.change(.schedule, name.rawValue) { (known, _) throws(JSONRPCError) in
+      guard var schedule = Schedule(known) else { throw .notFound("schedule", name.rawValue) }
+      try change(&schedule)
+      let body = try schedule.checkedBody()
+      return known?.body == body ? nil : .set(body: body)
+    }
+  }
+}
+
+extension Schedule {
+  fileprivate init?(_ record: Record?) {
+    guard let record, !record.isRemoved else { return nil }
+    self.init(name: ScheduleName(trusted: record.name.rawValue), body: record.body)
+  }
+}

@@ -1,0 +1,56 @@
+import JSONRPC
+import Supervisor
+
+// `config.apply`. Repeating the call completes one that was interrupted.
+
+extension SupervisorAPI {
+  var applyMethods: [String: Method<APICall>] {
+    [
+      "config.apply": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
+        try await apply(params, call)
+      }
+    ]
+  }
+
+  private func apply(_ params: Params, _ call: APICall) async throws(JSONRPCError) -> JSON {
+    let fields = ["secret", "name"] + DefinitionKind.all.map(\.list) + ["dry_run", "prune"]
+    let grant = try authenticator.require([.user, .register], params, call, fields: fields)
+    let (isDryRun, prunes) = (try params.bool("dry_run", default: false), try params.bool("prune", default: false))
+    func requireScope(for kind: DefinitionKind) throws(JSONRPCError) {
+      _ = try authenticator.admit([Scope(rawValue: kind.scope) ?? .admin], params, call, isNew: false)
+    }
+    let plan = try await mapCatalogErrors {
+      let request = try ApplyRequest(params, catalog)
+      for kind in DefinitionKind.all where kind.isConfidential && request.defines(kind) { try requireScope(for: kind) }
+      return try await ApplyPlan(request, prunes: prunes, catalog, grant)
+    }
+    for batch in plan.batches { try requireScope(for: batch.kind) }
+    if !isDryRun {
+      try await mapCatalogErrors { for batch in plan.batches { try await registry.require(batch.kind.feature) } }
+      try await carryOut(plan, grant, params, call)
+    }
+    return ["changes": .array(plan.changes.map(\.json)), "warnings": .array(plan.warnings.map { .string($0) })]
+  }
+
+  private func carryOut(_ plan: ApplyPlan, _ grant: Grant, _ params: Params, _ call: APICall) async throws(JSONRPCError)
+  {
+    var count = 0
+    for batch in plan.batches {
+      let error = await attributed(to: grant) { () async -> JSONRPCError? in
+        do throws(JSONRPCError) { try await mapCatalogErrors { try await plan.make(batch) } } catch { return error }
+        return nil
+      }
+      // A batch that fails may have taken effect in part, so its names are recorded too.
+      for change in batch.changes {
+        var subjects = [batch.kind.noun: change.name.rawValue, "action": change.action]
+        if !change.secrets.isEmpty { subjects["secrets"] = change.secrets.joined(separator: " ") }
+        audit?.changedInPart("config.apply", subjects, params, call, authenticator, code: error?.code)
+      }
+      if let error {
+        let message = "\(error.message); \(count) of \(plan.changes.count) changes were made, apply again to continue"
+        throw JSONRPCError(code: error.code, message: message, data: error.data)
+      }
+      count += batch.changes.count
+    }
+  }
+}

@@ -1,0 +1,2 @@
+// `Schedule.init(configured:path:)` was released in this module.
+@_exported import Catalog
