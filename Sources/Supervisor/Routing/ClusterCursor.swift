@@ -1,13 +1,11 @@
 import Cluster
 import ExactText
 
-/// Where the next page of a list of the whole cluster begins: a position for each node that was asked.
+/// Where the next page of the cluster's events begins: a position for each node that was asked.
 struct ClusterCursor: Sendable {
   private var positions: [NodeName: String] = [:]
-  /// For an event stream, the time at which the first page was read.
+  /// The time at which the first page was read.
   var start: Timestamp?
-  /// The position of a node that has nothing more to list.
-  private static let end = "end"
 
   /// - Throws: `invalidCursor`.
   init(_ text: String?) throws(SupervisorError) {
@@ -61,11 +59,4 @@ struct ClusterCursor: Sendable {
       positions[node] = position
     }
   }
-
-  // MARK: Ends of lists
-
-  /// Marks a node as having nothing more to list.
-  mutating func end(_ node: NodeName) { positions[node] = Self.end }
-  func isAtEnd(_ node: NodeName) -> Bool { positions[node]?.isExactly(Self.end) ?? false }
-  func isComplete(_ nodes: [NodeName]) -> Bool { nodes.allSatisfy(isAtEnd) }
 }

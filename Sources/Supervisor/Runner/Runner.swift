@@ -174,9 +174,12 @@ public actor Runner: QueueConsumer {
   /// Returns the runner's status, counting only the jobs that have ended since this node began to host it.
   /// - Parameter queued: how many jobs wait in its queue.
   func status(queued: Int) async -> RunnerStatus {
-    RunnerStatus(
+    // Jobs that began under an earlier owner or instance stay with it until they end.
+    let elsewhere = await queue.elsewhere[name] ?? []
+    let count = running.count + elsewhere.count(where: { running[$0] == nil })
+    return RunnerStatus(
       name: name, queue: settings.queue, node: execution.settings.node, state: state, epoch: epoch,
-      concurrency: settings.concurrency, queued: queued, running: running.count, ended: ended,
+      concurrency: settings.concurrency, queued: queued, running: count, ended: ended,
       waitingSince: await queue.waitingSince())
   }
 
