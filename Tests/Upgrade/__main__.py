@@ -11,6 +11,7 @@ from pathlib import Path
 from live_nodes import BINARY, STORES, Node, Sandbox, job, wait_for
 
 from . import calls
+from .features import Features
 from .workload import Workload
 
 OLD_BINARY = Path(os.environ["HERO_OLD_BINARY"]).resolve()
@@ -26,7 +27,8 @@ class Cluster:
         self.nodes, self.restarting, self.lock = [], None, threading.Lock()
         for index, address in enumerate(addresses):
             cluster = {"listen": address, "seeds": addresses[:index], "keys": keys}
-            self.nodes.append(Node(sandbox, OLD_BINARY, f"n{index + 1}", {"cluster": cluster, "store": store}).start())
+            config = {"cluster": cluster, "store": store, "secrets": {"keys": ["5e" * 32]}}
+            self.nodes.append(Node(sandbox, OLD_BINARY, f"n{index + 1}", config).start())
         self.wait_until_whole()
 
     def wait_until_whole(self):
@@ -57,6 +59,7 @@ def upgrade(store):
         cluster = Cluster(sandbox, sandbox.store(store))
         workload = Workload(sandbox, cluster.nodes)
         workload.start()
+        features = Features(sandbox, cluster.nodes)
         pool = sandbox.enter_context(ThreadPoolExecutor())
         background = [pool.submit(workload.keep_submitting), pool.submit(cluster.keep_watching, workload.ended)]
         try:
@@ -70,12 +73,16 @@ def upgrade(store):
                     calls.forwarded(entry, owner, f"after-{node.name}-from-{entry.name}-to-{owner.name}")
                 calls.old_cli(node, OLD_BINARY)
                 calls.old_python(node)
+                features.use(node, OLD_BINARY)
+                features.use(cluster.nodes[-1], BINARY)
+                features.page_through_all_nodes()
                 versions = {member["name"]: member["version"] for member in node.call("cluster.members")}
                 print(f"{store}: replaced {node.name}, versions {versions}", flush=True)
         finally:
             workload.ended.set()
             for task in background:
                 task.result()
+        features.verify()
         print(f"ok: {store}: {workload.verify()}", flush=True)
 
 

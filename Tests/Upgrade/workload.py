@@ -13,6 +13,7 @@ from live_nodes import KEY, RPCError, job, wait_for
 TRANSIENT = (-32005, -32009)
 LOCAL = ["load-n1", "load-n2", "load-n3"]
 REMOTE = ["cli-worker", "python-worker"]
+RUNNERS = dict.fromkeys(LOCAL, "local") | dict.fromkeys(REMOTE, "remote") | {"everywhere": "cluster"}
 PYTHON_WORKER = """
 import subprocess
 from hero_supervisor import Worker
@@ -37,13 +38,16 @@ class Workload:
 
     def start(self):
         first = self.nodes[0]
-        for name, node in zip(LOCAL + REMOTE, itertools.cycle(self.nodes)):
+        for name, node in zip(RUNNERS, itertools.cycle(self.nodes)):
             node.call("register_runner", name=name, queue=name)
-            workers = "remote" if name in REMOTE else "local"
+            workers = RUNNERS[name]
             node.call("runner.update", name=name, concurrency=4, workers=workers, lease_seconds=20, max_attempts=10)
+            node.call("secret.set", runner=name, name="s", value="correct-horse")
             # These wait through all restarts and moves.
             self.submit(node, f"delayed@{name}", name, run_at="2090-01-01T00:00:00Z")
             self.submit(node, f"blocked@{name}", name, after=[f"delayed@{LOCAL[0]}"])
+            if name != "python-worker":
+                self.submit_with_files(node, f"blocked@files-{name}", name)
         scheduled = {"runner": LOCAL[0], "payload": self.script}
         first.call("schedule.create", name="tick", every_seconds=1, catch_up="all", job=scheduled)
         variables = {"HERO_ENDPOINTS": ",".join(node.address for node in self.nodes), "HERO_SECRET": KEY}
@@ -58,10 +62,16 @@ class Workload:
             raise RPCError("jobs.submit", outcome["error"])
         self.acknowledged.append(name)
 
+    def submit_with_files(self, node, name, runner):
+        (self.sandbox.path / "input").write_text(name)
+        options = ["--runner", runner, "--id", name, "--input", "input", "--arg", name, "--secret-env", "S=s"]
+        options += ["--input-from", f"earlier=delayed@{LOCAL[0]}"]
+        checks = 'set -e; test "$(cat input) $S" = "$1 correct-horse"; test -s earlier/stdout'
+        node.cli("job", "submit", *options, f"{checks}; {self.script}")
+        self.acknowledged.append(name)
+
     def keep_submitting(self):
-        for number, node, runner in zip(
-            itertools.count(), itertools.cycle(self.nodes), itertools.cycle(LOCAL + REMOTE)
-        ):
+        for number, (node, runner) in enumerate(itertools.cycle(itertools.product(self.nodes, RUNNERS))):
             if self.ended.wait(0.05):
                 return
             try:
@@ -79,7 +89,7 @@ class Workload:
         before = len(self.executions())
 
         def idle():
-            return {"tick", *LOCAL, *REMOTE} - {name.partition("@")[0] for name in self.executions()[before:]}
+            return {"tick", *RUNNERS} - {name.partition("@")[0] for name in self.executions()[before:]}
 
         wait_for(lambda: f"jobs of {idle()}", lambda: not idle())
 
@@ -89,7 +99,7 @@ class Workload:
         node.call("schedule.pause", name="tick")
         early = [name for name in self.executions() if name.startswith(("delayed@", "blocked@"))]
         assert not early, f"ran too early: {early}"
-        for runner in LOCAL + REMOTE:
+        for runner in RUNNERS:
             node.call("job.start", job_id=f"delayed@{runner}", now=True)
 
         def unfinished():
