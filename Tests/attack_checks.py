@@ -13,6 +13,7 @@ The honest client calls job.status, now and then on a new connection, and runs j
 """
 import argparse
 import asyncio
+import functools
 import json
 import multiprocessing
 import os
@@ -22,13 +23,14 @@ import ssl
 import sys
 import threading
 import time
-from pathlib import Path
+from http.client import HTTPSConnection
 
-ROOT = Path(__file__).resolve().parent.parent
+from live_nodes import ROOT, Node, Sandbox
+
 sys.path.insert(0, str(ROOT / "Benchmarks"))
 
-from herobench.connection import unverified_tls
-from herobench.node import Node, call, resident_mib
+from herobench.connection import Connection as Client, unverified_tls
+from herobench.node import call, certificate, resident_mib
 from herobench.processes import raise_open_files
 
 KEY = "honest-key-3f6c1d9b52"
@@ -243,8 +245,8 @@ class Attackers:
 class Honest:
     """What an honest client sees meanwhile, in threads of its own."""
 
-    def __init__(self, node, until):
-        self.node, self.until = node, until
+    def __init__(self, connect, until):
+        self.connect, self.until = connect, until
         self.seconds, self.failures, self.jobs = [], [], 0
         self.threads = [threading.Thread(target=self.guarded, args=(body,)) for body in (self.ask, self.work)]
         for thread in self.threads:
@@ -257,7 +259,7 @@ class Honest:
             self.failures.append(f"{body.__name__}: {error!r}")
 
     def ask(self):
-        client, number = self.node.connect(retries=False), 0
+        client, number = self.connect(), 0
         while time.monotonic() < self.until:
             if number % 50 == 49:
                 client.close()
@@ -269,7 +271,7 @@ class Honest:
             time.sleep(0.01)
 
     def work(self):
-        client = self.node.connect(retries=False)
+        client = self.connect()
         while time.monotonic() < self.until:
             job = {
                 "id": f"h{self.jobs}",
@@ -317,23 +319,26 @@ def main():
     if hard < needed:
         raise SystemExit(f"{options.attackers} connections need a limit of open files of {needed}, it is {hard}")
 
-    node = Node.standalone(
-        options.binary,
-        [{"name": "r", "concurrency": 4}, {"name": "endless"}],
-        options.tls,
-        executors={},
-        jobs={"drain_seconds": 0},  # Shutdown must not wait for the endless job.
-        api={"max_connections": options.attackers + 200},
-        auth={"admin_secrets": [KEY], "open_methods": options.open},
-    )
-    try:
+    with Sandbox() as sandbox:
+        binary = os.path.abspath(options.binary)
+        config = {
+            "runners": [{"name": "r", "concurrency": 4}, {"name": "endless"}],
+            "jobs": {"drain_seconds": 0},  # Shutdown must not wait for the endless job.
+            "api": {"max_connections": options.attackers + 200},
+            "auth": {"admin_secrets": [KEY], "open_methods": options.open},
+        }
+        if options.tls:
+            config["api"]["tls"] = certificate(binary, sandbox.path)
+        node = Node(sandbox, binary, "n1", config)
+        if options.tls:
+            node.connect = functools.partial(HTTPSConnection, context=unverified_tls())
+        sandbox.callback(node.start().stop)
         return measure(node, options)
-    finally:
-        node.stop()
 
 
 def measure(node, options):
-    client = node.connect(retries=False)
+    connect = functools.partial(Client, "127.0.0.1", node.port, KEY, options.tls, retries=False)
+    client, pid = connect(), node.process.pid
     endless = {
         "id": "endless",
         "caller_id": "",
@@ -350,28 +355,28 @@ def measure(node, options):
     client.post(call("job.start", {"job_id": "endless"}))
     # Idle for longer than a node allows.
     client.close()
-    quiet = node.resident_mib()
+    quiet = resident_mib(pid)
     until = time.monotonic() + options.seconds
     # In a process of their own, so that they do not hold up the honest client here; with less right to the processor, so
     # that they do not hold up the node by anything but what they send.
     results, sink = multiprocessing.Pipe(duplex=False)
     crowd = multiprocessing.Process(target=attack, args=(node.port, options, until, sink), daemon=True)
     crowd.start()
-    honest = Honest(node, until)
+    honest = Honest(connect, until)
     honest.join()
     done = results.recv()
     crowd.join()
     _, answer = client.post(call("get_runner_status", ["r"]))
     failed = answer["result"]["failed"]
     client.close()
-    most = resident_mib(node.pid, "VmHWM")
+    most = resident_mib(pid, "VmHWM")
     times = sorted(honest.seconds)
     percentile = times[int(len(times) * 0.99)] * 1000
     print(
         f"{options.attackers} attackers, {options.seconds} s, seed {options.seed}:",
         ", ".join(f"{count} {way}" for way, count in sorted(done.items())),
     )
-    print(f"resident: {quiet:.0f} MiB before, {most:.0f} MiB at most, {node.resident_mib():.0f} MiB after")
+    print(f"resident: {quiet:.0f} MiB before, {most:.0f} MiB at most, {resident_mib(pid):.0f} MiB after")
     print(
         f"job.status of an honest client: {len(times)} calls, median {times[len(times) // 2] * 1000:.1f} ms, "
         f"99th percentile {percentile:.1f} ms, longest {times[-1] * 1000:.0f} ms"

@@ -1,10 +1,11 @@
-"""Real nodes and PostgreSQL servers on loopback, for the compatibility, model and upgrade tests."""
+"""Real nodes and PostgreSQL servers on loopback, for all Python tests. The client's tests run it on Python 3.9."""
 
 import contextlib
 import http.client
 import json
 import os
 import random
+import shutil
 import socket
 import subprocess
 import sys
@@ -19,7 +20,7 @@ KEY = "admin-key-for-tests-only"
 # Only a failing test waits this long.
 PATIENCE = float(os.environ.get("HERO_PATIENCE", 120))
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith(("HERO_", "PG"))}
-# Below the ports of the Swift and client tests, which stay unreserved while a server of theirs is down.
+# Below the ports of the Swift tests, which stay unreserved while a server of theirs is down.
 PORTS = range(8200, 10000)
 
 
@@ -50,7 +51,8 @@ class Sandbox(contextlib.ExitStack):
 
     def __init__(self):
         super().__init__()
-        self.path = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="hero-", ignore_cleanup_errors=True)))
+        self.path = Path(tempfile.mkdtemp(prefix="hero-")).resolve()
+        self.callback(shutil.rmtree, self.path, ignore_errors=True)
         self.path.chmod(0o755)  # PostgreSQL may run as another user.
 
     def __exit__(self, kind, error, traceback):
@@ -96,7 +98,8 @@ class Sandbox(contextlib.ExitStack):
 class Node:
     def __init__(self, sandbox, binary, name, config):
         self.sandbox, self.binary, self.name = sandbox, binary, name
-        self.address = f"127.0.0.1:{sandbox.port()}"
+        self.port = sandbox.port()
+        self.address = f"127.0.0.1:{self.port}"
         self.data = sandbox.path / name
         self.config = sandbox.path / f"{name}.json"
         self.config.touch(0o600)
@@ -105,8 +108,12 @@ class Node:
         self.variables = {"HERO_CONFIG": str(self.config), "HERO_DATA_DIR": str(self.data), "HERO_NODE_NAME": name}
         self.process, self.connect = None, http.client.HTTPConnection
 
-    def start(self):
-        self.process = self.sandbox.spawn(self.name, [self.binary, "node"], **self.variables)
+    def launch(self, wrapper=()):
+        """Starts the process without waiting for it. `wrapper` is a command prefix."""
+        self.process = self.sandbox.spawn(self.name, [*wrapper, self.binary, "node"], **self.variables)
+
+    def start(self, wrapper=()):
+        self.launch(wrapper)
         wait_for(f"{self.name} to be ready", self.is_ready)
         return self
 

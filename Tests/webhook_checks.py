@@ -9,15 +9,15 @@ import os
 import ssl
 import subprocess
 import sys
-import tempfile
 import threading
 import time
 from pathlib import Path
 
+from live_nodes import Node, Sandbox, wait_for
 from standardwebhooks import Webhook
 
 BINARY = os.path.abspath(sys.argv[1])
-ENVIRONMENT = {"PATH": "/usr/bin:/bin", "HERO_DATA_DIR": "data"}
+ENVIRONMENT = {"PATH": "/usr/bin:/bin", "HERO_DATA_DIR": "n1"}
 
 
 def secret(length=32):
@@ -26,13 +26,6 @@ def secret(length=32):
 
 def run(*command):
     return subprocess.run(command, env=ENVIRONMENT, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, check=True).stdout
-
-
-def until(condition):
-    deadline = time.monotonic() + 60
-    while not condition():
-        assert time.monotonic() < deadline, Path("log").read_text()
-        time.sleep(0.05)
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -63,16 +56,11 @@ class Receiver(http.server.ThreadingHTTPServer):
 def node(*hooks, wrapper=()):
     """Starts a node, runs a job, and waits for each webhook's first attempt."""
     hooks = [{"name": f"h{i}", "secret": secret(), "allow_private": True, **hook} for i, hook in enumerate(hooks)]
-    Path("node.json").write_text(json.dumps({"runners": [{"name": "r"}], "webhooks": hooks}))
-    command = [*wrapper, BINARY, "node", "--config", "node.json", "--name", "n1", "--api", "127.0.0.1:0"]
-    with open("log", "w") as log, subprocess.Popen(command, env=ENVIRONMENT, stdout=log, stderr=log) as process:
-        try:
-            until(lambda: "node ready" in Path("log").read_text())
-            end_job()
-            until(lambda: all(status["delivered"] + status["failed"] for status in statuses()))
-            yield
-        finally:
-            process.terminate()
+    started = Node(sandbox, BINARY, "n1", {"auth": {}, "runners": [{"name": "r"}], "webhooks": hooks}).start(wrapper)
+    end_job()
+    wait_for("the first attempts", lambda: all(status["delivered"] + status["failed"] for status in statuses()))
+    yield
+    started.stop()
 
 
 def end_job():
@@ -90,14 +78,14 @@ def signatures():
             request = receiver.requests[0]
             assert Webhook(text).verify(request.body, dict(request.headers))["type"] == "job.completed"
         assert request.headers["user-agent"].startswith("hero-supervisor/")
-    assert "whsec_" not in Path("log").read_text()
+    assert "whsec_" not in Path("n1.log").read_text()
 
 
 def secret_warning():
     receiver, text = Receiver(), bytes(range(16)).hex()
     with node({"url": receiver.url, "secret": text}):
         Webhook(text.encode()).verify(receiver.requests[0].body, dict(receiver.requests[0].headers))
-    assert "is not whsec_ followed by base64" in Path("log").read_text()
+    assert "is not whsec_ followed by base64" in Path("n1.log").read_text()
 
 
 def retry_after():
@@ -105,7 +93,7 @@ def retry_after():
     long = Receiver((503, {"Retry-After": email.utils.formatdate(time.time() + 3600, usegmt=True)}))
     with node({"url": short.url}, {"url": long.url}):
         end_job()
-        until(lambda: statuses()[0]["delivered"] == 2)
+        wait_for("the deliveries", lambda: statuses()[0]["delivered"] == 2)
         assert short.requests[1].time - short.requests[0].time >= 2
         assert len(long.requests) == 1 and statuses()[1]["waiting"] == 2
 
@@ -114,10 +102,10 @@ def gone():
     receiver, control = Receiver((410, {})), Receiver((500, {}))
     with node({"url": receiver.url}, {"url": control.url}):
         end_job()
-        until(lambda: statuses()[1]["delivered"] == 2)
+        wait_for("the deliveries", lambda: statuses()[1]["delivered"] == 2)
         assert len(receiver.requests) == 1 and "disabled" in statuses()[0]["problem"]
     with node({"url": receiver.url}):
-        until(lambda: statuses()[0]["delivered"] == 3)
+        wait_for("the deliveries", lambda: statuses()[0]["delivered"] == 3)
 
 
 def ca_file():
@@ -138,6 +126,6 @@ def ca_file():
 
 if __name__ == "__main__":
     os.umask(0o077)
-    with tempfile.TemporaryDirectory() as directory:
-        os.chdir(directory)
+    with Sandbox() as sandbox:
+        os.chdir(sandbox.path)
         globals()[sys.argv[2]]()

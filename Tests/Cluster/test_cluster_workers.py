@@ -141,7 +141,7 @@ def test_the_death_of_a_node_ends_its_leases(sandbox, store, gates):
     # The owner never sees this restart as a failure.
     n1.process.send_signal(signal.SIGSTOP)
     cluster.kill(n2)
-    n2.process = sandbox.spawn("n2", [BINARY, "node"], **n2.variables)
+    n2.launch()
     wait_for("the API", lambda: n2.cli("rpc", "rpc.discover", check=False).returncode == 0)
     n1.process.send_signal(signal.SIGCONT)
     gates.wait_for_start("again", 3)

@@ -20,7 +20,7 @@ def test_a_workers_report_is_not_discarded(sandbox, new_store):
             return error_code(joiner, "work.finish", **report)
 
     owner.process.send_signal(signal.SIGSTOP)
-    joiner.process = sandbox.spawn(joiner.name, [joiner.binary, "node"], **joiner.variables)
+    joiner.launch()
     assert wait_for("a response", first_response) in TRANSIENT
     owner.process.send_signal(signal.SIGCONT)
     wait_for("the report", lambda: error_code(joiner, "work.finish", **report) is None)

@@ -14,7 +14,7 @@ AS_PID_1 = ["unshare", "--map-root-user", "--pid", "--kill-child"]
 
 def start_without_database(sandbox, url, prefix=(), warnings=1):
     node = Node(sandbox, BINARY, "n1", {"store": {"postgres": {"url": url}}})
-    node.process = sandbox.spawn("n1", [*prefix, BINARY, "node"], **node.variables)
+    node.launch(prefix)
     log = sandbox.path / "n1.log"
     wait_for("the warning", lambda: not node.is_ready() and log.read_text().count("waiting for the data") >= warnings)
     return node

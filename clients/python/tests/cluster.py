@@ -3,22 +3,17 @@
 from __future__ import annotations
 
 import atexit
-import json
 import os
-import pathlib
 import secrets
-import shutil
 import signal
-import socket
 import subprocess
-import tempfile
 import time
-from typing import Any, Callable, Optional
+from typing import Any, Callable
 
+import live_nodes
 from hero_supervisor import Client, HeroError
 
-ROOT = pathlib.Path(__file__).resolve().parents[3]
-BINARY = pathlib.Path(os.environ.get("HERO_BINARY", ROOT / ".build/debug/hero-supervisor"))
+ROOT, BINARY = live_nodes.ROOT, live_nodes.BINARY
 
 # What is set for other nodes and clients is not meant for these.
 for variable in [name for name in os.environ if name.startswith("HERO_")]:
@@ -26,17 +21,10 @@ for variable in [name for name in os.environ if name.startswith("HERO_")]:
 
 
 def free_port() -> int:
-    """A port that nobody uses now, neither by TCP nor by UDP. Outside of those that the system gives to outgoing
-    connections, so that nobody is given it before the node listens there."""
-    while True:
-        port = 20000 + secrets.randbelow(12000)
-        with socket.socket() as tcp, socket.socket(type=socket.SOCK_DGRAM) as udp:
-            try:
-                tcp.bind(("127.0.0.1", port))
-                udp.bind(("127.0.0.1", port))
-            except OSError:
-                continue
-            return port
+    """A port on which nothing listens, reserved until the tests end."""
+    sandbox = live_nodes.Sandbox()
+    atexit.register(sandbox.close)
+    return sandbox.port()
 
 
 def eventually(holds: Callable[[], Any], what: str, seconds: float = 60) -> Any:
@@ -55,33 +43,21 @@ def eventually(holds: Callable[[], Any], what: str, seconds: float = 60) -> Any:
         time.sleep(0.05)
 
 
-class Node:
-    def __init__(self, cluster: "Cluster", name: str) -> None:
-        self.name = name
-        self.port = free_port()
-        self.gossip = f"127.0.0.1:{free_port()}"
-        self.endpoint = f"http://127.0.0.1:{self.port}"
-        self._cluster = cluster
-        self._process: Optional[subprocess.Popen[bytes]] = None
-
-    @property
-    def directory(self) -> pathlib.Path:
-        return self._cluster.directory / self.name
+class Node(live_nodes.Node):
+    def __init__(self, sandbox: live_nodes.Sandbox, name: str, configuration: dict[str, Any]) -> None:
+        super().__init__(sandbox, BINARY, name, configuration)
+        self.directory, self._own = self.data, self.variables
+        self.endpoint = f"{'https' if 'tls' in configuration.get('api', {}) else 'http'}://{self.address}"
 
     def start(self) -> None:
-        arguments = ["--config", self._cluster.directory / "cluster.json", "--name", self.name]
-        arguments += ["--data-dir", self.directory, "--api", f"127.0.0.1:{self.port}", "--cluster", self.gossip]
-        with open(self._cluster.directory / f"{self.name}.log", "ab") as log:
-            self._process = subprocess.Popen(
-                [BINARY, "node", *arguments], stdin=subprocess.DEVNULL, stdout=log, stderr=log
-            )
+        """Does not wait. The node gets the settings that a test has put in the environment."""
+        self.variables = {**os.environ, **self._own}
+        self.launch()
 
     def stop(self, how: signal.Signals = signal.SIGKILL) -> None:
         """Ends the node; its guard ends its jobs."""
-        if self._process:
-            self._process.send_signal(how)
-            self._process.wait(timeout=60)
-            self._process = None
+        self.process.send_signal(how)
+        self.process.wait(timeout=60)
 
 
 class Cluster:
@@ -92,15 +68,16 @@ class Cluster:
     """
 
     def __init__(self, count: int = 3, *, by_tls: bool = False, **settings: Any) -> None:
-        self.directory = pathlib.Path(tempfile.mkdtemp(prefix="hero-python-")).resolve()
+        self._sandbox = live_nodes.Sandbox()
+        self.directory = self._sandbox.path
         atexit.register(self.stop)
         self.key = secrets.token_hex(32)
-        self.nodes = [Node(self, f"n{number + 1}") for number in range(count)]
+        seeds = [f"127.0.0.1:{self._sandbox.port()}" for _ in range(count)]
         configuration = {
             "store": {"sqlite": {"path": "jobs.db"}},
             "cluster": {
                 "name": "python-tests",
-                "seeds": [node.gossip for node in self.nodes],
+                "seeds": seeds,
                 "keys": [secrets.token_hex(32)],
             },
             "auth": {"admin_secrets": [self.key]},
@@ -110,11 +87,10 @@ class Cluster:
         self.options: dict[str, str] = {}
         if by_tls:
             configuration["api"] = {"tls": self._make_certificates()}
-            for node in self.nodes:
-                node.endpoint = node.endpoint.replace("http:", "https:")
-        path = self.directory / "cluster.json"
-        path.touch(0o600)
-        path.write_text(json.dumps(configuration))
+        self.nodes = [
+            Node(self._sandbox, f"n{number}", configuration | {"cluster": configuration["cluster"] | {"listen": seed}})
+            for number, seed in enumerate(seeds, 1)
+        ]
         for node in self.nodes:
             node.start()
         for node in self.nodes:
@@ -141,8 +117,6 @@ class Cluster:
         return [node.endpoint for node in self.nodes]
 
     def stop(self) -> None:
-        for node in self.nodes:
-            node.stop()
-        shutil.rmtree(self.directory, ignore_errors=True)
+        self._sandbox.close()
         # Not before: Ctrl-C may come in between.
         atexit.unregister(self.stop)
