@@ -253,10 +253,24 @@ let package = Package(
     .testTarget(
       name: "HTTPServerTests", dependencies: ["HTTPServer", "EventLoop", "TestKit", "TLS", "TLSFixtures"],
       swiftSettings: tests),
+    .target(
+      name: "JobFixtures", dependencies: ["JobModel", "Queueing"], path: "Tests/JobFixtures", swiftSettings: swift),
+    .testTarget(
+      name: "JobModelTests", dependencies: ["Supervisor", "Gossip", "EventLoop", "JobFixtures", "TestKit"],
+      swiftSettings: tests),
+    .testTarget(
+      name: "QueueingTests", dependencies: ["Supervisor", "Gossip", "EventLoop", "JobFixtures", "TestKit"],
+      swiftSettings: tests),
+    .testTarget(
+      name: "ExecutionTests", dependencies: ["Supervisor", "Gossip", "EventLoop", "JobFixtures", "TestKit"],
+      swiftSettings: tests),
+    .testTarget(
+      name: "CatalogTests", dependencies: ["Supervisor", "Gossip", "EventLoop", "JobFixtures", "TestKit"],
+      exclude: ["Fixtures"], swiftSettings: tests),
     .testTarget(
       name: "SupervisorTests",
       dependencies: [
-        "Supervisor", "Gossip", "EventLoop", "TestKit", .product(name: "Logging", package: "swift-log"),
+        "Supervisor", "Gossip", "EventLoop", "JobFixtures", "TestKit", .product(name: "Logging", package: "swift-log"),
       ],
       exclude: ["Fixtures"], swiftSettings: tests),
     .testTarget(
