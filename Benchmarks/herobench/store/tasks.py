@@ -63,18 +63,19 @@ def compare_packages(run: Any, stack: contextlib.ExitStack) -> None:
     if not run.earlier_package:
         print("skipped without --against-package")
         return
-    node = nodes.start(run.binary, nodes.sqlite(os.path.join(run.home, "packages.db")), stack, workers="remote")
-    current = os.environ["PYTHONPATH"]
-    earlier = f"{run.earlier_package}:{current}"
+    paths = {"current": os.environ["PYTHONPATH"], "earlier": f"{run.earlier_package}:{os.environ['PYTHONPATH']}"}
+    variables = {}
+    for name, path in paths.items():
+        node = nodes.start(run.binary, nodes.sqlite(os.path.join(run.home, f"{name}.db")), stack, workers="remote")
+        stack.enter_context(worker(node, 2, PYTHONPATH=path))
+        connection = {"HERO_SECRET": node.secret, "HERO_ENDPOINTS": f"{node.address}:{node.port}"}
+        variables[name] = {**os.environ, **connection, "PYTHONPATH": path}
     command = [sys.executable, "-m", "herobench.store.task_app", "200" if run.is_quick else "1500"]
-    variables = {**os.environ, "HERO_SECRET": node.secret, "HERO_ENDPOINTS": f"{node.address}:{node.port}"}
     ratios = collections.defaultdict(list)
     for number in range(run.rounds):
-        rates = {}
-        for path in (current, earlier) if number % 2 else (earlier, current):
-            with worker(node, 2, PYTHONPATH=path):
-                rates[path] = subprocess.check_output(command, env={**variables, "PYTHONPATH": path}).split()
-        for way, now, before in zip(["map", "submit"], rates[current], rates[earlier], strict=True):
+        order = sorted(paths, reverse=number % 2 == 0)
+        rates = {name: subprocess.check_output(command, env=variables[name]).split() for name in order}
+        for way, now, before in zip(["map", "submit"], rates["current"], rates["earlier"], strict=True):
             ratios[way].append(float(now) / float(before))
     for way, values in ratios.items():
         row(f"{way}, 2 processes / earlier package", values, "at least 0.9")
