@@ -15,6 +15,7 @@ from live_nodes import Node, RPCError, Sandbox, job, wait_for
 
 ADDRESSES = {f"db{number}": f"198.18.2.1{number}" for number in (1, 2, 3)}
 GENERATE = ROOT / "deploy/patroni/generate"
+PATRONICTL = ("patronictl", "-c", "/etc/patroni/config.yml")
 
 
 class Load(contextlib.AbstractContextManager):
@@ -45,7 +46,7 @@ class Load(contextlib.AbstractContextManager):
 
 
 def roles(host):
-    listed = host.attempt("patronictl", "-c", "/etc/patroni/config.yml", "list", "--format=json")
+    listed = host.attempt(*PATRONICTL, "list", "--format=json")
     members = json.loads(listed.stdout) if listed.returncode == 0 else []
     return {member["Role"]: member["Member"] for member in members if member["State"] in ("running", "streaming")}
 
@@ -127,9 +128,59 @@ def test_generate_rejects_wrong_addresses(tmp_path, third, error):
     assert not (tmp_path / "ha").exists()
 
 
-def test_failover_loses_and_kills_no_job(engine, binary, tmp_path):
-    files = tmp_path / "ha"
-    run(GENERATE, files, *ADDRESSES.values(), env={"PATH": f"{binary.parent}:{os.environ['PATH']}"})
+@pytest.fixture
+def files(binary, tmp_path):
+    generate = binary.parents[1] / "share/hero-supervisor/patroni/generate"
+    run(generate, tmp_path / "ha", *ADDRESSES.values(), env={"PATH": f"{binary.parent}:{os.environ['PATH']}"})
+    return tmp_path / "ha"
+
+
+def sql(host, *statements):
+    return host.run("runuser", "-u", "postgres", "--", "psql", "-XAtq", "-vON_ERROR_STOP=1", input=";".join(statements))
+
+
+def wait_for_sql(host, condition):
+    wait_for(condition, lambda: time.sleep(1) or sql(host, f"SELECT {condition}") == "t")
+
+
+def miss_wal(hosts, name, primary):
+    """Keeps a host down until its slot is gone, and then for 320 MiB of WAL and a checkpoint."""
+    hosts[name].signal("KILL")
+    wait_for_sql(primary, f"NOT pg_is_in_recovery() AND '{name}' NOT IN (SELECT slot_name FROM pg_replication_slots)")
+    sql(primary, *["SELECT pg_logical_emit_message(false, 'test', ''), pg_switch_wal()"] * 20)
+    wait_for_sql(primary, "min(restart_lsn) >= pg_current_wal_lsn() - 1000000 FROM pg_replication_slots")
+    sql(primary, "CHECKPOINT")
+    run("podman", "start", hosts[name].name)
+
+
+def wait_for_standbys(primary):
+    position = sql(primary, "SELECT pg_current_wal_lsn()")
+    wait_for_sql(primary, f"count(*) = 2 FROM pg_stat_replication WHERE replay_lsn >= '{position}'")
+
+
+def test_a_host_that_missed_wal_rejoins(engine, files):
+    hosts = start_hosts(engine, files)
+    for absent, successor in (("Replica", "Leader"), ("Leader", "Sync Standby")):
+        before = settled_roles(hosts["db1"])
+        name, primary = before[absent], hosts[before[successor]]
+        miss_wal(hosts, name, primary)
+        wait_for_standbys(primary)
+
+    # Beyond wal_keep_size, the manual's check shows the lag, and its remedy works.
+    primary.run(*PATRONICTL, "edit-config", "--force", "--pg", "wal_keep_size=128MB")
+    wait_for_sql(primary, "current_setting('wal_keep_size') = '128MB'")
+    name = settled_roles(primary)["Replica"]
+    miss_wal(hosts, name, primary)
+    log = ("journalctl", "-upatroni", "--grep=has already been removed")
+    wait_for("the standby to lack WAL", lambda: time.sleep(1) or hosts[name].attempt(*log).returncode == 0)
+    settled_roles(primary)
+    members = json.loads(primary.run(*PATRONICTL, "list", "--format=json"))
+    assert [member["Member"] for member in members if member.get("Lag in MB", 0) > 128] == [name]
+    primary.run(*PATRONICTL, "reinit", "--force", "hero", name)
+    wait_for_standbys(primary)
+
+
+def test_failover_loses_and_kills_no_job(engine, binary, files):
     hosts = start_hosts(engine, files)
     before = settled_roles(hosts["db1"])
     primary, standby = hosts[before["Leader"]], hosts[before["Sync Standby"]]

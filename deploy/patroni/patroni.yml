@@ -42,6 +42,9 @@ bootstrap:
         max_connections: 200
         # Commits wait this long for a silent standby before another takes its place.
         wal_sender_timeout: 10s
+        # Patroni drops an absent host's replication slot after ttl seconds, so the host catches up from this WAL.
+        # Unlike a permanent slot, it is bounded, and a newly promoted primary has it too.
+        wal_keep_size: 8GB
   initdb:
     - encoding: UTF8
     - locale: C.UTF-8
