@@ -1,7 +1,9 @@
 """The Debian package and the tarball, on minimal Debian systems without Swift."""
 
+import re
+
 import pytest
-from containers import BINARIES, DIST, ROOT, SUITES, artifact, debian, derive, install, run
+from containers import BINARIES, DIST, ROOT, SUITES, artifact, attempt, debian, derive, install, run
 from live_nodes import wait_for
 
 
@@ -29,9 +31,23 @@ def test_lintian():
     run("lintian", "--fail-on", "error,warning", artifact("*.deb"))
 
 
+def test_ships_the_manual_and_what_it_links_to(binary, tmp_path):
+    run("dpkg-deb", "--extract", artifact("*.deb"), tmp_path)
+    for prefix in (tmp_path / "usr", binary.parents[1]):
+        doc, share = prefix / "share/doc/hero-supervisor", prefix / "share/hero-supervisor"
+        assert (share / "alerts.yml").read_text() == (ROOT / "deploy/alerts.yml").read_text()
+        run("diff", "-r", ROOT / "docs", doc / "docs")
+        for page in [*doc.glob("docs/guides/*.md"), *doc.glob("docs/operations/*.md")]:
+            for link in re.findall(r"\]\(([^):#]+)[#)]", page.read_text()):
+                assert (page.parent / link).exists(), f"{page.name}: {link}"
+        shipped = [path.relative_to(doc) for name in ("deploy", "examples") for path in (doc / name).rglob("*")]
+        assert attempt("git", "-C", ROOT, "check-ignore", *shipped).returncode == 1
+
+
 def test_make_install(tmp_path):
     run("make", "-C", ROOT, "install", f"BINARIES={BINARIES}", f"DESTDIR={tmp_path}")
     assert (tmp_path / "usr/local/lib/sysusers.d/hero-supervisor.conf").exists()
+    assert (tmp_path / "usr/local/share/hero-supervisor/drop-ins/sandbox.conf").exists()
     unit = (tmp_path / "etc/systemd/system/hero-supervisor.service").read_text()
     program = unit.split("ExecStart=/")[1].split()[0]
     assert run(tmp_path / program, "--version") in artifact("*.deb").name
