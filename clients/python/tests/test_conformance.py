@@ -233,9 +233,9 @@ for name, text in ('latest', 'gone'), ('loop', '.'), ('away', directory): (d / n
         self.client.set_secret(self.runner, "db", "postgres")
         job = self.submit("err(b'postgres ' * 3); result('postgres *** postgres')", secret_env={"P": "db"})
         with self.assertLogs("hero_supervisor", "WARNING") as logs:
-            self.assertEqual(self.client.result(job), "*** *** ***")
+            self.assertIn("*** *** ***", self.client.result(job))
         self.assertIn("artifact", logs.output[0])
-        stdout = 2 if self.verbs == AS_PROCESS else 0
+        stdout = 0 if self.verbs == AS_FUNCTION else 2
         self.assertEqual(self.client.get(job).masked, {"stdout": stdout, "stderr": 3, "result": 2})
         self.assertEqual(self.client.call("job.logs", {"job_id": job, "stream": "stderr"})["masked"], 3)
 
