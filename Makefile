@@ -5,7 +5,7 @@ NODES ?= 1
 PROGRAMS = $(or $(BINARIES),$(BUILD)/release)
 LLHTTP = $(if $(shell grep -sE '^(12|bookworm)' /etc/debian_version),node-llhttp,libllhttp-dev)
 PACKAGES = libuv1-dev $(LLHTTP) libsimdjson-dev libjansson-dev libssl-dev libsqlite3-dev libpq-dev libseccomp-dev libwslay-dev libyaml-dev libcctz-dev tzdata libcurl4-openssl-dev musl-dev pkg-config
-PYTHON_SOURCES = Benchmarks/herobench Tests/attack_checks.py
+PYTHON_SOURCES = Benchmarks/herobench Tests/Python/attack_checks.py
 BLACK = /usr/bin/black --quiet --line-length 120
 
 .PHONY: help run cluster check test test-long test-upgrade reference quick build release simulator deps lint format bench bench-cluster bench-store bench-all python dist test-dist install clean
@@ -103,7 +103,7 @@ dist: deps $(if $(BINARIES),,release) python  ## Build the Debian package, tarba
 	@scripts/dist $(PROGRAMS) $(BUILD)/python/*.whl $(BUILD)/dist
 
 test-dist: dist  ## Test the packages and deploy/ with real parts (needs root; ONLY=part selects parts)
-	@Tests/Dist/check $(ONLY)
+	@Tests/Python/Dist/check $(ONLY)
 
 install: $(if $(BINARIES),,release)  ## Install the binaries, man pages and systemd unit under DESTDIR
 	install -D -m 755 $(PROGRAMS)/hero-supervisor $(DESTDIR)/usr/local/bin/hero-supervisor

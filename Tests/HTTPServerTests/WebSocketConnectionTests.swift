@@ -282,7 +282,7 @@ struct WebSocketConnectionTests {
   }
 
   private static let tests = #filePath.split(separator: "/").dropLast(2).map { "/\($0)" }.joined()
-  private static let script = "\(tests)/websocket_checks.py"
+  private static let script = "\(tests)/Python/websocket_checks.py"
   private static let library = "/usr/lib/python3/dist-packages/websockets"
 
   @Test(

@@ -10,7 +10,7 @@ import Testing
     "there is no chromium-driver, or no python3-selenium"))
 struct DashboardTests {
   private static let script =
-    #filePath.split(separator: "/").dropLast(2).map { "/\($0)" }.joined() + "/dashboard_checks.py"
+    #filePath.split(separator: "/").dropLast(2).map { "/\($0)" }.joined() + "/Python/dashboard_checks.py"
 
   /// `HERO_PICTURES` names a directory for pictures of the page.
   private static let pictures = ProcessInfo.processInfo.environment["HERO_PICTURES"].map { [$0] } ?? []

@@ -4,14 +4,14 @@ import Testing
 private let repository = #filePath.split(separator: "/").dropLast(3).map { "/\($0)" }.joined()
 private let interpreter = "\(repository)/.build/pypi/bin/python"
 
-/// Runs the checks of Tests/webhook_checks.py.
+/// Runs the checks of Tests/Python/webhook_checks.py.
 @Suite(
   "Standard Webhooks", .timeLimit(.minutes(5)),
   .enabled(if: access(interpreter, X_OK) == 0, "needs standardwebhooks; run scripts/pypi"))
 struct WebhookStandardTests {
   private func run(_ check: String) async throws {
     let outcome = try await CommandLineTool.run(
-      "\(repository)/Tests/webhook_checks.py", CommandLineTool.path, check, program: interpreter)
+      "\(repository)/Tests/Python/webhook_checks.py", CommandLineTool.path, check, program: interpreter)
     #expect(outcome.status == 0, "\(outcome)")
   }
 

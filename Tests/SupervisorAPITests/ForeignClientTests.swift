@@ -18,7 +18,7 @@ struct ForeignClientTests {
     options.runners = []
     try await TestNode.run(options) { node in
       let outcome = try await Program.run(
-        Self.python, ["\(Self.root)/Tests/foreign_clients.py", client, "http://\(node.endpoint)/", Key.admin])
+        Self.python, ["\(Self.root)/Tests/Python/foreign_clients.py", client, "http://\(node.endpoint)/", Key.admin])
       #expect(outcome.status == 0, "\(outcome.output)")
     }
   }

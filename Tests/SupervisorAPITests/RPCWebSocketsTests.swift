@@ -14,7 +14,7 @@ import Testing
   .enabled(if: access("/usr/lib/python3/dist-packages/websockets", F_OK) == 0, "there is no python3-websockets"))
 struct RPCWebSocketsTests {
   private static let script =
-    #filePath.split(separator: "/").dropLast(2).map { "/\($0)" }.joined() + "/websocket_rpc_checks.py"
+    #filePath.split(separator: "/").dropLast(2).map { "/\($0)" }.joined() + "/Python/websocket_rpc_checks.py"
 
   func check(_ name: String, _ address: String) async throws {
     let keys = [Key.admin, Key.user, Key.register]

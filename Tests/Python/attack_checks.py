@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Attacks a node with unauthenticated clients while an honest client works, and checks its memory and latency.
 
-    Tests/attack_checks.py [--binary BINARY] [--attackers 10000] [--seconds 60] [--seed N] [--open] [--tls]
+    Tests/Python/attack_checks.py [--binary BINARY] [--attackers 10000] [--seconds 60] [--seed N] [--open] [--tls]
 
 Each attacker holds one connection at a time, picks an attack by the seed, and reconnects when the node closes it: slow
 bodies, unread responses, waits on half-closed connections, big batches, endless heads, large bodies with wrong keys,

@@ -11,7 +11,7 @@ import sys
 
 import jsonschema
 
-root = pathlib.Path(__file__).resolve().parent.parent
+root = pathlib.Path(__file__).resolve().parents[2]
 
 
 def text(**more):

@@ -11,7 +11,7 @@ import pytest
 from harness import Cluster
 from live_nodes import job, wait_for
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 RULES = (ROOT / "deploy/alerts.yml").read_text()
 RULE_TESTS = Path(__file__).with_name("alert_rules.yml")
 PANELS = json.loads((ROOT / "deploy/grafana-dashboard.json").read_text())["panels"]

@@ -8,7 +8,7 @@ import tempfile
 import unittest
 import uuid
 
-from cluster import Cluster, eventually
+from cluster import PACKAGE, Cluster, eventually
 
 from hero_supervisor import Client
 
@@ -26,7 +26,7 @@ class TaskCase(unittest.TestCase):
         cls.addClassCleanup(directory.cleanup)
         cls.directory = pathlib.Path(directory.name)
         cls.connection = {"HERO_SECRET": cluster.key, "HERO_ENDPOINTS": cluster.endpoints[0]}
-        cls.environment = {**os.environ, **cls.connection, "PYTHONPATH": f"{HERE}:{HERE.parent}"}
+        cls.environment = {**os.environ, **cls.connection, "PYTHONPATH": f"{HERE}:{PACKAGE}"}
         # Many short processes import the package, so it is compiled once.
         cls.environment.pop("PYTHONDONTWRITEBYTECODE", None)
 

@@ -13,7 +13,7 @@ def main():
     seeds = [int(seed) for seed in (os.environ.get("HERO_SEED") or SEEDS).split()]
     steps = int(os.environ.get("HERO_STEPS") or 150)
     if not set(sys.argv[1:]) <= set(STORES):
-        return "usage: Tests/Model/check [sqlite|postgres]"
+        return "usage: Tests/Python/Model/check [sqlite|postgres]"
     failed = False
     for store in sys.argv[1:] or STORES:
         with Sandbox() as sandbox:
@@ -27,7 +27,7 @@ def main():
                     failed, trace = True, ROOT / f".build/model/{store}-{seed}.txt"
                     trace.parent.mkdir(parents=True, exist_ok=True)
                     trace.write_text("\n".join(history.trace) + "\n")
-                    print(f"FAILED: HERO_SEED={seed} HERO_STEPS={steps} Tests/Model/check {store}")
+                    print(f"FAILED: HERO_SEED={seed} HERO_STEPS={steps} Tests/Python/Model/check {store}")
                     print(f"  {failure}\n  All calls: {trace}", flush=True)
     return failed
 

@@ -142,7 +142,7 @@ def finds_and_saves_output(page):
 
 def is_accessible(page):
     """No violation of a rule of axe, which scripts/pypi installs, in any view, light and dark."""
-    scripts = glob.glob(f"{pathlib.Path(__file__).parents[1]}/.build/pypi/lib/*/site-packages/axe_playwright_python/axe.min.js")
+    scripts = glob.glob(f"{pathlib.Path(__file__).parents[2]}/.build/pypi/lib/*/site-packages/axe_playwright_python/axe.min.js")
     if not scripts:
         return print("axe is not here")
     axe = pathlib.Path(scripts[0]).read_text()

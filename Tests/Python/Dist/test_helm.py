@@ -15,7 +15,7 @@ from pods import Pod
 
 CHART = ROOT / "deploy/helm/hero-supervisor"
 REQUIRED = "--set=image.repository=localhost/hero-supervisor,image.tag=test,existingSecret=keys"
-ALL_VALUES = ROOT / "Tests/Dist/helm-values.yaml"
+ALL_VALUES = ROOT / "Tests/Python/Dist/helm-values.yaml"
 OPTIONAL = (
     "--set=tlsSecret=tls,env[0].name=A,env[0].value=b,podAnnotations.a=b,nodeSelector.a=b,"
     "tolerations[0].operator=Exists,imagePullSecrets[0].name=a,config.jobs.slots=4,drainSeconds=0"

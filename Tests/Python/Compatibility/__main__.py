@@ -98,7 +98,7 @@ def check_releases(part):
 
 def main():
     names = list(collectors(ROOT, HERE))
-    parser = argparse.ArgumentParser(prog="Tests/Compatibility")
+    parser = argparse.ArgumentParser(prog="Tests/Python/Compatibility")
     commands = parser.add_subparsers(dest="command", required=True)
     checking, recording = commands.add_parser("check"), commands.add_parser("record")
     recording.add_argument("release", help="a directory name under releases/")

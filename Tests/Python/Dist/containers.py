@@ -155,7 +155,7 @@ def postgres_image():
     return derive(
         debian("bookworm"), install("postgresql"), "RUN install -d -m 700 -o postgres /var/lib/postgresql/data",
         "COPY postgres-entrypoint /", "USER postgres", "STOPSIGNAL SIGINT", 'ENTRYPOINT ["/postgres-entrypoint"]',
-        files=[ROOT / "Tests/Dist/postgres-entrypoint"],
+        files=[ROOT / "Tests/Python/Dist/postgres-entrypoint"],
     )
 
 

@@ -42,7 +42,7 @@ def test_service(suite, engine, tmp_path):
     run("dpkg-deb", "-Znone", "--build", tmp_path / "package", root / "root/newer.deb")
     shutil.copy(artifact("*.deb"), root / "root/hero.deb")
     for script in ("machine_checks.py", "Dist/package_checks.py", "Dist/unit_checks.py"):
-        shutil.copy(ROOT / "Tests" / script, root / "root")
+        shutil.copy(ROOT / "Tests/Python" / script, root / "root")
     (root / "etc/systemd/system/checks.service").write_text(UNIT)
     (root / "etc/hosts").write_text("127.0.0.1 localhost\n")
     (root / "etc/hostname").write_text("localhost\n")

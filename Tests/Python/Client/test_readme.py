@@ -11,7 +11,7 @@ import unittest
 from cluster import Cluster, eventually
 from fake import LeasingNode
 
-PACKAGE = pathlib.Path(__file__).resolve().parents[1]
+PACKAGE = pathlib.Path(__file__).resolve().parents[3] / "clients/python"
 EXAMPLES = re.findall(r"```python\n(.*?)```", (PACKAGE / "README.md").read_text(encoding="utf-8"), re.S)
 
 

@@ -259,7 +259,7 @@ worker.run()
 """
 
     def start(self, node: LeasingNode, seconds: float) -> subprocess.Popen[bytes]:
-        package = pathlib.Path(__file__).resolve().parents[1]
+        package = pathlib.Path(__file__).resolve().parents[3] / "clients/python"
         process = subprocess.Popen(
             [sys.executable, "-c", self.PROGRAM, node.endpoint, str(seconds)],
             cwd=package,

@@ -1,5 +1,5 @@
 # Run with `promtool test rules`. Each rule is silent at 10 minutes and fires at 30.
-rule_files: [../../deploy/alerts.yml]
+rule_files: [../../../deploy/alerts.yml]
 tests:
   - interval: 1m
     input_series:

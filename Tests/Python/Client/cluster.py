@@ -14,6 +14,7 @@ import live_nodes
 from hero_supervisor import Client, HeroError
 
 ROOT, BINARY = live_nodes.ROOT, live_nodes.BINARY
+PACKAGE = ROOT / "clients/python"
 
 # What is set for other nodes and clients is not meant for these.
 for variable in [name for name in os.environ if name.startswith("HERO_")]:

@@ -13,7 +13,7 @@ import tempfile
 import time
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parent.parent
+ROOT = Path(__file__).resolve().parents[2]
 BINARY = Path(os.environ.get("HERO_BINARY") or ROOT / ".build/debug/hero-supervisor").resolve()
 STORES = ("sqlite", "postgres")
 KEY = "admin-key-for-tests-only"

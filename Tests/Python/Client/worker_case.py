@@ -9,7 +9,7 @@ import sys
 import unittest
 import uuid
 
-from cluster import Cluster, eventually
+from cluster import PACKAGE, Cluster, eventually
 
 from hero_supervisor import Client, Job
 
@@ -40,7 +40,7 @@ class WorkerCase(unittest.TestCase):
 
     def start_worker(self, endpoint=None):
         self.client.update_runner(self.runner, workers="remote")
-        variables = {"HERO_SECRET": self.cluster.key, "PYTHONPATH": str(HERE.parent), "TMPDIR": str(self.directory)}
+        variables = {"HERO_SECRET": self.cluster.key, "PYTHONPATH": str(PACKAGE), "TMPDIR": str(self.directory)}
         with open(self.directory / "log", "wb") as log:
             self.worker = subprocess.Popen(
                 self.worker_command(endpoint or self.node.endpoint),

@@ -172,7 +172,7 @@ def test_an_export_says_which_member_is_missing(sandbox, new_store):
 
 
 def test_an_old_export_invents_no_node_names(sandbox, store):
-    text = gzip.decompress((ROOT / "Tests/Compatibility/releases/3b32deae/export.jsonl.gz").read_bytes())
+    text = gzip.decompress((ROOT / "Tests/Python/Compatibility/releases/3b32deae/export.jsonl.gz").read_bytes())
     (sandbox.path / "old").write_bytes(text)
     node = Cluster(sandbox, store, size=0).add()
     assert "format 1 has no keys" in node.cli("store", "import", "old").stderr
