@@ -6,7 +6,7 @@ from harness import Cluster, error_code, settled
 from live_nodes import wait_for
 
 
-def test_a_large_schedule_reaches_all_nodes_and_a_firing_does_not_rewrite_it(sandbox, store):
+def test_a_large_schedule_reaches_all_nodes(sandbox, store):
     cluster = Cluster(sandbox, store, 2)
     n1, n2 = cluster.nodes
     cluster.runner("r", n2)
