@@ -40,7 +40,10 @@ struct JobListCursor: Sendable {
     if isFromOldNode {
       let oldest = positions.values.map(\.createdAt).min()
       (time, positions) = (oldest, positions.filter { $0.value.createdAt == oldest })
-      for node in ended { positions[node] = JobCursor(createdAt: oldest ?? Timestamp(milliseconds: 0), seq: 0) }
+      // Jobs may have moved to a node that had ended. But if no position is that of a job, the page's last job was on
+      // such a node, at an unknown time.
+      let boundary = positions.values.contains { $0.seq != .max } ? oldest : nil
+      for node in ended { positions[node] = JobCursor(createdAt: boundary ?? Timestamp(milliseconds: 0), seq: 0) }
       return
     }
     let words = fields[1].utf8.split(separator: UInt8(ascii: " "), maxSplits: Self.maximumListed)

@@ -40,6 +40,10 @@ def move(cluster, runner, owner, count):
         wait_for("the jobs to arrive", lambda: store.execute(query, [runner]).fetchone() == (count,))
 
 
+def old_cursor(*fields):
+    return f"{len(fields):08x}" + "".join(f"{len(field):08x}{field.encode().hex()}" for field in fields)
+
+
 def pages(entry, **query):
     while True:
         page = entry().call("jobs.query", **query)
@@ -80,10 +84,12 @@ def test_a_cursor_of_an_older_release_survives_a_move(cluster, target):
         time.sleep(0.002)  # Each has a millisecond of its own.
     with database(n1) as store:
         [position] = store.execute("SELECT created_at || '-' || seq FROM jobs WHERE id = ?", [ids[3]]).fetchone()
-    fields = [b"n1", position.encode(), b"n3", b"end"]
-    cursor = len(fields).to_bytes(4) + b"".join(len(field).to_bytes(4) + field for field in fields)
+    cursor = old_cursor("n1", position, "n3", "end")
     move(cluster, name, cluster.nodes[target], len(ids))
-    assert list(pages(lambda: n1, context_id=name, limit=2, cursor=cursor.hex())) == [[ids[2], ids[1]], [ids[0]]]
+    assert list(pages(lambda: n1, context_id=name, limit=2, cursor=cursor)) == [[ids[2], ids[1]], [ids[0]]]
+    # An old node has listed all of the target's jobs, and passed on a new node's position for n1.
+    cursor = old_cursor("n1", f"{position.split('-')[0]}-{2**63 - 1}", cluster.nodes[target].name, "end")
+    assert list(pages(lambda: n1, context_id=name, cursor=cursor)) == [[]]
 
 
 def test_a_long_millisecond_keeps_its_order(cluster):
