@@ -22,7 +22,7 @@ extension Params {
   }
 
   /// The optional fields of a job.
-  private func jobOptions() throws(JSONRPCError) -> JobOptions {
+  package func jobOptions() throws(JSONRPCError) -> JobOptions {
     var options = JobOptions()
     for field in JobField.options where optional(field.name) != nil { try field.parse?(self, field.name, &options) }
     if let runAt = options.runAt, let deadline = options.startBefore, deadline <= runAt {
