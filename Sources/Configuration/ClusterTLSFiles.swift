@@ -25,6 +25,9 @@ package struct ClusterTLSFiles: Hashable, Sendable {
 
     /// The validity period of this node's certificate.
     package var validity: CertificateValidity { CertificateValidity(parts.identity) }
+    package var authorityValidity: CertificateValidity {
+      CertificateValidity(notBefore: 0, notAfter: parts.authorities.notAfter)
+    }
     /// The revocation lists in effect; `nil` without `crl`.
     package var revocations: RevocationLists? { parts.revocations }
   }

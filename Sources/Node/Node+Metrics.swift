@@ -14,7 +14,7 @@ extension Node {
     let http = await server.statistics
     let lag = lag.map { [Metrics.Family("hero_loop_lag_seconds", "How late the event loop ran its timers.", $0.times)] }
     let membership = await cluster?.families(registry) ?? []
-    let leading = membership + [scheduleFamily(registry.schedules)]
+    let leading = membership + [scheduleFamily(registry.schedules), problemFamily(registry.ownProblems)]
     return await leading + store.families() + auditFamilies() + tlsFamilies(http.handshakes)
       + (lag ?? []) + (webhooks?.families ?? [])
       + ProcessMetrics.families(started: started) + [
@@ -52,6 +52,13 @@ extension Node {
       + budgetFamilies([
         ("requests", http.requestBudget), ("answers", http.answerBudget), ("handshakes", http.handshakeBudget),
       ])
+  }
+
+  private func problemFamily(_ problems: [OpenProblem]) -> Metrics.Family {
+    let samples = problems.map { open -> Metrics.Sample in
+      ([("kind", open.problem.kind.rawValue), ("subject", open.problem.subject)], 1)
+    }
+    return .init("hero_problem", "gauge", "1 for each problem that this node reports.", samples)
   }
 
   private func scheduleFamily(_ schedules: ScheduleDirectory) -> Metrics.Family {

@@ -169,9 +169,16 @@ package actor Node {
         await store.nodeBecameReady()
       }
       let renewing = Task(executorPreference: loop) { await self.keepRenewing(renewal) }
+      let checking = Task(executorPreference: loop) {
+        while (try? await self.loop.sleep(for: .seconds(1))) != nil {
+          await registry.checkProblems(besides: await self.findProblems(store, registry, records))
+        }
+      }
       await stopWaiters.wait(while: { stopRequests == 0 && failure == nil })
-      renewing.cancel()
-      await renewing.value
+      for task in [renewing, checking] {
+        task.cancel()
+        await task.value
+      }
       await scheduler.stop()
       await alerts?.stop()
       await stop(server, registry)

@@ -84,9 +84,13 @@ extension Backlog {
   }
 
   /// What a job requires of the node or worker that executes it.
-  struct Needs: Hashable, Sendable {
-    let executor: ExecutorName
-    let features: JobFeatures
+  package struct Needs: Hashable, Sendable {
+    package let executor: ExecutorName
+    package let features: JobFeatures
+
+    package init(executor: ExecutorName, features: JobFeatures) {
+      (self.executor, self.features) = (executor, features)
+    }
   }
 
   /// What a worker supports.

@@ -99,6 +99,9 @@ public actor JobQueue {
     return record.createdAt
   }
 
+  /// What the jobs that are ready to start need.
+  package var waitingNeeds: [Backlog.Needs] { backlog.waiting.readyNeeds }
+
   package var hasRunners: Bool { !runners.isEmpty }
   package var runnersWithParkedJobs: Int { examiner.assumeIsolated { $0.runnerCount } }
   /// Runners whose backlog has not been loaded yet; while there is one, the queue starts no job.
@@ -337,11 +340,9 @@ public actor JobQueue {
   /// Whether a remote worker waits for jobs of this runner.
   package func hasFetcher(of runner: RunnerName) -> Bool { backlog.hasFetcher(of: runner) }
 
-  /// Whether a remote worker that could execute this job waits for one.
-  package func hasFetcher(for job: Job) -> Bool {
-    fetches.values.contains {
-      $0.runner == job.runner && $0.abilities.meet(.init(executor: job.executor, features: job.features))
-    }
+  /// Whether a remote worker that meets `needs` waits for a job.
+  package func hasFetcher(of runner: RunnerName, for needs: Backlog.Needs) -> Bool {
+    fetches.values.contains { $0.runner == runner && $0.abilities.meet(needs) }
   }
 
   /// Gives a slot to a job that a remote worker leased before this node hosted the runner.

@@ -40,6 +40,11 @@ struct ReadyJobs: Sendable {
       .id
   }
 
+  /// What the jobs need, once for each lane.
+  var needs: [Backlog.Needs] {
+    lanes.filter { _, lane in lane.first(where: { waiting[$0.id] == $0.position }) != nil }.map(\.key.needs)
+  }
+
   /// Returns an upper bound on the jobs ahead of a waiting job, since stale tickets may count; `nil` if the job does
   /// not wait here, or if some of those are only in the store.
   func count(before id: JobID, in window: BacklogWindow) -> Int? {

@@ -33,6 +33,7 @@ struct WaitingJobs: Sendable {
 
   /// The ready job with the lowest position.
   var first: JobID? { ready.first }
+  var readyNeeds: [Backlog.Needs] { ready.needs }
 
   /// Returns an upper bound on the jobs ahead of a job; `nil` unless it is ready and all of those are in memory.
   func count(before id: JobID) -> Int? { ready.count(before: id, in: window) }

@@ -29,7 +29,8 @@ enum SafeCalls {
     "jobs.list": .reads, "jobs.query": .reads, "job.status": .reads, "job.logs": .reads, "get_runner_logs": .reads,
     "job.get": .reads, "job.history": .reads, "events.list": .reads,
     "job.result": .reads,  // The wait can continue at any node.
-    "cluster.members": .reads, "cluster.status": .reads, "cluster.slots": .reads, "node.history": .reads,
+    "cluster.members": .reads, "cluster.status": .reads, "cluster.slots": .reads, "cluster.problems": .reads,
+    "node.history": .reads,
     "node.status": .reads, "jobs.overview": .reads, "jobs.count": .reads, "worker.list": .reads,
     "webhook.list": .reads, "key.list": .reads,
     "key.current": .reads, "rpc.discover": .reads, "runner.get": .reads,

@@ -48,6 +48,9 @@ public final class TrustedAuthorities: Sendable {
     return nil
   }
 
+  /// When the last of the CAs expires, in seconds since 1970.
+  package var notAfter: Int64 { authorities.map(\.notAfter).max() ?? 0 }
+
   /// Whether any certificate could pass verification: there is a CA, or a self-signed certificate.
   package var hasTrustAnchor: Bool { authorities.contains { $0.isAuthority || $0.subject == $0.issuer } }
 

@@ -268,6 +268,9 @@ private func callClusterWork(_ node: NodeSupervisor, _ peer: PeerCallTests.Recor
   try await peer.returning(true) { try await node.stopWork(lease) }
   try await peer.returning(run) { try await node.currentRun() }
   try await peer.returning(usage) { try await node.slotUsage() }
+  let problem = Problem(.queueUnserved, subject: "r", runner: RunnerName(trusted: "r"), cause: "c", remedy: "x")
+  try await peer.returning([OpenProblem(problem: problem, since: Timestamp(milliseconds: 1), reporters: [usage.node])])
+  { try await node.openProblems() }
   try await peer.returning(NodeIsolation(node: usage.node, executors: [.shell: .sandbox])) {
     try await node.jobIsolation()
   }

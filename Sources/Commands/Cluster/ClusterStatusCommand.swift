@@ -15,7 +15,8 @@ struct ClusterStatusCommand: AsyncParsableCommand {
       new owner of their runner, and those "in doubt": jobs that another node may
       have moved here, and has not confirmed yet. "alone" says why the node has
       reached none of its peers. "isolation" names the members that isolate jobs less
-      than their peers, and executors that are exempt from confinement.
+      than their peers, and executors that are exempt from confinement. The
+      cluster's problems follow the table; they do not change the exit status.
 
       EXAMPLES
         hero-supervisor cluster status
@@ -25,9 +26,27 @@ struct ClusterStatusCommand: AsyncParsableCommand {
   @OptionGroup var client: ClientOptions
 
   func run() async throws {
-    let status = try await client.call("cluster.status", .array([]))
+    let node = try NodeConnection.open(client)
+    var status = try await node.call("cluster.status", .array([]))
+    if let problems = try await Self.problems(node), var fields = status.objectValue {
+      fields["problems"] = problems
+      status = .object(fields)
+    }
     if client.json { return StandardStreams.out(json: status) }
     StandardStreams.out(table: Table(["FIELD", "VALUE"], rows: Self.rows(status).map { [$0, $1] }).rendered)
+    for problem in status["problems"]?.elements ?? [] {
+      let cells = problem.cells("kind", "subject", "since", "cause", "remedy").map { $0.printable() }
+      StandardStreams.out(
+        "\nproblem: \(cells[0]) \(cells[1]), since \(cells[2])\n  cause:  \(cells[3])\n  remedy: \(cells[4])\n")
+    }
+  }
+
+  /// - Returns: `nil` from an older node, or for a key that may read only the status.
+  private static func problems(_ node: NodeConnection) async throws(CommandFailure) -> JSON? {
+    do throws(CommandFailure) { return try await node.call("cluster.problems", .array([]))["problems"] } catch {
+      guard error.code == ErrorCode.methodNotFound || error.code == ErrorCode.unauthorized else { throw error }
+      return nil
+    }
   }
 
   /// Returns the table's rows, with a dash for each value that the node did not report.

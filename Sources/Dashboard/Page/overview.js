@@ -7,7 +7,7 @@ import {follow, watchCluster} from "./feed.js";
 import {ago, count} from "./format.js";
 import {Nodes} from "./nodes.js";
 import {showPlots} from "./plots.js";
-import {findProblems} from "./problems.js";
+import {describeProblem, findProblems} from "./problems.js";
 import {keepFresh, PROMPTLY, REGULARLY} from "./refresh.js";
 import {session} from "./session.js";
 import {Totals} from "./totals.js";
@@ -35,7 +35,17 @@ export function show(main, {query}, signal, report) {
     keepFresh(async () => totals.show(await connection.call("jobs.overview")), signal, report, PROMPTLY);
     follow({kinds: TURNS}, 50, signal, events => news.add(events));
   }
+  let reported = [];
+  const watchProblems = onChange => keepFresh(async () => {
+    if (!session.may("cluster.problems")) return "final";
+    reported = (await connection.call("cluster.problems")).problems;
+    onChange();
+  }, signal, report, REGULARLY);
   if (!session.may("cluster.members")) {
+    watchProblems(() => {
+      problems.show(reported.map(describeProblem));
+      open.hidden = !reported.length;
+    });
     summary.textContent = "Your key does not have access to cluster status.";
     return;
   }
@@ -44,7 +54,8 @@ export function show(main, {query}, signal, report) {
 
   // Polled separately from the nodes: a long runner list is fetched less often, and unresponsive nodes delay the
   // webhook list.
-  let [runners, webhooks, schedules, slots] = [[], [], [], []];
+  let [runners, schedules, slots] = [[], [], []];
+  watchProblems(draw);
   keepFresh(async () => {
     slots = await connection.call("cluster.slots");
     draw();
@@ -55,9 +66,7 @@ export function show(main, {query}, signal, report) {
     draw();
   }, signal, report, {shortest: SCHEDULES_PAUSE_MS});
   keepFresh(async () => {
-    webhooks = await connection.call("webhook.list");
-    hooks.show(webhooks);
-    draw();
+    hooks.show(await connection.call("webhook.list"));
   }, signal, report, REGULARLY);
   const refreshRunners = keepFresh(async () => {
     runners = await connection.call("get_all_runner_status");
@@ -73,7 +82,7 @@ export function show(main, {query}, signal, report) {
 
   function draw() {
     if (!members) return;
-    const found = findProblems(members, status, runners, webhooks, schedules);
+    const found = findProblems(members, status, runners, reported, schedules);
     problems.show(found);
     open.hidden = !found.length;
     const words = summarize(members, status, found.length > 0);

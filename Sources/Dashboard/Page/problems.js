@@ -10,15 +10,15 @@ const BAD_RUNS = {failed: "failed", timeout: "timed out", missed: "was missed", 
  * @param members as `cluster.members` answers them.
  * @param status as `cluster.status` does.
  * @param runners as `get_all_runner_status` does.
- * @param webhooks as `webhook.list` does.
+ * @param reported the problems of `cluster.problems`.
  * @param schedules as `schedule.list` does.
  */
-export function findProblems(members, status, runners, webhooks, schedules) {
+export function findProblems(members, status, runners, reported, schedules) {
   const found = [
     ...members.flatMap(member => problemsOf(member, status.store.shared)), ...problemsOfRunners(runners, members),
     ...(status.links ?? []).map(({from, to, reason}) => ({text: `${from} cannot reach ${to}`, detail: reason})),
-    ...webhooks.filter(hook => hook.problem).map(({name, node, waiting, problem}) =>
-      ({text: `Webhook ${name} is failing on ${node}`, detail: `${problem} (${waiting} waiting)`})),
+    // The members' events tell of a failed node sooner.
+    ...reported.filter(({kind}) => kind !== "node_down").map(describeProblem),
     ...schedules.flatMap(problemsOfSchedule),
   ];
   if (!status.ready) found.push({text: `${status.node} is not ready`, detail: status.reason, isSevere: true});
@@ -27,6 +27,20 @@ export function findProblems(members, status, runners, webhooks, schedules) {
     found.push({text: `${count(status.handover.jobs, "job")} awaiting transfer`, detail: `from ${status.node}`});
   }
   return found.sort((a, b) => Boolean(b.isSevere) - Boolean(a.isSevere));
+}
+
+/** Turns a problem of `cluster.problems` into one of the page. */
+export function describeProblem({kind, subject, since, cause, remedy, reported_by: nodes}) {
+  const known = {
+    certificate_expiring: {text: `A certificate of ${subject} needs renewal`},
+    disk_low: {text: `Disk space is low on ${subject}`},
+    node_fails_jobs: {text: `${subject} fails jobs that succeed elsewhere`},
+    node_unhealthy: {text: `${subject} is unhealthy`, isSevere: true},
+    queue_unserved: {text: `Nothing can run the jobs of ${subject}`, isSevere: true, href: "#/runners"},
+    schedule_failing: {text: `Schedule ${subject} is failing`, isSevere: true, href: "#/schedules"},
+    webhook_failing: {text: `Webhook ${subject} is failing on ${someOf(nodes)}`},
+  };
+  return {text: `${subject}: ${kind.replaceAll("_", " ")}`, detail: `${cause}. Remedy: ${remedy}.`, at: since, ...known[kind]};
 }
 
 function problemsOf({name, state, since, draining, problems = []}, isStoreShared) {
@@ -40,9 +54,8 @@ function problemsOf({name, state, since, draining, problems = []}, isStoreShared
   return found;
 }
 
-function problemsOfSchedule({name, state, problem, last_run: run}) {
-  if (state === "failing") return [{text: `Schedule ${name} is failing`, detail: problem, isSevere: true, href: "#/schedules"}];
-  if (state === "paused" || !BAD_RUNS[run?.outcome]) return [];
+function problemsOfSchedule({name, state, last_run: run}) {
+  if (state === "failing" || state === "paused" || !BAD_RUNS[run?.outcome]) return [];
   const href = run.job_id ? jobAddress(run.job_id) : "#/schedules";
   return [{text: `The last run of ${name} ${BAD_RUNS[run.outcome]}`, at: run.at, href}];
 }

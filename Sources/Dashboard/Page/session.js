@@ -31,6 +31,7 @@ const actions = {
   "cluster.forget": {scopes: []},
   "key.list": {scopes: []},
   "jobs.query": {scopes: ["user", "read"], open: true},
+  "cluster.problems": {scopes: ["user", "read"], open: true},
   "schedule.list": {scopes: ["user", "read"], open: true},
   "get_all_runner_status": {scopes: ["user", "read", "register"], open: true},
   "cluster.members": {scopes: ["user", "read", "register"], open: true, wholeCluster: true},

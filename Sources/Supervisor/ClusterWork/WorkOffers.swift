@@ -61,7 +61,7 @@ actor WorkOffers {
   }
 
   /// Returns the peers that have the labels and the executor for a job.
-  func nodes(for job: Job, of runner: Runner) -> [NodeName] {
+  func nodes(for job: Backlog.Needs, of runner: Runner) -> [NodeName] {
     nodes.filter { Self.matches($1, runner) && $1.executors(for: runner.name).contains(job.executor) }.map(\.key)
   }
 

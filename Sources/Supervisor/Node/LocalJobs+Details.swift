@@ -40,9 +40,7 @@ extension LocalJobs {
     guard await runner.state == .running else { return "runner \(name) is stopped" }
     if local.overrides.isHeld { return RestoreHold.notice }
     if local.overrides[name].isPaused { return "runner \(name) is paused" }
-    if let other = await runner.queue.misplaced.min(), let settings = await local.runners[other]?.settings {
-      return "runner \(other) requires labels that this node lacks: \(settings.nodes.text)"
-    }
+    if let reason = await missingLabels(of: runner) { return reason }
     // What is known of a watched job may not be stored yet.
     let watched = await local.dependencies.unmet(for: record.job.id)
     let unmet = watched.isEmpty ? (record.unmetDependencies ?? record.job.options?.after ?? []).sorted() : watched
@@ -55,8 +53,9 @@ extension LocalJobs {
     if let time = record.notBefore, time > services.store.time.now {
       return "\(record.attempt == 0 ? "until" : "in retry backoff until") \(time)"
     }
-    if let reason = await missingWorker(for: record.job, runner) { return reason }
-    if let reason = await missingNode(for: record.job, runner) { return reason }
+    let needs = Backlog.Needs(executor: record.job.executor, features: record.job.features)
+    if let reason = await missingWorker(for: needs, runner) { return reason }
+    if let reason = await missingNode(for: needs, runner) { return reason }
     switch await runner.queue.blockingKey(of: record) {
     case .named(let key):
       let limit = record.job.options?.limit
@@ -79,8 +78,16 @@ extension LocalJobs {
     return "waiting for capacity: \(nodes) free slot (jobs.slots); \(place)"
   }
 
+  /// Explains why a runner's queue starts nothing on this node.
+  func missingLabels(of runner: Runner) async -> String? {
+    guard let other = await runner.queue.misplaced.min(), let settings = await local.runners[other]?.settings else {
+      return nil
+    }
+    return "runner \(other) requires labels that this node lacks: \(settings.nodes.text)"
+  }
+
   /// Explains why no node can execute a job of a cluster runner, however long it waits.
-  private func missingNode(for job: Job, _ runner: Runner) async -> String? {
+  func missingNode(for job: Backlog.Needs, _ runner: Runner) async -> String? {
     guard runner.workers == .cluster else { return nil }
     let demands = await runner.queue.demands.values
     if local.execution.slots.total > 0, runner.executors.contains(job.executor),
@@ -110,10 +117,10 @@ extension LocalJobs {
 
   /// Explains why a job that only a remote worker can execute has none. A busy worker does not poll, so it is unknown
   /// which executors it has.
-  private func missingWorker(for job: Job, _ runner: Runner) async -> String? {
+  func missingWorker(for job: Backlog.Needs, _ runner: Runner) async -> String? {
     let workers = runner.settings.workers
     guard workers == .remote || workers == .both && !runner.executors.contains(job.executor),
-      await !runner.queue.hasFetcher(for: job)
+      await !runner.queue.hasFetcher(of: runner.name, for: job)
     else { return nil }
     let hasBusyWorker = await runner.running.values.contains { $0.lease != nil }
     if await runner.queue.hasFetcher(of: runner.name) {

@@ -1,5 +1,6 @@
 import EventLoop
 import Logging
+import Synchronization
 
 /// The runners and queues that this node hosts. It knows nothing of other nodes: a `RunnerOwnership` adds and detaches
 /// runners.
@@ -16,6 +17,7 @@ actor LocalNode {
   nonisolated let overrides: RunnerDirectory
   nonisolated let labels: LabelDirectory
   nonisolated let measurements: JobMeasurements
+  nonisolated let problemList = Mutex(ProblemList())
   nonisolated let loop: EventLoop
   private nonisolated let node: NodeName
   private nonisolated let store: any JobStore

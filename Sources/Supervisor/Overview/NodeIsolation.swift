@@ -43,9 +43,8 @@ extension NodeIsolation: WireValue {
 extension RunnerRegistry {
   /// Returns the isolation of the members that report it in time, sorted by name.
   package func isolations() async -> [NodeIsolation] {
-    let ownership = view.ownership
-    let peers = ownership.peers.filter { ownership.members[$0.member]?.supports(.isolationReports) == true }
-    let answers = await router.askAll(peers + [node], within: .seconds(1)) { try await $0.jobIsolation() }
+    let nodes = view.ownership.present(with: .isolationReports)
+    let answers = await router.askAll(nodes, within: .seconds(1)) { try await $0.jobIsolation() }
     return answers.values.sorted { $0.node < $1.node }
   }
 }

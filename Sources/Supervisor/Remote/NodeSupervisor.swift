@@ -2,6 +2,7 @@ import Cluster
 import Distributed
 import Gossip
 import JobFiles
+import Synchronization
 
 /// The RPC interface of a node, called by peers and by the node itself. It only delegates.
 ///
@@ -129,6 +130,8 @@ public distributed actor NodeSupervisor {
 
   /// Returns this node's per-minute job statistics for the last hour, omitting idle minutes.
   distributed func history() async -> [JobMinute] { local.measurements.lastHour }
+
+  distributed func openProblems() async -> [OpenProblem] { local.problemList.withLock { $0.open } }
 
   /// The webhooks of this node.
   distributed func webhooks() async -> [WebhookStatus] { await webhookStatuses() }

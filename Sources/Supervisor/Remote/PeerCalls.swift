@@ -170,6 +170,7 @@ enum PeerCalls {
     query("currentRun()", "node.run") { node, _ in try await node.currentRun() },
     query("configuredRunners()", "runners.configured") { node, _ in try await node.configuredRunners() },
     query("jobIsolation()", "node.isolation") { node, _ in try await node.jobIsolation() },
+    query("openProblems()", "node.problems") { node, _ in try await node.openProblems() },
     query("slotUsage()", "node.slots") { node, _ in try await node.slotUsage() },
     query("countJobs(_:)", "jobs.count") { try await $0.countJobs($1.value()) },
     query("oldestWait(of:)", "queues.oldest") { try await $0.oldestWait(of: $1.value()) },

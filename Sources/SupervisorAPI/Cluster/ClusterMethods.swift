@@ -15,6 +15,12 @@ extension SupervisorAPI {
         let isolation = await registry.isolations()
         return .clusterStatus(await registry.clusterStatus(), isBalanced: await registry.isBalanced, isolation)
       },
+      "cluster.problems": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
+        let grant = try authenticator.admit(.jobReading, params, call)
+        let (problems, unreachable) = await registry.problems()
+        let visible = problems.filter { $0.problem.runner.map(grant.allows) ?? (grant.runners == nil) }
+        return call.marking(["problems": .array(visible.map(JSON.problem))], lacking: unreachable)
+      },
       "cluster.slots": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         try authenticator.admit(.reading, params, call).requireAllRunners()
         let (nodes, unreachable) = await registry.slotUsages()
@@ -82,6 +88,14 @@ extension JSON {
       "failed": .array(minutes.map { .int(Int64($0.failed)) }),
       "wait_seconds": .array(minutes.map { mean($0.waitedMilliseconds, $0.started) }),
       "run_seconds": .array(minutes.map { mean($0.ranMilliseconds, $0.ran) }),
+    ]
+  }
+
+  fileprivate static func problem(_ open: OpenProblem) -> JSON {
+    [
+      "kind": .string(open.problem.kind.rawValue), "subject": .string(open.problem.subject), "since": time(open.since),
+      "cause": .string(open.problem.cause), "remedy": .string(open.problem.remedy),
+      "reported_by": nodeNames(open.reporters),
     ]
   }
 

@@ -62,6 +62,7 @@ struct KeyTests {
     ("jobs.query", [.user, .read], ["runner": "r"], .runner), ("jobs.query", [.user, .read], [:], .list),
     ("jobs.list", [.user, .read], [], .list),
     ("jobs.overview", [.user, .read], ["runner": "r"], .runner),
+    ("cluster.problems", [.user, .read], [], .nothing),
     ("jobs.count", [.user, .read], ["runner": "r"], .runner),
     ("worker.list", [.user, .read], ["runner": "r"], .runner),
     ("work.fetch", [.user, .worker], ["runner": "r", "worker": "w"], .runner),

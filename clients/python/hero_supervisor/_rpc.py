@@ -22,7 +22,7 @@ from .errors import (
 #: Read-only and idempotent methods (docs/reference/protocol.md).
 REPEATABLE = frozenset(
     "list_runners get_runner_status get_all_runner_status get_all_status jobs.list jobs.query job.status job.logs "
-    "cluster.slots jobs.overview jobs.count worker.list "
+    "cluster.slots cluster.problems jobs.overview jobs.count worker.list "
     "get_runner_logs job.get job.history job.result events.list cluster.members cluster.status node.history webhook.list "
     "key.list key.current rpc.discover jobs.create job.start jobs.submit jobs.start register_runner runner.get schedule.get schedule.list "
     "token.list token.revoke cluster.join "

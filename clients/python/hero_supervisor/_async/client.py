@@ -567,6 +567,10 @@ class AsyncClient:
     async def cluster_status(self) -> ClusterStatus:
         return ClusterStatus.read(await self.call("cluster.status"))
 
+    async def cluster_problems(self) -> dict[str, Any]:
+        """Returns the open `problems`, and the members that are `unreachable`, if any."""
+        return dict(await self.call("cluster.problems", []))
+
     async def cluster_slots(self) -> list[dict[str, Any]]:
         """Returns the used and total slots of each live member."""
         return list(await self.call("cluster.slots", []))

@@ -568,6 +568,10 @@ class Client:
     def cluster_status(self) -> ClusterStatus:
         return ClusterStatus.read(self.call("cluster.status"))
 
+    def cluster_problems(self) -> dict[str, Any]:
+        """Returns the open `problems`, and the members that are `unreachable`, if any."""
+        return dict(self.call("cluster.problems", []))
+
     def cluster_slots(self) -> list[dict[str, Any]]:
         """Returns the used and total slots of each live member."""
         return list(self.call("cluster.slots", []))

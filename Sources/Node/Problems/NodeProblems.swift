@@ -1,0 +1,44 @@
+import Configuration
+import Glibc
+import Supervisor
+import Webhooks
+
+extension Node {
+  /// Returns what is wrong with this node's parts. It is called every second, so it must not wait for I/O.
+  func findProblems(_ store: NodeStore, _ registry: RunnerRegistry, _ records: NodeRecords) async -> [Problem] {
+    var problems: [Problem] = []
+
+    problems += await expiringCertificates()
+
+    problems += await failingWebhooks()
+
+    return problems
+  }
+
+  private func expiringCertificates() async -> [Problem] {
+    let links = await cluster?.linkFiles?.loaded
+    let isShared = configuration.api.tls?.certificate == configuration.cluster.tls?.certificate
+    let renewal = "replace the file and reload the node"
+    let certificates: [(setting: String, validity: CertificateValidity?, remedy: String)] = [
+      ("cluster.tls.ca", links?.authorityValidity, "rotate the CA; see docs/operations/keys-and-tls.md"),
+      ("cluster.tls.certificate", links?.validity, renewal),
+      ("api.tls.certificate", isShared ? nil : certificate?.validity, renewal),
+    ]
+    return certificates.compactMap { setting, validity, remedy in
+      validity?.warning(at: Int64(time(nil))).map {
+        Problem(
+          .certificateExpiring, subject: configuration.nodeName.rawValue, cause: "\(setting): \($0)", remedy: remedy)
+      }
+    }
+  }
+
+  private func failingWebhooks() async -> [Problem] {
+    let statuses = await webhooks?.statuses ?? []
+    return statuses.compactMap { hook in
+      hook.problem.map {
+        Problem(
+          .webhookFailing, subject: hook.name, cause: $0, remedy: "repair \(hook.server), or correct the webhook's URL")
+      }
+    }
+  }
+}

@@ -1,0 +1,37 @@
+/// Something that is wrong and needs an operator if it lasts.
+package struct Problem: Hashable, Sendable {
+  /// Not an enum, so that the kinds of a newer peer pass through.
+  package struct Kind: Hashable, Sendable {
+    package let rawValue: String
+
+    package static let certificateExpiring = Kind(rawValue: "certificate_expiring")
+
+    package static let diskLow = Kind(rawValue: "disk_low")
+
+    package static let nodeDown = Kind(rawValue: "node_down")
+    package static let nodeFailsJobs = Kind(rawValue: "node_fails_jobs")
+    package static let nodeUnhealthy = Kind(rawValue: "node_unhealthy")
+
+    package static let queueUnserved = Kind(rawValue: "queue_unserved")
+    package static let scheduleFailing = Kind(rawValue: "schedule_failing")
+    package static let webhookFailing = Kind(rawValue: "webhook_failing")
+
+    /// For how many checks the condition must hold. These also occur briefly in a failover or a worker's restart.
+    var patience: Int { [.queueUnserved, .scheduleFailing, .webhookFailing].contains(self) ? 5 : 1 }
+  }
+
+  package let kind: Kind
+  /// The name of the node, runner, schedule or webhook.
+  package let subject: String
+  /// The runner whose restricted keys may see the problem.
+  package let runner: RunnerName?
+  package internal(set) var cause: String
+  package internal(set) var remedy: String
+
+  package init(_ kind: Kind, subject: String, runner: RunnerName? = nil, cause: String, remedy: String) {
+    (self.kind, self.subject, self.runner, self.cause, self.remedy) = (kind, subject, runner, cause, remedy)
+  }
+
+  /// Stays the same while the cause changes.
+  var id: [UInt8] { Array("\(kind.rawValue)\n\(subject)".utf8) }
+}

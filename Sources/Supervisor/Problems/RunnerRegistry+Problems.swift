@@ -1,0 +1,40 @@
+import Cluster
+import Distributed
+import Gossip
+import Synchronization
+
+extension RunnerRegistry {
+  /// The problems that this node reports.
+  package nonisolated var ownProblems: [OpenProblem] { local.problemList.withLock { $0.open } }
+
+  /// Collects the problems of all live members.
+  package func problems() async -> (problems: [OpenProblem], unreachable: [NodeName]) {
+    let answers = await router.askAll(view.ownership.present(with: .problemList), within: .seconds(2)) {
+      try await $0.openProblems()
+    }
+    return (OpenProblem.merge(answers.values.joined()), answers.unreachable)
+  }
+
+  /// Checks members, queues and schedules, and updates this node's problems. Call it every second.
+  /// - Parameter others: the current findings of the node's other parts.
+  package func checkProblems(besides others: [Problem]) async {
+    let findings = await others + localJobs.unservedQueues() + failedMembers + failingSchedules
+    local.problemList.withLock { $0.update(findings, of: node, at: .now) }
+  }
+
+  private var failedMembers: [Problem] {
+    view.ownership.members.values.filter { $0.state == .failed }.map { member in
+      Problem(
+        .nodeDown, subject: member.name.rawValue, cause: "it does not respond at \(member.profile.address)",
+        remedy: "start it, or remove it with `cluster forget`")
+    }
+  }
+
+  private var failingSchedules: [Problem] {
+    schedules.problems.map { name, cause in
+      Problem(
+        .scheduleFailing, subject: name.rawValue, runner: schedules[name]?.schedule.job.runner, cause: cause,
+        remedy: "correct the schedule or its runner, or pause the schedule")
+    }
+  }
+}
