@@ -246,6 +246,7 @@ struct ConfigurationSchema {
     var retention = Retention()
     section.fill(&retention.days, "days", .days(0...36_500))
     section.fill(&retention.maximumJobs, "max_jobs", .int(1...(.max)))
+    retention.maximumBytes = section.optional("max_bytes", .int(1...(1 << 50)))
     section.fill(&retention.events, "events", .int(1000...(.max)))
     return retention
   }

@@ -24,6 +24,8 @@ package struct FileStatement: Sendable {
 
   package let sql: String
   package let values: [Value]
+  /// Whether it only frees space, and so must also run on a full disk.
+  package fileprivate(set) var isDeletion = false
 
   init(_ sql: String, _ values: Value...) { (self.sql, self.values) = (sql, values) }
 }
@@ -130,7 +132,13 @@ extension FileTables {
       WHERE id = $2 AND attempt = $3
       ON CONFLICT (job) DO UPDATE SET attempt = excluded.attempt, file_set = excluded.file_set
       """
-    try await change([FileStatement(insert, .text(id), .text(job.rawValue), .number(attempt))])
+    // A running job's upload is complete now. From here on the job alone keeps the files, so deleting it frees them.
+    let ofJob = "runner = (SELECT runner FROM @jobs WHERE id = $2 AND attempt = $3 AND status = 2)"
+    let releases = [
+      "UPDATE @file_sets SET touched_at = 0 WHERE id = $1 AND \(ofJob)",
+      "DELETE FROM @file_uploads WHERE hash IN (SELECT hash FROM @file_uses WHERE file_set = $1) AND \(ofJob)",
+    ]
+    try await change(([insert] + releases).map { FileStatement($0, .text(id), .text(job.rawValue), .number(attempt)) })
   }
 
   package func artifacts(of job: JobID, attempt: Int) async throws(JobStoreError) -> String? {
@@ -157,7 +165,9 @@ extension FileTables {
       let keys = try await texts(
         FileStatement("SELECT \(key) \(rows) > $1 ORDER BY \(key) LIMIT \(atOnce)", .text(cursor)))
       guard let last = keys.last else { return }
-      try await change([FileStatement("DELETE \(rows) IN (\(sql.list))", .texts(keys))])
+      var deletion = FileStatement("DELETE \(rows) IN (\(sql.list))", .texts(keys))
+      deletion.isDeletion = true
+      try await change([deletion])
       cursor = last
     }
   }

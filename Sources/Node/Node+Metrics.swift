@@ -15,7 +15,8 @@ extension Node {
     let lag = lag.map { [Metrics.Family("hero_loop_lag_seconds", "How late the event loop ran its timers.", $0.times)] }
     let membership = await cluster?.families(registry) ?? []
     let leading = membership + [scheduleFamily(registry.schedules), problemFamily(registry.ownProblems)]
-    return await leading + store.families() + auditFamilies() + tlsFamilies(http.handshakes)
+    let storage = await store.families() + registry.space().families
+    return await leading + storage + auditFamilies() + tlsFamilies(http.handshakes)
       + (lag ?? []) + (webhooks?.families ?? [])
       + ProcessMetrics.families(started: started) + [
         .init(

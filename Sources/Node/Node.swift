@@ -110,6 +110,8 @@ package actor Node {
       auth.openMethods.log(to: logger)
       let system = cluster?.makeSystem()
       let registry = try await startRegistry(store, records, processes, executors, system)
+      let disk = if case .sqlite(let path) = configuration.store { path } else { configuration.dataDirectory }
+      await registry.watchSpace(at: disk, maximumBytes: configuration.retention.maximumBytes)
       exports = ExportService(configuration, registry, embedded: store.embedded, on: loop, logger: logger)
       await exports?.start()
       if registry.overrides.isHeld { logger.warning("\(RestoreHold.notice)") }

@@ -20,6 +20,7 @@ enum NodeStore: Sendable {
       options.retention = configuration.retention
       options.node = configuration.nodeName
       options.sweepsWhenOpened = false
+      options.keepsReserve = true
       do {
         return .sqlite(try await SQLiteJobStore.open(path: path, loop: loop, options: options, logger: logger))
       } catch {
@@ -33,6 +34,7 @@ enum NodeStore: Sendable {
       options.freshURL = postgres.freshURL
       options.requiresWritableSchema = true
       options.waitsForDatabase = true
+      options.keepsReserve = true
       options.retention = configuration.retention
       do {
         return .postgres(try await PostgresJobStore.open(options, loop: loop, logger: logger), instance)

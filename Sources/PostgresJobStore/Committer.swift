@@ -42,6 +42,7 @@ final class Committer {
 
   /// Why the database keeps rejecting writes; `nil` if it does not.
   var failure: PostgresError? { health.failure }
+  var isDiskFull: Bool { stalls.isDiskFull || failure?.isDiskFull == true }
 
   /// Returns when the step is on disk, or refused.
   /// - Parameters:
@@ -129,6 +130,7 @@ final class Committer {
         let isLast = attempt == 3 || error.isLockTimeout || error.isUnanswered || error.isShortage
         if error.isOutage { pool.replaceWriter(connection, because: error) }
         if isLast {
+          if error.isDiskFull { stalls.noteFullDisk() }
           health.failed(.other, error)
           throw .database(error)
         }
@@ -401,6 +403,7 @@ final class Committer {
 
   private func backOff(_ steps: [PendingStep], _ error: PostgresError) async {
     blocked(steps, error)
+    if error.isDiskFull { stalls.noteFullDisk() }
     // The server reports a shortage immediately, so pause to avoid a busy loop.
     try? await context.loop.sleep(for: .milliseconds(500))
   }

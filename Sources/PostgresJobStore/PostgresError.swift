@@ -55,6 +55,8 @@ enum PostgresError: Error, Hashable, Sendable, CustomStringConvertible {
       || state == SQLState.tooManyConnections || state.hasPrefix(SQLState.connectionExceptionClass)
   }
 
+  var isDiskFull: Bool { state == SQLState.diskFull }
+
   /// Whether the server is out of disk space or memory. Reconnecting would not help.
   var isShortage: Bool {
     state.map { $0.hasPrefix(SQLState.insufficientResourcesClass) && $0 != SQLState.tooManyConnections } ?? false

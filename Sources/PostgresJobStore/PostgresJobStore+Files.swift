@@ -12,6 +12,10 @@ extension PostgresJobStore: FileTables {
   }
 
   package func change(_ statements: [FileStatement]) async throws(JobStoreError) {
+    if statements.count == 1, statements[0].isDeletion, reserve.wasFull {
+      _ = try await retention.run(deletion: Statement(statements[0]))
+      return
+    }
     _ = try await committer.write(statements.map { Statement($0) })
   }
 }

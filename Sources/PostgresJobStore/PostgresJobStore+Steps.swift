@@ -55,7 +55,11 @@ extension PostgresJobStore {
   }
 
   public func delete(_ id: JobID) async throws(JobStoreError) {
-    _ = try await committer.submit(id, .delete).get()
+    let result = await committer.submit(id, .delete)
+    if case .failure(.unavailable) = result, committer.isDiskFull, try await retention.deleteFinished([id]) > 0 {
+      return
+    }
+    _ = try result.get()
   }
 
   public func createForOwner(_ record: JobRecord) async throws(JobStoreError) -> JobCreation {

@@ -42,6 +42,8 @@ public actor PostgresJobStore: SharedJobStore {
     public var keepsTimes = false
     /// Whether opening leaves the database untouched, as an export must. Do not call `begin` on such a store.
     package var isReadOnly = false
+    /// Whether to set space aside for recovering from a full disk (`VacuumReserve`).
+    package var keepsReserve = false
     /// The DNS cache that all connections share.
     let addresses = HostAddresses()
 
@@ -92,6 +94,8 @@ public actor PostgresJobStore: SharedJobStore {
   let endedCounter: EndedJobCounter
   let waitingCounter: WaitingJobCounter
   let retention: RetentionSweeper
+  let sizes: TableSizes
+  let reserve: VacuumReserve
   private var observer: (@Sendable (SharedStoreEvent) -> Void)?
 
   init(_ options: Options, schema: Schema.State, loop: EventLoop, logger: Logger) {
@@ -112,6 +116,8 @@ public actor PostgresJobStore: SharedJobStore {
     endedCounter = EndedJobCounter(pool: pool)
     waitingCounter = WaitingJobCounter(context, pool: pool)
     retention = RetentionSweeper(context, pool: pool)
+    reserve = VacuumReserve(context, pool: pool)
+    sizes = TableSizes(context, pool: pool)
   }
 
   /// Wires the parts, starts the background tasks and connects.
@@ -122,6 +128,8 @@ public actor PostgresJobStore: SharedJobStore {
     stalls.isIdle = { [unowned self] in committer.steps.isEmpty }
     stalls.onTimeout = { [unowned self] in committer.timeOut() }
     stalls.onRecovery = { [unowned self] in observer?(.recovered) }
+    stalls.onFullDisk = { [unowned self] in reserve.noteFullDisk() }
+    retention.onDeletion = { [unowned self] in reserve.noteDeletion() }
     committer.onArrivals = { [unowned self] in arrivals.saw($0) }
     committer.onApplied = { [unowned self] in applied($0, $1) }
     lease.onEvent = { [unowned self] in observer?($0) }
@@ -129,6 +137,7 @@ public actor PostgresJobStore: SharedJobStore {
     context.spawnBackground { await self.ends.pollPeriodically() }
     if !options.isReadOnly { context.spawnBackground { await self.retention.sweepPeriodically() } }
     await pool.start()
+    if options.keepsReserve { context.spawnBackground { await self.reserve.maintainPeriodically() } }
   }
 
   private func makeTask(_ body: @escaping () async -> Void) -> Task<Void, Never> {
@@ -203,6 +212,7 @@ public actor PostgresJobStore: SharedJobStore {
       notifier.announce(ended: CollectionOfOne(step.id))
     case .transition: break
     case .delete:
+      reserve.noteDeletion()
       ends.resolve(step.id, .failure(.notFound(step.id)))
       notifier.announce(ended: CollectionOfOne(step.id))
     }

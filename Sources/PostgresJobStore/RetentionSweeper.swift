@@ -6,6 +6,8 @@ import Logging
 ///
 /// In SQL, `status` is a `JobStatus.number`: 3, 4 and 5 are completed, failed and timeout.
 final class RetentionSweeper {
+  var onDeletion: () -> Void = {}
+
   private let context: StoreContext
   private let pool: ConnectionPool
   /// The number of jobs that this process has deleted.
@@ -51,6 +53,7 @@ final class RetentionSweeper {
     await truncateLog()
     let count = expiredJobs - before
     if count > 0 {
+      onDeletion()
       context.logger.info("deleted finished jobs under the retention policy", metadata: ["jobs": "\(count)"])
     }
   }
@@ -69,6 +72,34 @@ final class RetentionSweeper {
     {
       expiredJobs += results[0].affected
       if results[0].affected < Self.batchSize { return }
+    }
+  }
+
+  /// Like `deleteFinished`, and counts the jobs as expired.
+  func expire(_ ids: [JobID]) async throws(JobStoreError) -> Int {
+    let count = try await deleteFinished(ids)
+    expiredJobs += count
+    return count
+  }
+
+  /// Deletes those of the jobs that are finished, and returns their number. It logs no event, and so needs no space.
+  func deleteFinished(_ ids: [JobID]) async throws(JobStoreError) -> Int {
+    let sql = """
+      DELETE FROM hero_jobs WHERE id IN (
+        SELECT id FROM hero_jobs AS j WHERE id = ANY($1) AND \(SQL.status) >= 3 FOR UPDATE SKIP LOCKED)
+      """
+    return try await run(deletion: Statement(sql: sql, parameters: [.texts(ids.map(\.rawValue))]))
+  }
+
+  /// Runs a statement even while other writes are stalled, and returns the number of deleted rows.
+  func run(deletion: Statement) async throws(JobStoreError) -> Int {
+    guard pool.schema.isWritable else { throw pool.schemaMismatch }
+    guard let connection = pool.writer.connection else { throw .database(pool.writer.outage) }
+    switch await connection.run([deletion]) {
+    case .success(let results):
+      if results[0].affected > 0 { onDeletion() }
+      return results[0].affected
+    case .failure(let error): throw .database(error)
     }
   }
 

@@ -16,6 +16,7 @@ enum SQLState {
   static let undefinedTable = "42P01"
   static let duplicatePreparedStatement = "42P05"
   static let duplicateTable = "42P07"
+  static let diskFull = "53100"
   static let tooManyConnections = "53300"
   static let lockNotAvailable = "55P03"
   static let queryCanceled = "57014"

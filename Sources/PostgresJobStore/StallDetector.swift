@@ -11,6 +11,7 @@ final class StallDetector {
   /// Called when pending steps have had no response for `ConnectionPool.timeout`.
   var onTimeout: () -> Void = {}
   var onRecovery: () -> Void = {}
+  var onFullDisk: () -> Void = {}
   /// Returns whether no step is waiting or in flight.
   var isIdle: () -> Bool = { true }
 
@@ -18,6 +19,8 @@ final class StallDetector {
   private let pool: ConnectionPool
   /// Why writes are stalled; `nil` if they are not.
   private(set) var stall: String?
+  /// Whether the server has reported a full disk during this stall.
+  private(set) var isDiskFull = false
   /// The number of stalls so far.
   private(set) var count = 0
   /// Whether `timer` is set to call `checkTimeout`.
@@ -67,11 +70,16 @@ final class StallDetector {
     context.spawnBackground { await self.probe() }
   }
 
+  func noteFullDisk() {
+    isDiskFull = stall != nil
+    onFullDisk()
+  }
+
   /// Records that the database responded to a transaction, which ends a stall.
   func answered() {
     lastAnswer = .now
     guard stall != nil else { return }
-    stall = nil
+    (stall, isDiskFull) = (nil, false)
     context.logger.notice("writes to the database have resumed")
     onRecovery()
   }

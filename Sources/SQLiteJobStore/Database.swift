@@ -12,6 +12,8 @@ final class Database: @unchecked Sendable {
   /// `nil` after `close`.
   private var handle: OpaquePointer?
   private var statements: [String: Statement] = [:]
+  /// Set on the writer of a node's store.
+  var reserve: DiskReserve?
 
   /// Opens a file. A connection that may write also creates it.
   /// - Parameter busyTimeout: how long a statement waits for a lock that another connection holds.
@@ -73,9 +75,16 @@ final class Database: @unchecked Sendable {
     try fetch(sql, values) { $0.text(0) }.first ?? nil
   }
 
-  /// Runs `body` in a transaction, and rolls it back if `body` or the commit fails.
+  /// Runs `body` in a transaction, and rolls it back if `body` or the commit fails. On a full disk, `body` may run twice.
   /// - Parameter isWriting: whether to take the write lock at the beginning.
-  func transaction<Value>(isWriting: Bool = true, _ body: () throws -> Value) throws -> Value {
+  func transaction<Value>(isWriting: Bool = true, for purpose: DiskReserve.Purpose = .jobs, _ body: () throws -> Value)
+    throws -> Value
+  {
+    guard isWriting, let reserve else { return try attempt(isWriting: isWriting, body) }
+    return try reserve.run(purpose, in: self) { try attempt(isWriting: true, body) }
+  }
+
+  private func attempt<Value>(isWriting: Bool, _ body: () throws -> Value) throws -> Value {
     try run(isWriting ? "BEGIN IMMEDIATE" : "BEGIN")
     do {
       let value = try body()

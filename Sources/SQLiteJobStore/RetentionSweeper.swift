@@ -67,39 +67,55 @@ final class RetentionSweeper {
     guard !connections.isClosed else { return false }
     let excess = max(0, count - policy.maximumJobs)
     let cutoff = policy.days > 0 ? clock.read().time - Int64(policy.days * 86_400_000) : Int64.min
-    let (expired, deleted): ([FinishedJob], [FinishedJob])
-    var locked: [FinishedJob] = []
-    defer { for job in locked { records.unlock(job.id) } }
     do {
-      expired = try await connections.reading { try Self.expired(excess: excess, before: cutoff, in: $0) }
-      // Skip jobs with a pending step, read or lock. Lock the others, so that a request to retry one of them waits for
-      // the deletion instead of updating a row that is gone.
-      locked = expired.filter { records.lockIfIdle($0.id) }
-      if locked.isEmpty { return false }
-      deleted = try await connections.writing { [locked] in try Self.delete(locked, from: $0) }
+      let expired = try await connections.reading { try Self.expired(excess: excess, before: cutoff, in: $0) }
+      return try await delete(expired) > 0 && expired.count == Self.batchSize
     } catch {
       logger.warning("cannot delete old jobs", metadata: ["reason": "\(error.storeReason)"])
       return false
     }
+  }
+
+  /// Deletes those of the jobs that are finished, and returns their number.
+  func expire(_ ids: [JobID]) async throws -> Int {
+    let jobs = try await connections.reading { database in
+      try ids.flatMap { try Self.finishedJobs("AND id = ?", [.text($0.rawValue)], in: database) }
+    }
+    return try await delete(jobs)
+  }
+
+  private func delete(_ expired: [FinishedJob]) async throws -> Int {
+    // Skip jobs with a pending step, read or lock. Lock the others, so that a request to retry one of them waits for
+    // the deletion instead of updating a row that is gone.
+    let locked = expired.filter { records.lockIfIdle($0.id) }
+    defer { for job in locked { records.unlock(job.id) } }
+    if locked.isEmpty { return 0 }
+    let deleted = try await connections.writing { try Self.delete(locked, from: $0) }
     expiredJobs += deleted.count
     for job in deleted {
       finished.update { $0.remove(job) }
       records.evict(job.id)
     }
-    return expired.count == Self.batchSize && !deleted.isEmpty
+    return deleted.count
   }
 
   /// Returns up to `batchSize` finished jobs to delete: the oldest `excess` ones, by which their number exceeds the
   /// limit, and any that ended before `cutoff`, a `StoreClock` time.
   private static func expired(excess: Int, before cutoff: Int64, in database: Database) throws -> [FinishedJob] {
+    let jobs = try finishedJobs("ORDER BY ended, completed_at, seq LIMIT \(batchSize)", [], in: database)
+    return jobs.enumerated().filter { $0.offset < excess || $0.element.ended < cutoff }.map(\.element)
+  }
+
+  private static func finishedJobs(_ clauses: String, _ values: [BoundValue], in database: Database) throws
+    -> [FinishedJob]
+  {
     // The final statuses are numbered from 3 (`JobStatus.number`).
-    let sql = "SELECT seq, id, ended, runner, status FROM jobs WHERE status >= 3 ORDER BY ended, completed_at, seq"
-    let jobs = try database.fetch("\(sql) LIMIT \(batchSize)") {
+    let sql = "SELECT seq, id, ended, runner, status FROM jobs WHERE status >= 3 \(clauses)"
+    return try database.fetch(sql, values) {
       FinishedJob(
         seq: $0.int(0)!, id: JobID(trusted: $0.text(1)!), runner: RunnerName(trusted: $0.text(3)!),
         status: JobStatus(number: $0.int(4)!), ended: $0.int(2)!)
     }
-    return jobs.enumerated().filter { $0.offset < excess || $0.element.ended < cutoff }.map(\.element)
   }
 
   /// Deletes jobs that are still finished, and returns these.
@@ -107,7 +123,7 @@ final class RetentionSweeper {
     // A job may have been deleted and recreated since it was selected.
     let condition = "seq = ? AND id = ? AND status >= 3 AND ended = ?"
     let delete = try database.statement("DELETE FROM jobs WHERE \(condition)")
-    return try database.transaction {
+    return try database.transaction(for: .deletion) {
       try expired.filter { job in
         let values: [BoundValue] = [.integer(job.seq), .text(job.id.rawValue), .integer(job.ended)]
         try PieceRows.delete(ofJobWhere: condition, values, in: database)
@@ -122,10 +138,12 @@ final class RetentionSweeper {
     let limit = Int64(clamping: policy.events)
     while !connections.isClosed {
       let hasMore = try? await connections.writing { database in
-        try database.run(
-          "DELETE FROM log WHERE seq <= (SELECT max(seq) FROM log) - ? AND seq < (SELECT min(seq) FROM log) + 5000",
-          [.integer(limit)])
-        return database.changedRows == 5000
+        try database.transaction(for: .deletion) {
+          try database.run(
+            "DELETE FROM log WHERE seq <= (SELECT max(seq) FROM log) - ? AND seq < (SELECT min(seq) FROM log) + 5000",
+            [.integer(limit)])
+          return database.changedRows == 5000
+        }
       }
       guard hasMore == true else { return }
     }

@@ -7,6 +7,7 @@ import JobStoreSupport
 
 extension SQLiteJobStore: AtomicJobStore {
   package func write(together writes: [JobWrite], isForOwners: Bool) async throws(JobStoreError) -> [JobRecord] {
+    if !writes.isEmpty, space().isFull { throw .unavailable(lackOfSpace) }
     let (first, time) = (reservePositions(writes.count), clock.read().time)
     let (node, who) = (options.node, JobEvent.caller)
     let changes = try await transaction(locking: writes.map(\.job.id)) { database in

@@ -13,7 +13,9 @@ extension SQLiteJobStore: FileTables {
   }
 
   package func change(_ statements: [FileStatement]) async throws(JobStoreError) {
-    try await writeUncached { for statement in statements { try $0.run(statement.text, statement.bound) } }
+    try await writeUncached(for: statements.allSatisfy(\.isDeletion) ? .deletion : .files) {
+      for statement in statements { try $0.run(statement.text, statement.bound) }
+    }
   }
 }
 

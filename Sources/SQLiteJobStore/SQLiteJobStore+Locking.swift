@@ -15,7 +15,8 @@ extension SQLiteJobStore {
   ///   - body: returns what it has changed, or throws to roll back. It must not end a job.
   @discardableResult
   func transaction(
-    locking ids: [JobID], _ body: @escaping @Sendable (Database) throws -> [RecordReplacement]
+    locking ids: [JobID], for purpose: DiskReserve.Purpose = .jobs,
+    _ body: @escaping @Sendable (Database) throws -> [RecordReplacement]
   ) async throws(JobStoreError) -> [RecordReplacement] {
     guard !isClosed else { throw .closed }
     connections.beginUse()
@@ -31,7 +32,7 @@ extension SQLiteJobStore {
     }
     let result: Result<[RecordReplacement], any Error> = await withCheckedContinuation { continuation in
       connections.write { [self] database in
-        let result = Result { try database.transaction { try body(database) } }
+        let result = Result { try database.transaction(for: purpose) { try body(database) } }
         // Sent while the writer is locked, as `RowCounter` requires.
         loop.execute {
           if case .success(let changes) = result { self.assumeIsolated { $0.publish(changes) } }

@@ -18,6 +18,7 @@ struct OpenedDatabase: Sendable {
   /// The clock restored from the file.
   let clock: StoreClock
   let bootID: String
+  var reserve: DiskReserve?
 }
 
 extension SQLiteJobStore {
@@ -36,7 +37,7 @@ extension SQLiteJobStore {
   public static func open(
     path: String, loop: EventLoop, options: Options = Options(), logger: Logger
   ) async throws -> SQLiteJobStore {
-    let opened = try await loop.blocking { try open(path) }
+    let opened = try await loop.blocking { try open(path, keepsReserve: options.keepsReserve) }
     let store = SQLiteJobStore(opened, loop: loop, options: options, logger: logger)
     await store.start()
     return store
@@ -60,15 +61,19 @@ extension SQLiteJobStore {
     return try database.int(sql) ?? 0
   }
 
-  private nonisolated static func open(_ path: String) throws -> OpenedDatabase {
-    let lock: FileLock
-    do throws(FileLock.Failure) { lock = try FileLock(path: "\(path).lock") } catch {
+  nonisolated static func lockFile(at path: String) throws -> FileLock {
+    do throws(FileLock.Failure) { return try FileLock(path: "\(path).lock") } catch {
       switch error {
       case .inUse(let holder): throw SQLiteJobStoreError.inUse(by: holder)
       case .cannotOpen(let reason): throw SQLiteJobStoreError.cannotOpen(reason)
       }
     }
+  }
+
+  private nonisolated static func open(_ path: String, keepsReserve: Bool) throws -> OpenedDatabase {
+    let lock = try lockFile(at: path)
     do {
+      DiskReserve.releaseIfNeeded(at: path)
       makePrivate(path)
       let pool = try DatabasePool(path: path)
       return try pool.write { database in
@@ -76,6 +81,8 @@ extension SQLiteJobStore {
           throw SQLiteJobStoreError.cannotOpen("its file system does not support SQLite's write-ahead log")
         }
         try database.execute("PRAGMA synchronous = FULL; PRAGMA journal_size_limit = \(walSizeLimit)")
+        // Debian's default overwrites every freed page through the WAL, so a deletion would need the space that it frees.
+        try database.execute("PRAGMA secure_delete = FAST")
         try Schema.migrate(database)
         try checkIntegrity(database)
         // SQLite silently opens a file read-only if it must. Any write then fails, also one that changes nothing.
@@ -87,9 +94,10 @@ extension SQLiteJobStore {
         let instance = try database.text("SELECT value FROM meta WHERE key = 'instance'")
         let clock = try database.text("SELECT value FROM meta WHERE key = 'clock'")
         let lastEnd = try database.int("SELECT max(ended) FROM jobs WHERE status >= 3")
+        if keepsReserve { database.reserve = try DiskReserve(for: database, at: path) }
         return OpenedDatabase(
           pool: pool, lock: lock, instance: instance ?? "", nextOrder: try lastOrder(database) + 1,
-          clock: StoreClock(clock, atLeast: lastEnd ?? 0), bootID: KernelFiles.bootID())
+          clock: StoreClock(clock, atLeast: lastEnd ?? 0), bootID: KernelFiles.bootID(), reserve: database.reserve)
       }
     } catch {
       lock.release()

@@ -47,11 +47,15 @@ extension SQLiteJobStore: WebhookOutbox {
   }
 
   /// Runs a transaction that changes nothing which the store keeps in memory.
-  func writeUncached(_ body: @escaping @Sendable (Database) throws -> Void) async throws(JobStoreError) {
+  func writeUncached(for purpose: DiskReserve.Purpose = .jobs, _ body: @escaping @Sendable (Database) throws -> Void)
+    async throws(JobStoreError)
+  {
     guard !isClosed else { throw .closed }
     connections.beginUse()
     defer { connections.endUse() }
-    do { try await connections.writing { database in try database.transaction { try body(database) } } } catch {
+    do {
+      try await connections.writing { database in try database.transaction(for: purpose) { try body(database) } }
+    } catch {
       throw .unavailable(error.storeReason)
     }
   }

@@ -51,8 +51,8 @@ struct PieceRows {
   }
   init(staged id: TransferID) { (source, owner) = ("incoming_pieces WHERE transfer = ?", .text(id.rawValue)) }
 
-  /// Deletes the pieces of the job that meets a condition, ahead of the job. Each takes a statement, because with
-  /// `secure_delete`, a cascade keeps every page that it erases in the statement's journal, which is in memory.
+  /// Deletes the pieces of the job that meets a condition, ahead of the job. Each takes a statement, because
+  /// a cascade keeps every page that it changes in the statement's journal, which is in memory.
   static func delete(ofJobWhere condition: String, _ values: [BoundValue], in database: Database) throws {
     let sql = "SELECT rowid FROM pieces WHERE job = (SELECT seq FROM jobs WHERE \(condition))"
     for row in try database.fetch(sql, values, { $0.int(0)! }) {

@@ -4,7 +4,10 @@ import JobStoreSupport
 // Jobs that come from other nodes' stores, or go there.
 
 extension SQLiteJobStore: EmbeddedJobStore {
-  public func keep(_ jobs: [IncomingJob]) async throws(JobStoreError) { try await submit(jobs.map { .keep($0) }) }
+  public func keep(_ jobs: [IncomingJob]) async throws(JobStoreError) {
+    if !jobs.isEmpty, space().isFull { throw .unavailable(lackOfSpace) }
+    try await submit(jobs.map { .keep($0) })
+  }
 
   public func drop(_ transfers: [TransferID]) async throws(JobStoreError) {
     try await submit(transfers.map { .drop($0) })

@@ -20,6 +20,8 @@ public actor SQLiteJobStore: JobStore {
     public var node = NodeName(trusted: "local")
     /// The approximate size limit of the cache of committed records.
     public var cacheBytes = 4 << 20
+    /// Whether to set disk space aside, and to refuse new work before the disk is full (`DiskReserve`).
+    package var keepsReserve = false
     /// Reads the machine's clocks, given its boot ID. Tests substitute their own.
     var reading: @Sendable (_ bootID: String) -> StoreClock.Reading = { .now(bootID: $0) }
 
@@ -45,6 +47,7 @@ public actor SQLiteJobStore: JobStore {
   let waitingJobs: RowCounter<WaitingJobs>
   let clock: RetentionClock
   let sweeper: RetentionSweeper
+  let reserve: DiskReserve?
   private let logger: Logger
   /// Keeps other nodes from opening the file; `nil` if the store is read-only.
   private let lock: FileLock?
@@ -63,6 +66,9 @@ public actor SQLiteJobStore: JobStore {
   private var retry: Task<Void, Never>?
   /// Calls `requestSweep` periodically, even while the store is idle.
   private var retentionTask: Task<Void, Never>?
+  private var reserveTask: Task<Void, Never>?
+  /// Whether essential steps stay queued after a failed commit.
+  private var retriesWrites = true
   /// The counter in the low bits of the next queue position (`QueuePosition`).
   private var nextOrder: Int64
   private var writes = WriteStatistics()
@@ -82,6 +88,7 @@ public actor SQLiteJobStore: JobStore {
     self.options = options
     self.logger = logger
     lock = opened.lock
+    reserve = opened.reserve
     instance = opened.instance
     nextOrder = opened.nextOrder
     connections = Connections(opened.pool, on: loop)
@@ -102,6 +109,7 @@ public actor SQLiteJobStore: JobStore {
     // Open the readers, which each parse the schema, while the node is busy with the rest of its start.
     for _ in 0..<Readers.count { connections.read({ _ in }, { _ in }) }
     if options.sweepsWhenOpened { requestSweep() }
+    if let reserve { reserveTask = Task(executorPreference: loop) { await self.watch(reserve) } }
     retentionTask = Task(executorPreference: loop) { [self] in
       while (try? await loop.sleep(for: options.retention.interval)) != nil {
         // Lets the WAL shrink while no job is written: after a checkpoint, the pass's first write restarts it.
@@ -116,7 +124,9 @@ public actor SQLiteJobStore: JobStore {
   public func close() async {
     connections.markClosed()
     retentionTask?.cancel()
+    reserveTask?.cancel()
     await retentionTask?.value
+    await reserveTask?.value
     await connections.progress.wait(while: {
       isCommitting || isCommitScheduled || sweeper.isRunning || connections.uses > 0
     })
@@ -162,7 +172,10 @@ public actor SQLiteJobStore: JobStore {
   // MARK: Steps
 
   public func create(_ record: JobRecord, output: JobOutput?) async throws(JobStoreError) -> JobCreation {
-    try await create(record.job, by: .create(record, output))
+    guard space().isFull else { return try await create(record.job, by: .create(record, output)) }
+    // A repeated call is no new work.
+    guard let existing = try await existingRecord(of: record.job) else { throw .unavailable(lackOfSpace) }
+    return .existed(existing)
   }
 
   /// Applies a step that creates a job, unless an identical job already exists.
@@ -202,7 +215,9 @@ public actor SQLiteJobStore: JobStore {
   }
 
   public func delete(_ id: JobID) async throws(JobStoreError) {
-    _ = try await submit(id, .delete).get()
+    let result = await submit(id, .delete)
+    if case .failure(.unavailable) = result, reserve != nil, !isDamaged { return try await deleteAlone(id) }
+    _ = try result.get()
   }
 
   /// Checks a step against the newest state, and returns when it is on disk.
@@ -225,6 +240,7 @@ public actor SQLiteJobStore: JobStore {
     do throws(JobStoreError) {
       let onDisk = try loaded.get()
       guard !isClosed else { throw .closed }
+      if lacksSpace(for: step.kind) { throw .unavailable(lackOfSpace) }
       try records.add(step, onDisk: onDisk)
       steps.add(step)
       accepted?()
@@ -368,13 +384,17 @@ public actor SQLiteJobStore: JobStore {
     var refused: [JobID] = []
     // The closure returns whether the step stays queued.
     steps.refuse(error) { step in
-      if step.isEssential, (try? records.add(step, onDisk: before.onDisk(step.id)!)) != nil { return true }
+      if step.isEssential, retriesWrites, (try? records.add(step, onDisk: before.onDisk(step.id)!)) != nil {
+        return true
+      }
       refused.append(step.id)
       return false
     }
     for id in refused { records.unlock(id) }
     if !steps.isEmpty && !isClosed { retryLater() }
   }
+
+  package func abandonWrites() { retriesWrites = false }
 
   private func retryLater() {
     guard retry == nil else { return }
@@ -397,7 +417,7 @@ public actor SQLiteJobStore: JobStore {
       defer { connections.endUse() }
       outage = await connections.probe()
     }
-    return outage
+    return outage ?? (space().isFull ? lackOfSpace : nil)
   }
 }
 

@@ -308,7 +308,7 @@ enum Schema {
   }
 
   /// Returns the number of migrations applied; 0 for an empty file.
-  private static func version(of database: Database) throws -> Int {
+  static func version(of database: Database) throws -> Int {
     let application = try database.int("PRAGMA application_id") ?? 0
     let version = Int(try database.int("PRAGMA user_version") ?? 0)
     let isEmpty = try database.int("SELECT count(*) FROM sqlite_master") == 0

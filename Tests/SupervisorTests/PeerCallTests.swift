@@ -276,6 +276,9 @@ private func callClusterWork(_ node: NodeSupervisor, _ peer: PeerCallTests.Recor
   }
   let surveyed = RunnerName(trusted: "r")
   try await peer.returning(JobCounts(counts: [.failed: 3], capped: [.failed])) { try await node.countJobs(JobQuery()) }
+  let space = NodeSpace(node: usage.node, store: StoreSpace(bytes: 9, isFull: true), volume: Volume(free: 1, total: 20))
+  try await peer.returning(space) { try await node.diskSpace() }
+  try await peer.returning([JobID(trusted: "a")]) { try await node.neededJobs(among: [JobID(trusted: "a")]) }
   let oldest: QueueWait? = QueueWait(runner: surveyed, since: Timestamp(milliseconds: 1), milliseconds: 2)
   try await peer.returning(oldest) { try await node.oldestWait(of: [surveyed]) }
   try await peer.returning([JobSummary]()) { try await node.scheduledJobs(of: [ScheduleName(trusted: "s")], limit: 20) }

@@ -67,6 +67,7 @@ struct ClusterStatusCommand: AsyncParsableCommand {
       ("handover", "\(handover[cell: "jobs"]) jobs pending, \(handover[cell: "in_doubt"]) in doubt"),
       ("store", store(status["store"])),
     ]
+    for member in status["disks"]?.elements ?? [] { rows.append(("disk", disk(member))) }
     if status["balanced"] == .bool(false) { rows.append(("queues", "uneven; run `hero-supervisor cluster rebalance`")) }
     for link in status["links"]?.elements ?? [] { rows.append(("link", Self.link(link))) }
     let isolations = [NodeIsolation](json: status["isolation"])
@@ -92,6 +93,12 @@ struct ClusterStatusCommand: AsyncParsableCommand {
   private static func store(_ store: JSON?) -> String {
     guard let store, store["shared"] == .bool(true) else { return "local to each node" }
     return "shared, lease for \(store[cell: "lease_remaining_seconds"]) s, schema \(store[cell: "schema"])"
+  }
+
+  private static func disk(_ disk: JSON) -> String {
+    func size(_ field: String) -> String { disk[field]?.doubleValue.flatMap { Int(exactly: $0) }.map(sizeText) ?? "-" }
+    let sizes = "store \(size("store_bytes")), \(size("free_bytes")) of \(size("total_bytes")) free"
+    return "\(disk[cell: "node"]): \(sizes)\(disk["full"] == .bool(true) ? "; refuses new work" : "")"
   }
 
   private static func readiness(_ status: JSON) -> String {

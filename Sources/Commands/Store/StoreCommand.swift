@@ -6,8 +6,8 @@ import Node
 import StoreTransfer
 import Terminal
 
-/// `hero-supervisor store …`: the commands for a job store. `export` and `import` open the store directly, while
-/// `export --cluster`, `resume` and `confirm-clock` call a running node.
+/// `hero-supervisor store …`: the commands for a job store. `export`, `import` and `compact` open the store directly,
+/// while `export --cluster`, `resume` and `confirm-clock` call a running node.
 struct StoreCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "store", abstract: "Back up and restore data, or move it to another store.",
@@ -18,7 +18,7 @@ struct StoreCommand: ParsableCommand {
         hero-supervisor store export | hero-supervisor store import --config b.json -
         hero-supervisor store confirm-clock
       """,
-    subcommands: [StoreExport.self, StoreImport.self, StoreResume.self, StoreConfirmClock.self])
+    subcommands: [StoreExport.self, StoreImport.self, StoreResume.self, StoreCompact.self, StoreConfirmClock.self])
 }
 
 /// Selects the store that a node with the same flags would use.

@@ -5,7 +5,7 @@ import JobModel
 
 /// Places an attempt's inputs in its workspace, and collects its artifacts. Use it on the loop.
 struct WorkspaceFiles: Sendable {
-  /// How long a call is repeated, which covers the restart of a node.
+  /// How long a download is repeated, which covers the restart of a node.
   private static let patience = Duration.seconds(300)
   /// How many of the entries that were left out a job's error names.
   private static let namedProblems = 20
@@ -92,7 +92,7 @@ struct WorkspaceFiles: Sendable {
 
   /// Returns the paths that do not exist. If an entry cannot be collected, uploads the others before it throws.
   private func upload() async throws -> [String] {
-    let limits = try await insisting { try await service.limits() }
+    let limits = try await insisting(isUpload: true) { try await service.limits() }
     let (scan, missing) = try await loop.blocking {
       var scan = FileScan(limits: limits)
       let workspace = FileScan.Root(root, named: "the workspace", owner: account?.uid)
@@ -106,12 +106,13 @@ struct WorkspaceFiles: Sendable {
     return missing
   }
 
-  private func insisting<Value>(_ call: () async throws -> Value) async throws -> Value {
+  /// - Parameter isUpload: whether to wait without a time limit, as the job's result does.
+  private func insisting<Value>(isUpload: Bool = false, _ call: () async throws -> Value) async throws -> Value {
     let deadline = ContinuousClock.now + Self.patience
     while true {
       if let reason = attempt.stopReason { throw FileError(reason) }
       do { return try await call() } catch {
-        guard service.isTransient(error), ContinuousClock.now < deadline else { throw error }
+        guard service.isTransient(error), isUpload || ContinuousClock.now < deadline else { throw error }
       }
       try await loop.sleep(for: .milliseconds(500))
     }
@@ -120,9 +121,9 @@ struct WorkspaceFiles: Sendable {
 
 extension WorkspaceFiles: UploadTarget {
   func commit(_ tree: FileTree) async throws -> FileCommit {
-    try await insisting { try await service.commit(tree) }
+    try await insisting(isUpload: true) { try await service.commit(tree) }
   }
-  func put(_ chunks: [[UInt8]]) async throws { try await insisting { try await service.put(chunks) } }
+  func put(_ chunks: [[UInt8]]) async throws { try await insisting(isUpload: true) { try await service.put(chunks) } }
 }
 
 extension ProcessExecutor {

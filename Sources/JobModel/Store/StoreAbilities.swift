@@ -1,6 +1,7 @@
 /// All that a node needs from either kind of store. The public protocols cannot gain these requirements without
 /// breaking the stores of other packages.
-package protocol FullJobStore: AtomicJobStore, JobSurveyStore, PagedOutputStore, RatedStartStore, FileStore {
+package protocol FullJobStore: AtomicJobStore, JobSurveyStore, PagedOutputStore, RatedStartStore, FileStore, SizedStore
+{
   /// Like `JobStore.transition`, and records `ending` with the step's event.
   func transition(
     _ id: JobID, _ step: JobTransition, ending: EndDetails?, accepted: (@Sendable () -> Void)?
@@ -8,7 +9,10 @@ package protocol FullJobStore: AtomicJobStore, JobSurveyStore, PagedOutputStore,
 }
 
 /// All that a node needs from a store of its own. `ClusterStore` is the counterpart for a shared one.
-package protocol FullEmbeddedStore: FullJobStore, FinishedJobStore, JobNameStore, OutputStagingStore, WebhookOutbox {}
+package protocol FullEmbeddedStore: FullJobStore, FinishedJobStore, JobNameStore, OutputStagingStore, WebhookOutbox {
+  /// Stops retrying writes that fail, so that the node can shut down. The next start recovers their jobs.
+  func abandonWrites() async
+}
 
 /// A node's store, with a type that says what it can do.
 package enum StoreAbilities: Sendable {

@@ -11,6 +11,7 @@ extension Node {
     problems += await expiringCertificates()
 
     problems += await failingWebhooks()
+    problems += await registry.spaceProblems()
 
     return problems
   }

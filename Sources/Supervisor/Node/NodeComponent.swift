@@ -10,6 +10,7 @@ final class NodeServices: Sendable {
   let node: NodeName
   let store: any JobStore
   let abilities: StoreAbilities
+  let disk = VolumeGauge()
   let lifecycle: NodeLifecycle
   let tasks: BackgroundTasks
   let loop: EventLoop

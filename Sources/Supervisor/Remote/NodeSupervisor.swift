@@ -336,6 +336,15 @@ public distributed actor NodeSupervisor {
 
   distributed func slotUsage() async -> SlotUsage { clusterWork.slotUsage }
 
+  // MARK: Space
+
+  distributed func diskSpace() async -> NodeSpace { await jobs.ownSpace() }
+
+  /// Returns those of the jobs that unfinished jobs of this node depend on.
+  distributed func neededJobs(among ids: [JobID]) async throws -> [JobID] {
+    try await jobs.neededJobs(among: ids)
+  }
+
   // MARK: Jobs
 
   /// Creates jobs and, if `starts` is set, enqueues them in order.

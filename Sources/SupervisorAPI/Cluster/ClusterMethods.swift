@@ -12,8 +12,10 @@ extension SupervisorAPI {
       },
       "cluster.status": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         try authenticator.admit(.reading, params, call).requireAllRunners()
+        async let spaces = registry.spaces()
         let isolation = await registry.isolations()
-        return .clusterStatus(await registry.clusterStatus(), isBalanced: await registry.isBalanced, isolation)
+        return .clusterStatus(
+          await registry.clusterStatus(), isBalanced: await registry.isBalanced, isolation, await spaces)
       },
       "cluster.problems": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(.jobReading, params, call)
@@ -119,8 +121,9 @@ extension JSON {
     ]
   }
 
-  fileprivate static func clusterStatus(_ status: ClusterStatus, isBalanced: Bool, _ isolation: [NodeIsolation]) -> JSON
-  {
+  fileprivate static func clusterStatus(
+    _ status: ClusterStatus, isBalanced: Bool, _ isolation: [NodeIsolation], _ spaces: [NodeSpace]
+  ) -> JSON {
     func names(_ names: [NodeName]) -> JSON { .array(names.map { .string($0.rawValue) }) }
     let members = status.members.map { (key: $0.key, value: JSON.int(Int64($0.value))) }.sorted { $0.key < $1.key }
     return [
@@ -136,6 +139,7 @@ extension JSON {
         "jobs": .int(Int64(status.jobsToTransfer)), "in_doubt": .int(Int64(status.jobsInDoubt)),
       ], "store": store(status.sharedStore), "links": .array(status.pathFaults.map(link)),
       "alone": status.joinFailure.map(JSON.string) ?? .null, "balanced": .bool(isBalanced), "isolation": isolation.json,
+      "disks": .array(spaces.map(\.json)),
     ]
   }
 

@@ -39,13 +39,19 @@ struct FullDiskTests {
         "job", "create", "-r", "r", "-", environment: environment, input: payload)
       if outcome.status != 0 { refused = outcome }
     }
-    #expect(refused?.error.contains("the disk is full (-32009)") == true, "\(String(describing: refused))")
+    let error = try #require(refused?.error)
+    #expect(error.contains("the disk is full") && error.contains("(-32009)"), "\(error)")
 
     // The running job ends while nothing can be written; its client gets its end all the same.
     outside.write("", to: "gate")
     unlink("\(directory.path)/fill")
     let end = await slow.outcome()
     #expect(end.status == 0 && end.output == "finished\n", "\(end)")
+    // The node notices the free space within a moment.
+    for _ in 0..<200 {
+      let rows = try await CommandLineTool.run("cluster", "status", environment: environment).output
+      if !rows.contains("refuses new work") { break }
+    }
     let again = try await CommandLineTool.run("job", "run", "-r", "r", "echo again", environment: environment)
     #expect(again.output == "again\n", "\(again)")
     node.terminate()

@@ -9,6 +9,7 @@ from guarantees import jobs, queues, settings
 from guarantees.events import EVENTS
 from guarantees.scene import Feature, Scene
 from live_nodes import ROOT, STORES
+from volumes import Volume
 
 FEATURES = {
     value.title: value
@@ -68,7 +69,9 @@ def test_the_manual_lists_every_feature_and_event(kind):
 @pytest.mark.parametrize("kind", STORES)
 @pytest.mark.parametrize("event", EVENTS)
 def test_guarantees(sandbox, new_store, kind, event):
+    volume = Volume(sandbox, sandbox.path / "n1", 64) if event == "Full disk" else None
     scene = Scene(sandbox, kind, new_store)
+    scene.volume = volume
     promised = {FEATURES[title](scene): row[event] for title, row in promises(kind).items()}
     [firings] = [feature for feature in promised if isinstance(feature, settings.Firings)]
 

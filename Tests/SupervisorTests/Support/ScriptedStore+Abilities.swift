@@ -14,6 +14,7 @@ extension ScriptedStore: ClusterStore {
   func keep(_ starts: [RatedStart], refunding refunded: [RatedStart.ID]) {}
   func ratedStarts(of queues: [QueueName], after last: RatedStart.ID?) -> [RatedStart] { [] }
   func deleteUnusedFiles(olderThan time: Duration) {}
+  func space() -> StoreSpace { StoreSpace() }
   func logEnds() -> [NodeName: LogEnd] { [:] }
   func identify(session: Int64) -> (identity: String, hasSession: Bool) { ("", true) }
 
@@ -26,6 +27,9 @@ extension ScriptedStore: ClusterStore {
   func count(_ query: JobQuery, statuses: [JobStatus], limit: Int) throws(JobStoreError) -> [JobStatus: Int] {
     throw unscripted()
   }
+  func liveData(listing count: Int) throws(JobStoreError) -> LiveData { throw unscripted() }
+  func dependencies(among ids: [JobID]) throws(JobStoreError) -> [JobID] { throw unscripted() }
+  func expire(_ ids: [JobID]) throws(JobStoreError) -> Int { throw unscripted() }
   func runnersWithJobs() throws(JobStoreError) -> [RunnerName] { throw unscripted() }
   func datedJobs(prefixes: [String], times: (first: String, last: String), limit: Int) throws(JobStoreError)
     -> [JobSummary]

@@ -70,7 +70,7 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
 
   func handOver() async { await giver.handOver() }
 
-  func abandonWrites() {}
+  func abandonWrites() async { await services.abilities.embedded?.abandonWrites() }
 
   func close() async {
     await receiver.close()

@@ -2,6 +2,7 @@
 
 from harness import Cluster, members, settled
 from live_nodes import KEY, PATIENCE, wait_for
+from volumes import disk, low_disks
 
 
 def kill(scene):
@@ -55,6 +56,14 @@ def full_restart(scene):
     scene.cluster.start(*scene.cluster.nodes[1:])
 
 
+def full_disk(scene):
+    scene.volume.fill()
+    wait_for("the problem", lambda: "n1" in low_disks(scene.node))
+    wait_for("the refusal", lambda: scene.is_shared or disk(scene.owner)["full"])
+    scene.volume.free()
+    wait_for("the recovery", scene.owner.is_ready)
+
+
 def lost_disk(scene):
     cluster = scene.cluster
     lost = cluster.running if scene.is_shared else [scene.owner]
@@ -83,6 +92,7 @@ EVENTS = {
     "Decommission": decommission,
     "Rolling restart": rolling_restart,
     "Full restart": full_restart,
+    "Full disk": full_disk,
     "Lost disk": lost_disk,
     "Restore": restore,
 }

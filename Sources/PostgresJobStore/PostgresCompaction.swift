@@ -1,0 +1,69 @@
+import EventLoop
+import JobModel
+
+/// Rewrites the tables that grow with jobs, so that their unused space returns to the file system.
+struct PostgresCompaction {
+  let connection: PostgresConnection
+
+  func run() async throws -> (before: Int, after: Int) {
+    await SessionSettings.migration.apply(to: connection)
+    // While a rewrite waits for its lock, the nodes wait behind it.
+    try await execute("SET lock_timeout = '5s'")
+    // VACUUM only warns about a table that it skips.
+    guard try await number("SELECT count(*) FROM \(TableSizes.tables) AND NOT pg_has_role(relowner, 'USAGE')") == 0
+    else {
+      throw PostgresJobStoreError(description: "only the owner of the tables can compact them")
+    }
+    try await execute(VacuumReserve.release)
+    let before = try await number(TableSizes.query.sql)
+    var needs: [(table: String, bytes: Int)] = []
+    for table in VacuumReserve.tables {
+      // This frees empty pages at the end without a copy. It can fail on a full disk, which the check below reports.
+      _ = try? await execute("VACUUM \(table)")
+      needs.append((table, try await neededRoom(for: table)))
+    }
+    // Each table makes room for the next.
+    for (table, bytes) in needs.sorted(by: { $0.bytes < $1.bytes }) {
+      try await requireRoom(bytes, for: table)
+      try await execute("VACUUM (FULL, ANALYZE) \(table)")
+    }
+    return (before, try await number(TableSizes.query.sql))
+  }
+
+  /// Estimates the size of a table's copy with its indexes, and of the WAL for writing it.
+  private func neededRoom(for table: String) async throws -> Int {
+    let columns = """
+      SELECT string_agg(format('coalesce(pg_column_size(%I), 0)', attname), ' + ') FROM pg_attribute
+      WHERE attrelid = '\(table)'::regclass AND attnum > 0 AND NOT attisdropped
+      """
+    let row = try await execute(columns).first?.text(0) ?? "0"
+    let copy = try await number("SELECT sum(400::bigint + \(row))::bigint FROM \(table)")
+    return copy + min(copy, 1 << 30)
+  }
+
+  /// SQL cannot report free space, so this takes it for a moment, with a table that writes no WAL.
+  private func requireRoom(_ bytes: Int, for table: String) async throws {
+    let trial = "CREATE UNLOGGED TABLE hero_room AS \(VacuumReserve.filler(bytes: bytes))"
+    let answer = await connection.run([.begin, Statement(sql: trial), Statement(sql: "ROLLBACK")], within: nil)
+    guard case .failure(let error) = answer else { return }
+    guard error.isDiskFull else { throw error }
+    throw PostgresJobStoreError(
+      description: "\(table) needs \(sizeText(bytes)) of free space on the server; delete jobs or other files first")
+  }
+
+  @discardableResult
+  private func execute(_ sql: String) async throws -> QueryResult {
+    try await connection.run([Statement(sql: sql)], within: nil).get()[0]
+  }
+
+  private func number(_ sql: String) async throws -> Int { Int(try await execute(sql).first?.int(0) ?? 0) }
+}
+
+extension PostgresJobStore {
+  /// Compacts the tables on a connection of its own, and returns their sizes in bytes.
+  package func compact() async throws -> (before: Int, after: Int) {
+    let connection = try await options.connect(on: loop)
+    defer { connection.close() }
+    return try await PostgresCompaction(connection: connection).run()
+  }
+}

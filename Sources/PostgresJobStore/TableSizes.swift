@@ -1,0 +1,33 @@
+/// Caches the size of the store's tables, so that a status call never waits for the database.
+final class TableSizes {
+  /// The store's tables, as rows `c` of `pg_class`.
+  static let tables = """
+    pg_class AS c WHERE relkind = 'r' AND relname LIKE 'hero!_%' ESCAPE '!'
+      AND relnamespace = (SELECT relnamespace FROM pg_class WHERE oid = 'hero_jobs'::regclass)
+    """
+  static var query: Statement { Statement(sql: "SELECT sum(pg_total_relation_size(c.oid))::bigint FROM \(tables)") }
+
+  private let context: StoreContext
+  private let pool: ConnectionPool
+  private var bytes: Int?
+  /// When to measure again; `nil` during a measurement.
+  private var due: ContinuousClock.Instant? = .now
+
+  init(_ context: StoreContext, pool: ConnectionPool) {
+    self.context = context
+    self.pool = pool
+  }
+
+  /// Returns the last measurement, and begins another if it is old.
+  func recent() -> Int? {
+    guard let time = due, time <= .now, !pool.isClosed else { return bytes }
+    due = nil
+    context.spawnBackground { await self.measure() }
+    return bytes
+  }
+
+  private func measure() async {
+    if let size = try? await pool.read([Self.query])[0].first?.int(0) { bytes = Int(size) }
+    due = ContinuousClock.now + .seconds(bytes == nil ? 60 : 2)
+  }
+}

@@ -1,0 +1,57 @@
+import EventLoop
+import JobModel
+import JobStoreSupport
+
+extension SQLiteJobStore: SizeQueries {
+  package static let sizeDialect = SizeDialect(
+    length: "length", output: "(SELECT coalesce(length(stdout), 0) + length(stderr) FROM outputs WHERE seq = j.seq)",
+    finished: "status >= 3", order: "ended, completed_at, seq")
+
+  package func space() -> StoreSpace { reserve?.reading.space ?? StoreSpace() }
+
+  package func expire(_ ids: [JobID]) async throws(JobStoreError) -> Int {
+    guard !isClosed else { throw .closed }
+    connections.beginUse()
+    defer { connections.endUse() }
+    do { return try await sweeper.expire(ids) } catch {
+      throw error as? JobStoreError ?? .unavailable(error.storeReason)
+    }
+  }
+}
+
+extension SQLiteJobStore {
+  var lackOfSpace: String {
+    "the disk is full on node \(options.node), apart from a reserve; delete finished jobs or free some space"
+  }
+
+  /// Whether a step is new work for which there is no space.
+  func lacksSpace(for step: PendingStep.Kind) -> Bool {
+    switch step {
+    case .transition(.retry): space().isFull
+    case .transition(.start): reserve?.reading.refusesStarts == true
+    default: false
+    }
+  }
+
+  /// Notices what other programs do to the disk, until the task is cancelled.
+  func watch(_ reserve: DiskReserve) async {
+    while (try? await loop.sleep(for: .milliseconds(space().isFull ? 250 : 1000))) != nil {
+      try? await connections.writing { reserve.refill($0) }
+    }
+  }
+
+  /// Deletes a job outside the group commit, which fails for as long as it holds a result that does not fit.
+  func deleteAlone(_ id: JobID) async throws(JobStoreError) {
+    let (event, time) = (JobEvent(.deleted, at: .now, node: options.node, who: JobEvent.caller), clock.read().time)
+    try await transaction(locking: [id], for: .deletion) { database in
+      guard let record = try database.fetch(JobRow.select, [.text(id.rawValue)], JobRow.record).first else {
+        throw JobStoreError.notFound(id)
+      }
+      guard record.status != .running else { throw JobStoreError.wrongState(id, .running) }
+      var commit = Commit(at: time)
+      commit.changes = [JobChange(id: id, exists: true, record: nil, job: record.job, events: [event])]
+      _ = try commit.apply(to: database)
+      return [RecordReplacement(before: record, after: nil)]
+    }
+  }
+}
