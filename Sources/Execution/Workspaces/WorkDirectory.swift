@@ -1,14 +1,17 @@
 import CDirectories
 import Glibc
+import Synchronization
 
 /// The directory that holds the workspaces of a node's jobs. It stays open for this object's lifetime, and entries are
-/// created and removed relative to the descriptor, so the path is never resolved again.
+/// created and removed relative to the descriptor, so the path is resolved again only by `recreate`.
 package final class WorkDirectory: Sendable {
   package let path: String
   let descriptor: Int32
   /// The id of the directory's mount. Other mounts below it do not belong to the node.
   private let mount: UInt64
   private let device: UInt64
+  /// The inode with which each entry in use was created.
+  private let inodes = Mutex<[FileName: ino_t]>([:])
 
   /// Opens the directory, creating it if needed. Sets mode 0711 regardless of the umask, so that jobs of other users
   /// can traverse it to reach their workspaces.
@@ -44,6 +47,44 @@ package final class WorkDirectory: Sendable {
   }
 
   deinit { close(descriptor) }
+
+  /// Makes the directory again after it was deleted, and returns whether it did. Leaves `errno` as it was.
+  func recreate() -> Bool {
+    let code = errno
+    defer { errno = code }
+    guard let new = try? WorkDirectory(at: path), new.mount == mount, new.device == device else { return false }
+    return withExtendedLifetime(new) {
+      dup2(new.descriptor, descriptor) >= 0 && fcntl(descriptor, F_SETFD, FD_CLOEXEC) == 0
+    }
+  }
+
+  /// Why its file system takes no new file, if it does not. Blocking.
+  var writeObstacle: String? {
+    var status = statvfs()
+    guard fstatvfs(descriptor, &status) == 0 else { return "cannot use \(path): \(Self.errorText(errno))" }
+    if status.f_flag & UInt(ST_RDONLY) != 0 { return "the file system of \(path) is read-only" }
+    let isFull = status.f_blocks > 0 && status.f_bavail == 0 || status.f_files > 0 && status.f_favail == 0
+    return isFull ? "the file system of \(path) is full" : nil
+  }
+
+  /// Remembers which file a new entry is, since its job can rename it and put another in its place.
+  func track(_ name: FileName) {
+    let inode = inode(of: name)
+    inodes.withLock { $0[name] = inode }
+  }
+
+  /// Ends `track`, and returns whether the file no longer has that name.
+  func untrack(_ name: FileName) -> Bool {
+    inodes.withLock { $0.removeValue(forKey: name) }.map { $0 != inode(of: name) } ?? false
+  }
+
+  /// Whether a tracked file no longer has its name.
+  var hasRenamedEntries: Bool { inodes.withLock { $0 }.contains { $1 != inode(of: $0) } }
+
+  private func inode(of name: FileName) -> ino_t? {
+    var status = stat()
+    return fstatat(descriptor, name.bytes, &status, AT_SYMLINK_NOFOLLOW) == 0 ? status.st_ino : nil
+  }
 
   /// Whether an open file lies in the same mount.
   func isOnSameMount(_ file: hero_file) -> Bool { file.mount == mount && file.device == device }

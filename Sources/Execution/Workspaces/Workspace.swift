@@ -62,9 +62,11 @@ package struct Workspace: Sendable {
   package func remove(_ group: ControlGroups.Group? = nil) async { await workspaces.remove(names, group) }
 
   private func makeDirectory(in workDirectory: WorkDirectory) throws(UVError) {
-    guard mkdirat(workDirectory.descriptor, name.bytes, 0o700) == 0 else {
+    func make() -> Bool { mkdirat(workDirectory.descriptor, name.bytes, 0o700) == 0 }
+    guard make() || errno == ENOENT && workDirectory.recreate() && make() else {
       throw UVError(errno: errno, operation: "mkdir \(path)")
     }
+    workDirectory.track(name)
     guard let account = executor.account else { return }
     let descriptor = workDirectory.open(name)
     guard descriptor >= 0 else { throw UVError(errno: errno, operation: "open \(path)") }
@@ -80,6 +82,7 @@ package struct Workspace: Sendable {
     let descriptor = openat(workDirectory.descriptor, payloadName.bytes, flags, 0o600)
     guard descriptor >= 0 else { throw UVError(errno: errno, operation: "open \(path)") }
     defer { close(descriptor) }
+    workDirectory.track(payloadName)
     try WholeWrite.write(Array(payload.utf8), to: descriptor, "write \(path)")
     guard let account = executor.account else { return }
     guard fchown(descriptor, account.uid, account.gid) == 0 else {

@@ -19,7 +19,7 @@ public actor Workspaces {
   private var inUse: Set<FileName> = []
   /// Entries that could not be removed, each of which was logged.
   private var stuck: Set<FileName> = []
-  /// Whether an entry was missing when it was to be removed. Its job may have renamed it, in which case only a sweep
+  /// Whether an entry was missing or replaced at its removal. Its job may have renamed it, in which case only a sweep
   /// finds it in the work directory.
   private var hasStrays = false
   /// Whether a job has asked for a sweep since the last one began.
@@ -93,11 +93,12 @@ public actor Workspaces {
     let seeksStrays = exchange(&hasStrays, with: false)
     isSweepDue = false
     let directory = directory
-    guard let names = try? await loop.blocking({ directory.names() }) else { return }
+    guard let (names, hasRenamed) = try? await loop.blocking({ (directory.names(), directory.hasRenamedEntries) })
+    else { return }
     // Forget entries that something else has removed.
     stuck.formIntersection(names)
     // A running job whose entry is missing may have renamed it too, and still use it. Its end starts another sweep.
-    let sparesStrays = seeksStrays && !inUse.isSubset(of: names)
+    let sparesStrays = hasRenamed || seeksStrays && !inUse.isSubset(of: names)
     for name in names where !inUse.contains(name) && !isClosed {
       if sparesStrays, !stuck.contains(name) {
         hasStrays = true
@@ -113,12 +114,13 @@ public actor Workspaces {
     let directory = directory
     // Fast path: an empty directory or a file is gone after one system call. The deadline `.now` leaves anything that
     // takes longer to `tryToRemove(inSlices:)`.
-    let (isGroupGone, outcomes) = await changes.run {
+    let (isGroupGone, renamed, outcomes) = await changes.run {
       (
-        group?.closeIfEmpty() ?? true,
+        group?.closeIfEmpty() ?? true, names.filter { directory.untrack($0) },
         names.map { TreeRemoval.run($0, in: directory, isFile: $0 != names.last, until: .now) }
       )
     }
+    if !renamed.isEmpty { hasStrays = true }
     if !isGroupGone { try? await loop.blocking { group?.close() } }
     var rest: [FileName] = []
     for (name, outcome) in zip(names, outcomes) {
