@@ -5,6 +5,8 @@ import TLS
 /// Why files cannot be read, written or sent. The description is a sentence for a terminal.
 public struct FileError: Error, Hashable, Sendable, CustomStringConvertible {
   public let description: String
+  /// The `errno` of the system call that failed, if one did.
+  package var code: Int32?
 
   package init(_ description: String) { self.description = description }
 }

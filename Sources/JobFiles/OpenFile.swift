@@ -108,7 +108,9 @@ package final class OpenFile: Sendable {
 extension FileError {
   /// Describes `errno`.
   static func system(_ verb: String, _ path: String) -> FileError {
-    let reason = String(cString: strerror(errno))
-    return FileError("cannot \(verb) \"\(path)\": \(reason)")
+    let code = errno
+    var error = FileError("cannot \(verb) \"\(path)\": \(String(cString: strerror(code)))")
+    error.code = code
+    return error
   }
 }

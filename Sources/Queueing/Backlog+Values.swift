@@ -15,6 +15,8 @@ extension Backlog {
     package var timing: Rare<JobTiming> = .none
     /// The job's caller; the backlog keeps it only if there is a per-caller limit.
     package var caller: ExactText?
+    /// The sites that must not take the job; `ReadyJobs` sets it.
+    var avoided: Rare<Set<WorkSite>> = .none
 
     var priority: Int { timing.value?.priority ?? 0 }
     var needs: Needs { Needs(executor: executor, features: timing.value?.features ?? []) }
@@ -79,6 +81,7 @@ extension Backlog {
     /// How many more jobs it takes.
     package var capacity: Int
     package var features: JobFeatures = []
+    var site = WorkSite.owner
 
     var abilities: Abilities { Abilities(executors: executors, features: features) }
   }
@@ -114,12 +117,13 @@ extension Backlog {
     }
   }
 
-  /// The key of a sub-queue: tickets with the same needs and priority share a lane.
+  /// The key of a sub-queue: tickets with the same needs, priority and bars share a lane.
   struct Lane: Hashable, Sendable {
     let needs: Needs
     let priority: Int
+    let avoided: Rare<Set<WorkSite>>
 
-    init(_ ticket: Ticket) { (needs, priority) = (ticket.needs, ticket.priority) }
+    init(_ ticket: Ticket) { (needs, priority, avoided) = (ticket.needs, ticket.priority, ticket.avoided) }
   }
 
   /// What a store knows of the unfinished jobs of runners, at one instant.

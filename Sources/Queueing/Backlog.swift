@@ -123,11 +123,14 @@ package struct Backlog: Sendable {
   }
 
   /// Whether a fetcher with these executors would get a job now.
-  mutating func hasJob(for runner: RunnerName, executors: Set<ExecutorName>, at now: ContinuousClock.Instant) -> Bool {
+  mutating func hasJob(
+    for runner: RunnerName, executors: Set<ExecutorName>, site: WorkSite, at now: ContinuousClock.Instant
+  ) -> Bool {
     guard hasRoom(for: runner, at: now), let own = slots[runner] else { return false }
     let isAllowed = { (needs: Needs) in own.mayLease(needs.executor) && executors.contains(needs.executor) }
-    waiting.readmit(at: now) { isAllowed($0) }
-    return waiting.hasFirst(upTo: transfers.limit, at: now, where: isAllowed)
+    waiting.readmit(at: now) { [bars = waiting.ready.bars] in isAllowed($0) && bars.allow(site, $0) }
+    return waiting.hasFirst(
+      upTo: transfers.limit, for: Taker(site: site, mayPass: slots.free > 1), at: now, where: isAllowed)
   }
 
   // MARK: Remote workers
@@ -198,7 +201,7 @@ package struct Backlog: Sendable {
     if waiting.ready.isEmpty { waiting.ready.resetNeedsPage() }
     // Reading `mayStart` here would copy the whole backlog.
     guard !waiting.ready.isEmpty, starts != .none, slots.allowStart else { return nil }
-    waiting.readmit(at: now) { slots.hasDemand(for: $0, fetchers, at: now) }
+    waiting.readmit(at: now) { [bars = waiting.ready.bars] in slots.hasDemand(for: $0, fetchers, bars, at: now) }
     guard let start = takeFirst(at: now) else { return nil }
     let (ticket, runner) = (start.ticket, start.runner)
     if let fetcher = start.fetcher { fetchers.assignJob(to: fetcher) }
@@ -211,13 +214,13 @@ package struct Backlog: Sendable {
 
   /// Dequeues the first job that a waiting remote worker may execute or, failing that, a local slot.
   private mutating func takeFirst(at now: ContinuousClock.Instant) -> Start? {
-    let limit = transfers.limit
+    let (limit, mayPass) = (transfers.limit, slots.free > 1)
     // A runner needs both a free slot and a waiting worker. Either is often rare, so go through the smaller set.
     let (available, asked) = (slots.availableRemotely, fetchers.runners)
     for runner in available.count < asked.count ? AnySequence(available) : AnySequence(asked) {
       guard available.contains(runner), let own = slots[runner], own.opening(at: now) == nil else { continue }
-      for fetcher in fetchers.heads(of: runner) {
-        let ticket = waiting.takeFirst(upTo: limit, at: now) {
+      for fetcher in fetchers.heads(of: runner, barred: waiting.ready.bars.sites) {
+        let ticket = waiting.takeFirst(upTo: limit, for: Taker(site: fetcher.site, mayPass: mayPass), at: now) {
           own.mayLease($0.executor) && fetcher.abilities.meet($0)
         }
         if let ticket { return Start(ticket: ticket, runner: runner, fetcher: fetcher.number) }
@@ -225,7 +228,8 @@ package struct Backlog: Sendable {
     }
     for runner in slots.availableLocally where !slots.starved.contains(runner) {
       guard let own = slots[runner], own.opening(at: now) == nil,
-        let ticket = waiting.takeFirst(upTo: limit, at: now, where: { own.mayUse($0.executor) })
+        let ticket = waiting.takeFirst(
+          upTo: limit, for: Taker(mayPass: mayPass), at: now, where: { own.mayUse($0.executor) })
       else { continue }
       return Start(ticket: ticket, runner: runner)
     }
@@ -253,9 +257,7 @@ package struct Backlog: Sendable {
 
   /// Returns a job that could not start to its original position.
   mutating func putBack(_ ticket: Ticket) {
-    // The start does not count against rate limits either.
-    if let runner = started.holder(of: ticket.id) { slots[runner]?.recentStarts.refundStart() }
-    waiting.ready.refundStart(ticket)
+    refundStart(ticket)
     // The start has ended its delay, which a snapshot that is under way may still have.
     started.noteRescheduled(ticket.id)
     drop(ticket.id)
@@ -263,6 +265,12 @@ package struct Backlog: Sendable {
   }
 
   // MARK: Rates
+
+  /// Takes a held job's start off the rate limits.
+  mutating func refundStart(_ ticket: Ticket) {
+    if let runner = started.holder(of: ticket.id) { slots[runner]?.recentStarts.refundStart() }
+    waiting.ready.refundStart(ticket)
+  }
 
   /// Returns the rate limits that a start has counted against.
   func rates(of start: Start) -> [(RatedStart.Subject, StartRate)] {
@@ -328,8 +336,8 @@ package struct Backlog: Sendable {
 
   @discardableResult
   mutating func takePages(_ pages: [RunnerName: BacklogPage], at now: Timestamp) -> [Ticket] {
-    waiting.takePages(pages, besides: started, at: now) { [slots, fetchers] in
-      slots.hasDemand(for: $0, fetchers, at: $1)
+    waiting.takePages(pages, besides: started, at: now) { [slots, fetchers, bars = waiting.ready.bars] in
+      slots.hasDemand(for: $0, fetchers, bars, at: $1)
     }
   }
 

@@ -136,12 +136,29 @@ public actor JobQueue {
     if runners[ticket.runner] != nil { backlog.insertAgain(ticket) }
   }
 
+  /// Takes a held job's start off the rate limits.
+  package func refundStart(_ ticket: Backlog.Ticket) {
+    backlog.refundStart(ticket)
+    if let ids = ratedStarts.removeValue(forKey: ticket.id) { rates?.assumeIsolated { $0.refund(ids) } }
+  }
+
   /// Returns a job that could not start to its original position, unless its runner is being removed.
   package func putBack(_ ticket: Backlog.Ticket) {
     backlog.putBack(ticket)
     if let ids = ratedStarts.removeValue(forKey: ticket.id) { rates?.assumeIsolated { $0.refund(ids) } }
     if removing.contains(ticket.runner) { withdraw(ticket.id) }
   }
+
+  /// Replaces the bars.
+  package func setBars(_ bars: StartBars) {
+    guard bars != backlog.waiting.ready.bars else { return }
+    backlog.waiting.ready.bars = bars
+    backlog.waiting.ready.sortByBars()
+    pump()
+  }
+
+  /// Like `setBars`, but cheap, for a change that lifts no bar and concerns no single waiting job.
+  package func setBars(ofHeldJobs bars: StartBars) { backlog.waiting.ready.bars = bars }
 
   /// Ends a job's delay.
   /// - Parameter ticket: the job as the store has it now, without the delay.
@@ -297,7 +314,7 @@ public actor JobQueue {
 
   /// Waits for jobs that a remote worker can lease, unless it hangs up.
   /// - Returns: the jobs dequeued for it, or none on timeout; `nil` if the runner is gone or the queue is closed.
-  package func fetch(_ request: WorkRequest, until hangUp: HangUp?) async
+  package func fetch(_ request: WorkRequest, by peer: NodeName? = nil, until hangUp: HangUp?) async
     -> (tickets: [Backlog.Ticket], hasWaited: Bool)?
   {
     let deadline = ContinuousClock.now + .milliseconds(request.waitMilliseconds)
@@ -310,7 +327,7 @@ public actor JobQueue {
     backlog.add(
       Backlog.Fetcher(
         number: number, runner: request.runner, executors: request.executors, capacity: request.limit,
-        features: request.features))
+        features: request.features, site: peer.map { .peer($0) } ?? .worker(request.worker)))
     pump()
     var hasWaited = false
     while fetches[number]!.tickets.isEmpty, !isClosed, runners[request.runner] != nil, !Task.isCancelled {
@@ -331,10 +348,10 @@ public actor JobQueue {
   package func hasRoom(for runner: RunnerName) -> Bool { backlog.hasRoom(for: runner, at: .now) }
 
   /// Whether `fetch` would return a job now. If not, `QueueEvent.hasWork` follows when that may have changed.
-  package func hasJob(for runner: RunnerName, executors: Set<ExecutorName>) -> Bool {
+  package func hasJob(for runner: RunnerName, executors: Set<ExecutorName>, at peer: NodeName) -> Bool {
     let now = ContinuousClock.now
     defer { prepareLaterStarts(at: now) }
-    return backlog.hasJob(for: runner, executors: executors, at: now)
+    return backlog.hasJob(for: runner, executors: executors, site: .peer(peer), at: now)
   }
 
   /// Whether a remote worker waits for jobs of this runner.

@@ -44,14 +44,19 @@ struct QueueSlots: Sendable {
   }
 
   /// Whether a free local slot or a waiting remote worker could start a job with these needs.
-  func hasDemand(for needs: Backlog.Needs, _ fetchers: WaitingFetchers, at now: ContinuousClock.Instant) -> Bool {
+  func hasDemand(
+    for needs: Backlog.Needs, _ fetchers: WaitingFetchers, _ bars: StartBars, at now: ContinuousClock.Instant
+  ) -> Bool {
     availableLocally.contains {
-      !starved.contains($0) && all[$0]!.mayUse(needs.executor) && all[$0]!.opening(at: now) == nil
+      !starved.contains($0) && bars.allow(.owner, needs) && all[$0]!.mayUse(needs.executor)
+        && all[$0]!.opening(at: now) == nil
     }
       || fetchers.runners.contains { runner in
         availableRemotely.contains(runner) && all[runner]!.mayLease(needs.executor)
           && all[runner]!.opening(at: now) == nil
-          && fetchers.heads(of: runner).contains { $0.abilities.meet(needs) }
+          && fetchers.heads(of: runner, barred: bars.sites).contains {
+            $0.abilities.meet(needs) && bars.allow($0.site, needs)
+          }
       }
   }
 

@@ -13,6 +13,8 @@ struct ReadyJobs: Sendable {
   /// How many tickets have become stale since the lanes were last rebuilt.
   private var staleCount = 0
   private var limits: KeyedLimits
+  /// Call `sortByBars` after changing the bars of a job that is here.
+  var bars = StartBars()
   /// One in this many starts goes to the oldest job, whatever its priority; 0 disables aging.
   private let aging: Int
   /// How many starts in a row have overtaken the oldest job by priority.
@@ -71,13 +73,23 @@ struct ReadyJobs: Sendable {
 
   func position(of id: JobID) -> Int64? { waiting[id] }
 
+  private func withBars(_ ticket: Ticket) -> Ticket {
+    var ticket = ticket
+    ticket.avoided = Rare(bars.jobs[ticket.id])
+    return ticket
+  }
+
+  /// Moves the jobs to the lanes of their current bars.
+  mutating func sortByBars() { restore(takeAll().map { withBars($0) }) }
+
   mutating func insert(_ ticket: Ticket) {
+    let ticket = withBars(ticket)
     lanes[Lane(ticket), default: TicketLane()].insert(ticket)
     waiting[ticket.id] = ticket.position
   }
 
   mutating func merge(_ tickets: [Ticket]) {
-    let new = tickets.sorted { $0.position < $1.position }
+    let new = tickets.map { withBars($0) }.sorted { $0.position < $1.position }
     for (lane, tickets) in Dictionary(grouping: new, by: { Lane($0) }) {
       lanes[lane, default: TicketLane()].merge(tickets)
     }
@@ -193,10 +205,10 @@ struct ReadyJobs: Sendable {
 
   /// Dequeues the next job that has an allowed executor and a position up to `limit`.
   mutating func takeFirst(
-    upTo limit: Int64, in window: BacklogWindow, at now: ContinuousClock.Instant,
+    upTo limit: Int64, in window: BacklogWindow, for taker: Backlog.Taker = .init(), at now: ContinuousClock.Instant,
     where isAllowed: (Backlog.Needs) -> Bool
   ) -> Ticket? {
-    let (first, oldest) = heads(upTo: limit, in: window, at: now, where: isAllowed)
+    let (first, oldest) = heads(upTo: limit, in: window, for: taker, at: now, where: isAllowed)
     guard let first else { return nil }
     // The oldest job may be only in the store.
     let oldestPriority = oldest?.priority ?? window.oldestHorizon?.priority ?? first.priority
@@ -211,13 +223,13 @@ struct ReadyJobs: Sendable {
 
   /// Finds the first job by priority and the oldest one that may start, and notes whether the store has better ones.
   mutating func heads(
-    upTo limit: Int64, in window: BacklogWindow, at now: ContinuousClock.Instant,
+    upTo limit: Int64, in window: BacklogWindow, for taker: Backlog.Taker = .init(), at now: ContinuousClock.Instant,
     where isAllowed: (Backlog.Needs) -> Bool
   ) -> (first: Ticket?, oldest: Ticket?) {
     lastAttempt = now
     clearHeads(at: now, where: isAllowed)
     var (first, oldest): (Ticket?, Ticket?)
-    for (lane, tickets) in lanes where isAllowed(lane.needs) {
+    for (lane, tickets) in lanes where isAllowed(lane.needs) && (!taker.mayPass || bars.allow(taker.site, lane)) {
       guard let head = tickets.first, head.position <= limit else { continue }
       if window.coversAll(upTo: head.position), head.position < oldest?.position ?? .max { oldest = head }
       guard window.coversAll(ahead: lane.priority, head.position, upTo: limit) else { continue }
@@ -225,7 +237,11 @@ struct ReadyJobs: Sendable {
     }
     let hasMore = !window.coversAll(upTo: limit)
     (lacksFirst, lacksOldest) = (hasMore && first == nil, hasMore && oldest == nil && aging > 0)
-    return (first, oldest)
+    guard bars.sites.contains(taker.site) else { return (first, oldest) }
+    return (
+      first.flatMap { bars.allow(taker.site, Lane($0)) ? $0 : nil },
+      oldest.flatMap { bars.allow(taker.site, Lane($0)) ? $0 : nil }
+    )
   }
 
   /// Removes tickets that cannot start now from the head of each lane.

@@ -20,8 +20,16 @@ struct WaitingFetchers: Sendable {
   func contains(runner: RunnerName) -> Bool { lanes[runner] != nil }
 
   /// Returns the first fetcher of each of a runner's lanes, in arrival order.
-  func heads(of runner: RunnerName) -> [Fetcher] {
-    (lanes[runner] ?? [:]).values.map { $0[0] }.sorted().map { fetchers[$0]! }
+  /// - Parameter barred: the sites that may find no job although a fetcher behind them would, which is returned too.
+  func heads(of runner: RunnerName, barred: Set<WorkSite> = []) -> [Fetcher] {
+    var numbers: [UInt64] = []
+    for lane in (lanes[runner] ?? [:]).values {
+      for number in lane {
+        numbers.append(number)
+        if barred.isEmpty || !barred.contains(fetchers[number]!.site) { break }
+      }
+    }
+    return numbers.sorted().map { fetchers[$0]! }
   }
 
   /// Appends a fetcher, whose number must exceed all earlier ones.

@@ -117,17 +117,25 @@ struct WaitingJobs: Sendable {
   }
 
   /// Whether `takeFirst` would return a job.
-  mutating func hasFirst(upTo limit: Int64, at now: ContinuousClock.Instant, where isAllowed: (Backlog.Needs) -> Bool)
+  mutating func hasFirst(
+    upTo limit: Int64, for taker: Backlog.Taker, at now: ContinuousClock.Instant,
+    where isAllowed: (Backlog.Needs) -> Bool
+  )
     -> Bool
   {
-    ready.heads(upTo: limit, in: window, at: now, where: isAllowed).first != nil
+    ready.heads(upTo: limit, in: window, for: taker, at: now, where: isAllowed).first != nil
   }
 
   /// Dequeues the first job up to a position whose executor is allowed and whose limits have room.
-  mutating func takeFirst(upTo limit: Int64, at now: ContinuousClock.Instant, where isAllowed: (Backlog.Needs) -> Bool)
+  mutating func takeFirst(
+    upTo limit: Int64, for taker: Backlog.Taker, at now: ContinuousClock.Instant,
+    where isAllowed: (Backlog.Needs) -> Bool
+  )
     -> Ticket?
   {
-    guard let ticket = ready.takeFirst(upTo: limit, in: window, at: now, where: isAllowed) else { return nil }
+    guard let ticket = ready.takeFirst(upTo: limit, in: window, for: taker, at: now, where: isAllowed) else {
+      return nil
+    }
     noteRemoved(ticket.id)
     return ticket
   }

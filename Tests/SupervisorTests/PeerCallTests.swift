@@ -265,6 +265,8 @@ private func callClusterWork(_ node: NodeSupervisor, _ peer: PeerCallTests.Recor
   try await peer.returning([LeasedJob]()) { try await node.reportWork(lease, report, next: order) }
   let masked = try #require(MaskCounts(stdout: 1, stderr: 2, result: 3))
   try await peer.returning([LeasedJob]()) { try await node.reportMaskedWork(lease, report, masked, next: order) }
+  try await node.reportUnstarted(lease, report, .machine)
+  try await node.checkHealth()
   try await peer.returning(true) { try await node.stopWork(lease) }
   try await peer.returning(run) { try await node.currentRun() }
   try await peer.returning(usage) { try await node.slotUsage() }

@@ -23,6 +23,7 @@ extension RecordKind {
   package static let scheduleRuns = RecordKind(rawValue: 33)
   package static let alert = RecordKind(rawValue: 34)
   package static let login = RecordKind(rawValue: 35)
+  package static let health = RecordKind(rawValue: 40)
 
   /// How far a record travels beyond the members' disks.
   package enum Reach: Sendable {
@@ -39,6 +40,7 @@ extension RecordKind {
     .forgottenMember: (.members, nil),
     .isolatedMember: (.members, nil),
     .labels: (.members, .standard),
+    .health: (.members, RecordRule(droppedAt: { $0.version + 4 * 86_400_000 })),
     .departure: (.members, RecordRule(droppedAt: { $0.version + 30 * 86_400_000 })),
 
     .joinToken: (.store, nil),

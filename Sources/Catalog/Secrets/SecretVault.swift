@@ -55,7 +55,8 @@ package final class SecretVault: SecretSource {
       throw SecretUnavailable("runner \"\(runner)\" has no secret \"\(name)\"; add it with `secret set`")
     }
     guard let value = entry.secret.value(keys: keys) else {
-      throw SecretUnavailable("node \(node) lacks the key that decrypts the secret \"\(name)\"; add it to secrets.keys")
+      throw SecretUnavailable(
+        "node \(node) lacks the key that decrypts the secret \"\(name)\"; add it to secrets.keys", fault: .machine)
     }
     return value
   }

@@ -138,6 +138,12 @@ actor RemoteWorker {
   /// Calls `work.finish` or `work.release`.
   func deliver(_ report: AttemptReport, of lease: WorkLease) async throws(ClientError) {
     let params: JSONObject = ["lease": .string(lease.text)]
+    if let fault = report.startFault, case .aborted(let reason) = report.end {
+      logger.error("cannot start a job", metadata: ["job": "\(lease.job)", "reason": "\(report.summary ?? reason)"])
+      let failure: JSONObject = ["lease": .string(lease.text), "error": .string(reason)]
+      _ = try await call("work.finish", failure, adding: ["not_started": .string(fault.rawValue)])
+      return
+    }
     switch report.end {
     case .expired, .detached:
       // Report nothing: the lease expires, as it would for a lost worker.

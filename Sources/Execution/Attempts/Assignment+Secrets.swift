@@ -10,7 +10,7 @@ extension Assignment {
       secrets = try source.variables(of: job)
       return nil
     } catch {
-      return AttemptReport(.aborted(error.reason), summary: error.reason)
+      return .notStarted(error.reason, error.fault)
     }
   }
 

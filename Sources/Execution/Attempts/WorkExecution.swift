@@ -1,4 +1,5 @@
 import EventLoop
+import Glibc
 import JobFiles
 import JobModel
 
@@ -12,6 +13,7 @@ public actor WorkExecution {
   private let launcher: Launcher
   private let groups: ControlGroups?
   private let workspaces: Workspaces
+  package nonisolated let health: StartHealth
   /// The attempts of other owners.
   private var leased: [WorkLease: Attempt] = [:]
   private var deadlines = LeaseDeadlines()
@@ -32,6 +34,9 @@ public actor WorkExecution {
     self.launcher = launcher
     self.groups = groups
     self.workspaces = workspaces
+    health = StartHealth(
+      ExecutorTrial(
+        settings: settings, processes: processes, launcher: launcher, groups: groups, workspaces: workspaces))
   }
 
   package typealias FileProvider = @Sendable (JobID, WorkLease?) -> (any AttemptFiles)?
@@ -46,7 +51,7 @@ public actor WorkExecution {
   func run(_ attempt: Attempt, from source: any WorkSource) async {
     guard case .process(let executor)? = executors[attempt.executor] else {
       guard var assignment = await source.fetch() else { return }
-      let refusal = assignment.loadSecrets(from: settings.secrets)
+      let refusal = loadSecrets(of: &assignment, attempt)
       return await finish(attempt, refusal ?? reportWithoutProcess(attempt, assignment.job), to: source)
     }
     let workspace = Workspace(in: workspaces, for: executor, groups)
@@ -54,7 +59,7 @@ public actor WorkExecution {
       await Result.of { () async throws(UVError) in try await workspace.make() }
     }
     guard var assignment = await source.fetch() else { return await workspace.remove(try? await making.value.get()) }
-    if let refusal = assignment.loadSecrets(from: settings.secrets) {
+    if let refusal = loadSecrets(of: &assignment, attempt) {
       await finish(attempt, refusal, to: source)
       return await workspace.remove(try? await making.value.get())
     }
@@ -64,7 +69,7 @@ public actor WorkExecution {
     do throws(UVError) {
       group = try await making.value.get()
       let payloadFile = try await workspace.write(payload: assignment.job.payload)
-      var files: Result<WorkspaceFiles, FileError>?
+      var files: Result<WorkspaceFiles, InputFailure>?
       if assignment.job.features.contains(.files) {
         files = await stage(assignment.job, attempt, in: workspace, executor)
       }
@@ -74,33 +79,59 @@ public actor WorkExecution {
       } else if isFenced {
         report = AttemptReport(.released, obstacle: .fenced)
       } else if case .failure(let error)? = files {
-        report = AttemptReport(.aborted("cannot provide the inputs: \(error)"), summary: "cannot provide the inputs")
+        report = .notStarted(
+          "cannot provide the inputs: \(error.reason)", error.fault, summary: "cannot provide the inputs")
       } else {
         let process = try launch(attempt, assignment, by: executor, in: workspace, payloadFile, group)
         source.noteLaunch(after: begun.duration(to: .now))
         let staged = try? files?.get()
         for warning in staged?.warnings ?? [] { await process.warn(warning) }
         report = try await supervise(process, attempt, assignment, stdin: staged?.stdin, by: executor, for: source)
+        health.assumeIsolated { $0.noteStart(by: attempt.executor, at: begun) }
         if mayBeKilledByGuard(attempt, report.end, since: begun) { (report.end, report.summary) = (.expired, nil) }
         await staged?.collect(after: &report, mask: assignment.mask)
       }
     } catch {
-      report = Self.report(error, of: executor)
+      report = Self.report(error, of: executor, assignment.job)
+      if error.isShortage { await health.noteShortage(of: executor, error) }
+    }
+    if report.startFault != nil {
+      attempt.state = .exited(attempt.process)
+      // The job's own inputs may have filled the disk.
+      await workspace.remove(group)
+      if await health.confirmFault(of: executor, report.summary ?? "") { report.startFault = .machine }
+      return await finish(attempt, report, to: source)
     }
     async let removal: Void = { [group] in await workspace.remove(group) }()
     await finish(attempt, report, to: source)
     await removal
   }
 
+  private func loadSecrets(of assignment: inout Assignment, _ attempt: Attempt) -> AttemptReport? {
+    let refusal = assignment.loadSecrets(from: settings.secrets)
+    if refusal?.startFault != nil, let cause = refusal?.summary {
+      health.assumeIsolated { [job = assignment.job] in $0.noteUnreadableSecrets(of: job, on: attempt.runner, cause) }
+    }
+    return refusal
+  }
+
+  private struct InputFailure: Error {
+    let reason: String
+    let fault: StartFault?
+  }
+
   private func stage(_ job: Job, _ attempt: Attempt, in workspace: Workspace, _ executor: ProcessExecutor) async
-    -> Result<WorkspaceFiles, FileError>
+    -> Result<WorkspaceFiles, InputFailure>
   {
     let service = fileProvider(job.id, attempt.lease)
     do {
       return .success(
         try await WorkspaceFiles(for: job, attempt, in: workspace.path, by: executor, from: service, on: loop))
     } catch {
-      return .failure(FileError("\(error)"))
+      // These follow from the names of the job's files.
+      let isLocal = (error as? FileError)?.code.map { ![EEXIST, EISDIR, ENOTDIR, ELOOP, ENAMETOOLONG].contains($0) }
+      let mayWorkElsewhere = isLocal == true || service?.isTransient(error) == true
+      return .failure(InputFailure(reason: "\(error)", fault: mayWorkElsewhere ? .unknown : nil))
     }
   }
 
@@ -114,7 +145,7 @@ public actor WorkExecution {
     if case .cancelled(let reason) = attempt.state { return AttemptReport(.released, summary: reason) }
     guard executors[job.executor] != nil else {
       let reason = "this \(attempt.lease == nil ? "node" : "worker") has no executor \"\(job.executor)\""
-      return AttemptReport(.aborted(reason), summary: reason)
+      return .notStarted(reason, .machine)
     }
     guard job.features.isSubset(of: .secrets) else {
       let reason = "executor \"\(job.executor)\" takes no arguments or files"
@@ -178,14 +209,13 @@ public actor WorkExecution {
   }
 
   /// Describes a failed launch. A shortage or an expired lease is not the job's fault.
-  private static func report(_ error: UVError, of executor: ProcessExecutor) -> AttemptReport {
+  private static func report(_ error: UVError, of executor: ProcessExecutor, _ job: Job) -> AttemptReport {
     if error == LaunchReport.tooLate { return AttemptReport(.released, obstacle: .late("\(error)")) }
     if error.isShortage {
       let user = executor.runsAsOtherUser ? executor.account?.uid : nil
       return AttemptReport(.released, obstacle: .shortage(error, user: user))
     }
-    let reason = executor.describeLaunchFailure(error)
-    return AttemptReport(.aborted(reason), summary: reason)
+    return .notStarted(executor.describeLaunchFailure(error), executor.fault(for: error, of: job))
   }
 
   // MARK: Leases

@@ -42,6 +42,8 @@ package struct AttemptReport: Sendable {
   /// The part of `output` that is not stored in pieces yet.
   package var unstored: [OutputPiece] = []
   package var obstacle: Obstacle?
+  /// If set, `end` applies only once no other node or worker is left to try.
+  package var startFault: StartFault?
   /// Whether the output was too large to keep in memory, so that the pieces are its only copy.
   package var isStreamed = false
   package var usage: ResourceUsage?

@@ -7,8 +7,10 @@ package protocol SecretSource: Sendable {
 /// Why a job cannot get a secret. It never contains a value.
 package struct SecretUnavailable: Error {
   package let reason: String
+  /// `nil` if no node could supply it.
+  package let fault: StartFault?
 
-  package init(_ reason: String) { self.reason = reason }
+  package init(_ reason: String, fault: StartFault? = nil) { (self.reason, self.fault) = (reason, fault) }
 }
 
 extension SecretSource {

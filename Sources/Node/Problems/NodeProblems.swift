@@ -8,6 +8,7 @@ extension Node {
   func findProblems(_ store: NodeStore, _ registry: RunnerRegistry, _ records: NodeRecords) async -> [Problem] {
     var problems: [Problem] = []
 
+    problems += await registry.healthProblems
     problems += await expiringCertificates()
 
     problems += await failingWebhooks()

@@ -16,7 +16,7 @@ actor WorkOffers {
   private var isReviewDue = false
   private var isRetryDue = false
   /// What each node could execute when it last called.
-  private var nodes: [NodeName: ExecutingNode] = [:]
+  private(set) var nodes: [NodeName: ExecutingNode] = [:]
 
   private struct Wait {
     let node: ExecutingNode
@@ -98,7 +98,9 @@ actor WorkOffers {
           break
         }
         let executors = wait.node.executors(for: name)
-        guard runner.queue.assumeIsolated({ $0.hasJob(for: name, executors: executors) }) else { continue }
+        guard runner.queue.assumeIsolated({ $0.hasJob(for: name, executors: executors, at: wait.node.run.node) }) else {
+          continue
+        }
         offers[index, default: []].append(name)
         rest -= 1
       }

@@ -73,6 +73,9 @@ extension LocalJobs {
     if let rate = runner.settings.rate { limit += ", \(rate.starts) starts in \(rate.seconds) s" }
     let orMore = count == JobQueue.maximumCounted ? " or more" : ""
     let place = "\(count > 0 ? "behind \(count)\(orMore) of" : "next in") queue \(runner.queue.name)"
+    if let cause = await local.execution.detours.cause(for: record.job, of: runner) {
+      return "waiting for another node or worker, since \(cause); \(place)"
+    }
     guard await runner.lacksCapacity else { return "\(place), \(limit)" }
     let nodes = runner.workers == .cluster ? "no suitable node has a" : "node \(node) has no"
     return "waiting for capacity: \(nodes) free slot (jobs.slots); \(place)"

@@ -6,6 +6,7 @@ import Synchronization
 final class NodeExecution: Sendable {
   let work: WorkLoop
   let slots: NodeSlots
+  let detours: DetourKeeper
   let executors: Executors
   let processes: ProcessGuard
   let settings: JobSettings
@@ -27,6 +28,7 @@ final class NodeExecution: Sendable {
   ) {
     work = WorkLoop(engine, logger: logger)
     slots = NodeSlots(limit: settings.slots)
+    detours = DetourKeeper(node: settings.node, on: loop)
     self.executors = executors
     self.settings = settings
     self.processes = processes

@@ -4,8 +4,13 @@ struct WorkerContacts {
     var at: ContinuousClock.Instant
     var hasFetched = false
     var executors: Set<ExecutorName>?
+    var features = JobFeatures.all
     var openFetches = 0
     var hasHungUp = false
+
+    func isConnected(at now: ContinuousClock.Instant) -> Bool {
+      openFetches > 0 || !hasHungUp && now - at < WorkerContacts.connectedTime
+    }
   }
 
   private var contacts: [WorkerStatus.ID: Contact] = [:]
@@ -18,7 +23,7 @@ struct WorkerContacts {
 
   mutating func beginFetch(_ request: WorkRequest, at now: ContinuousClock.Instant) {
     update(WorkerStatus.ID(runner: request.runner, name: request.worker), at: now) {
-      ($0.hasFetched, $0.executors) = (true, request.executors)
+      ($0.hasFetched, $0.executors, $0.features) = (true, request.executors, request.features)
       $0.openFetches += 1
     }
   }
@@ -46,6 +51,15 @@ struct WorkerContacts {
     touch(&contacts[id, default: Contact(at: now)])
   }
 
+  /// Returns the connected or busy workers that support such a job.
+  func workers(for work: WorkKind, busy: Set<WorkerName>, at now: ContinuousClock.Instant) -> [WorkerName] {
+    let capable = contacts.filter { id, contact in
+      guard id.runner == work.runner, contact.isConnected(at: now) || busy.contains(id.name) else { return false }
+      return contact.features.isSuperset(of: work.features) && contact.executors?.contains(work.executor) != false
+    }
+    return capable.keys.map(\.name)
+  }
+
   /// - Parameter running: the jobs that each worker holds.
   mutating func statuses(running: [WorkerStatus.ID: [JobID]], on node: NodeName, at now: ContinuousClock.Instant)
     -> [WorkerStatus]
@@ -56,7 +70,7 @@ struct WorkerContacts {
       return WorkerStatus(
         id: id, node: node, hasFetched: contact.hasFetched, executors: contact.executors?.sorted(),
         running: running[id]?.sorted() ?? [],
-        isConnected: contact.openFetches > 0 || !contact.hasHungUp && silence < Self.connectedTime,
+        isConnected: contact.isConnected(at: now),
         silentMilliseconds: Int(silence / .milliseconds(1)))
     }
   }

@@ -48,6 +48,7 @@ final class ClusterView: Sendable {
   }
   /// Sets the members that report that no peer can call them.
   func setIsolated(_ members: Set<MemberName>) { state.withLock { $0.ownership.isolated = members } }
+  func setImpaired(_ members: [MemberName: NodeHealth]) { state.withLock { $0.ownership.impaired = members } }
   /// Sets the peers of the previous run, which count as absent while the node joins.
   func setExpected(_ members: [MemberName]) { state.withLock { $0.ownership.expected = members } }
 

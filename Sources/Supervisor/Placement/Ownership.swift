@@ -23,6 +23,8 @@ struct Ownership: Sendable {
   private static let unknownOwnerTimeout = Duration.seconds(10)
   /// Members that report that no peer can call them.
   var isolated: Set<MemberName> = []
+  /// The health of the members that report a fault or have no slots.
+  var impaired: [MemberName: NodeHealth] = [:]
   /// The peers of this node's previous run, until it has joined.
   var expected: [MemberName] = []
   /// The cache of `names`; `nil` after a claim has changed.
@@ -141,6 +143,19 @@ struct Ownership: Sendable {
     return others.count >= 2 && others.contains { !$0.profile.isDraining }
   }
 
+  func health(of node: MemberName) -> NodeHealth { impaired[node] ?? NodeHealth() }
+
+  /// Returns the nodes with the best health. A queue's configured node needs no slots, as that may be the intention.
+  private func healthiest(_ nodes: [MemberName], _ queue: QueueName) -> [MemberName] {
+    if impaired.isEmpty { return nodes }
+    let grades = nodes.map { node -> NodeHealth.Grade in
+      let grade = health(of: node).grade
+      return grade == .noSlots && preferences[queue]?.member == node ? .healthy : grade
+    }
+    let best = grades.min()
+    return zip(nodes, grades).filter { $0.1 == best }.map { $0.0 }
+  }
+
   // MARK: Placement constraints
 
   mutating func learn(_ labels: NodeLabels, of node: MemberName) { self.labels[node] = labels }
@@ -164,10 +179,12 @@ struct Ownership: Sendable {
     queueDemands[queue]?.values.reduce(into: NodeDemand()) { $0.add($1) }
   }
 
-  /// Returns the nodes that satisfy a queue's required label terms and, among those, the most of its preferred ones.
+  /// Returns the nodes that satisfy a queue's required label terms; among those the healthiest, and among those the
+  /// ones that satisfy the most of its preferred terms.
   private func fitting(_ nodes: [MemberName], _ queue: QueueName) -> [MemberName] {
-    guard let demand = demand(of: queue) else { return nodes }
-    let suitable = nodes.map { ($0, labels[$0] ?? NodeLabels()) }.filter { demand.isMet(by: $0.1) }
+    guard let demand = demand(of: queue) else { return healthiest(nodes, queue) }
+    let allowed = healthiest(nodes.filter { demand.isMet(by: labels[$0] ?? NodeLabels()) }, queue)
+    let suitable = allowed.map { ($0, labels[$0] ?? NodeLabels()) }
       .map { node, labels in (node, demand.preferred.count { $0.isMet(by: labels) }) }
     let bestScore = suitable.map(\.1).max()
     return suitable.filter { $0.1 == bestScore }.map(\.0)
@@ -193,7 +210,7 @@ struct Ownership: Sendable {
     let all = eligible.filter { $0 != node?.member && names?.contains($0) ?? true }
     // If no node meets the requirements, any node may own the queue: it accepts jobs there, but starts none.
     let suitable = fitting(all, queue)
-    let candidates = suitable.isEmpty ? all : suitable
+    let candidates = suitable.isEmpty ? healthiest(all, queue) : suitable
     if let preferred = preferences[queue], candidates.contains(preferred.member) { return preferred }
     return Rendezvous.winner(of: queue.rawValue, among: inOneZone(candidates, queue))?.nodeName
   }

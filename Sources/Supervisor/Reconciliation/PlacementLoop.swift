@@ -96,6 +96,7 @@ actor PlacementLoop: NodeActor {
     }
     view.setExpected([])
     guard await storeCheck.admit(to: cluster), await !cluster.isClosed else { return }
+    await hosting.health.check()
     await hosting.reclaim()
     guard services.lifecycle.phase == .joining else { return }
     await open(at: await cluster.member(node.member)?.profile.address.rawValue ?? "")
@@ -151,6 +152,7 @@ actor PlacementLoop: NodeActor {
       if let cluster = view.cluster {
         view.keep(await cluster.members)
         view.setIsolated(await cluster.isolatedMembers)
+        await hosting.health.read()
       }
       if services.lifecycle.isSuspended { continue }
       await carryOut(await ownership.failovers())

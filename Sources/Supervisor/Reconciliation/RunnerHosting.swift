@@ -9,6 +9,7 @@ import Logging
 actor RunnerHosting: NodeActor {
   nonisolated let services: NodeServices
   private let ownership: any RunnerOwnership
+  nonisolated let health: HealthGossip
   /// Runners whose registration is in progress, and the calls that wait for it.
   private var registering: Set<RunnerName> = []
   private let registrations: Waiters
@@ -18,6 +19,7 @@ actor RunnerHosting: NodeActor {
   init(_ services: NodeServices, _ ownership: any RunnerOwnership) {
     self.services = services
     self.ownership = ownership
+    health = HealthGossip(services)
     registrations = Waiters(on: services.loop)
   }
 
@@ -223,6 +225,7 @@ actor RunnerHosting: NodeActor {
     }
     await setNodeDrained(!undo)
     guard !undo else { return reconciliation.request() }
+    await health.survey()
     do throws(SupervisorError) { try await moveAll() } catch .nodeUnavailable(nil, let reason) {
       // The drain is rejected as a whole, so do not leave the node marked as draining.
       await setNodeDrained(false)
@@ -241,10 +244,22 @@ actor RunnerHosting: NodeActor {
     let mine = view.ownership.claims.filter { $0.value.owner == node.member }
     let queues = Dictionary(grouping: mine.keys) { mine[$0]!.queueName }
     try await withEach(Array(queues.keys)) { (queue) async throws(SupervisorError) in
-      guard let target = self.view.ownership.place(queue, besides: self.node) else {
-        throw .nodeUnavailable(nil, "there is no other node that could take the queue \(queue)")
-      }
-      try await self.move(queues[queue]!, of: queue, to: target)
+      try await self.moveAway(queues[queue]!, of: queue)
     }
+  }
+
+  /// Moves runners to the best peer whose store accepts them.
+  private func moveAway(_ runners: [RunnerName], of queue: QueueName) async throws(SupervisorError) {
+    var candidates = Set(view.ownership.peers)
+    var refusals: [String] = []
+    while let target = view.ownership.place(queue, among: candidates) {
+      do throws(SupervisorError) { return try await move(runners, of: queue, to: target) } catch {
+        guard case .store(.unavailable(let reason, _)) = error else { throw error }
+        candidates.remove(target)
+        refusals.append("node \(target) cannot take the queue \(queue): \(reason)")
+      }
+    }
+    guard refusals.isEmpty else { throw .store(.unavailable(refusals.joined(separator: "; "))) }
+    throw .nodeUnavailable(nil, "there is no other node that could take the queue \(queue)")
   }
 }

@@ -126,9 +126,19 @@ extension RunnerRegistry {
   }
 
   /// Fails a leased job that cannot start, without retries.
-  package func abort(_ lease: WorkLease, _ reason: String) async throws(SupervisorError) {
-    let report = AttemptReport(.aborted(reason), summary: reason)
-    _ = try await askHolder(of: lease) { try await $0.reportWork(lease, report, next: nil) }
+  /// - Parameter fault: if set, other workers try first.
+  package func abort(_ lease: WorkLease, _ reason: String, fault: StartFault? = nil) async throws(SupervisorError) {
+    _ = try await askHolder(of: lease) { [view] in try await $0.report(.notStarted(reason, fault), of: lease, in: view)
+    }
+  }
+
+  /// Leaves a job that a worker could not start to the others. Once all have failed, it is like `finish` with this error.
+  package func finish(_ lease: WorkLease, unstarted error: String, _ fault: StartFault) async throws(SupervisorError) {
+    let outcome = WorkOutcome(.error(error))
+    guard view.ownership.allPresentSupport(.attemptReports) else { return try await finish(lease, outcome) }
+    var report = AttemptReport(.finished(outcome), summary: String(decoding: error.utf8.prefix(500), as: UTF8.self))
+    report.startFault = fault
+    _ = try await askHolder(of: lease) { [view, report] in try await $0.report(report, of: lease, in: view) }
   }
 
   /// Returns a leased job to its position in the backlog without counting the attempt.

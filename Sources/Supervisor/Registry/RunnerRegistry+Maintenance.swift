@@ -128,6 +128,7 @@ extension RunnerRegistry {
   /// Spreads the queues evenly over the nodes. Running jobs finish where they are.
   package func rebalance(isDryRun: Bool) async throws(SupervisorError) -> [QueueMove] {
     try context.lifecycle.requireOpen()
+    await hosting.health.survey()
     let ownership = view.ownership
     let runners = Dictionary(ownership.claims.map { ($0.value.queueName, $0.key) }, uniquingKeysWith: min)
     let moves = ownership.spread.moves

@@ -21,6 +21,7 @@ public actor RunnerRegistry {
   nonisolated let ownership: any RunnerOwnership
   nonisolated let hosting: RunnerHosting
   nonisolated let placement: PlacementLoop
+  private nonisolated let healthRouting: HealthRouting
   nonisolated let faultReports: FaultReports
   nonisolated let maintenance: NodeMaintenance
   nonisolated let supervisor: NodeSupervisor
@@ -81,6 +82,7 @@ public actor RunnerRegistry {
     localJobs = jobs
     hosting = RunnerHosting(services, ownership)
     placement = PlacementLoop(services, ownership, hosting)
+    healthRouting = HealthRouting(services, hosting, offers, jobs)
     faultReports = FaultReports(services)
     maintenance = NodeMaintenance(services, hosting, transfers: transfers)
     supervisor = NodeSupervisor(
@@ -110,6 +112,8 @@ public actor RunnerRegistry {
     context.tasks.start { [events = context.dependencies.lookups.events] in await responder.answer(events) }
     await context.execution.work.execution.provideFiles { [weak files] in files?.attempt(of: $0, by: $1) }
     context.tasks.start { [localJobs] in await localJobs.files.sweepPeriodically() }
+    context.tasks.start { [healthRouting] in await healthRouting.run() }
+    context.tasks.start { [hosting] in await hosting.health.probePeriodically() }
     await placement.observeSettings()
     do { try await ownership.recover(isStandalone: !router.isClustered) } catch {
       await local.shutDown(within: .zero)

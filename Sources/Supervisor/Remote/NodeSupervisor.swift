@@ -323,6 +323,16 @@ public distributed actor NodeSupervisor {
     return try await reportWork(lease, report, next: next)
   }
 
+  /// Reports a job that the caller could not start. The report applies only if no other site is left to try.
+  distributed func reportUnstarted(_ lease: WorkLease, _ report: AttemptReport, _ fault: StartFault) async throws {
+    var report = report
+    report.startFault = fault
+    try await jobs.finish(lease, report)
+  }
+
+  /// Checks this node's health now, and returns once a change is published.
+  distributed func checkHealth() async { await hosting.health.check() }
+
   /// Stops a job that this node executes for the caller. Returns whether it has the job.
   distributed func stopWork(_ lease: WorkLease) async -> Bool { await clusterWork.stop(lease) }
 

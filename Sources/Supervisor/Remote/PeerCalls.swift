@@ -154,6 +154,10 @@ enum PeerCalls {
       try await $0.reportMaskedWork($1.value(), $1.value(), $1.value(), next: $1.value())
     },
     query("reportWork(_:_:next:)", "work.report") { try await $0.reportWork($1.value(), $1.value(), next: $1.value()) },
+    command("reportUnstarted(_:_:_:)", "work.unstarted") {
+      try await $0.reportUnstarted($1.value(), $1.value(), $1.value())
+    },
+    command("checkHealth()", "node.checkHealth") { node, _ in try await node.checkHealth() },
     query("stopWork(_:)", "work.stop") { try await $0.stopWork($1.value()) },
     command("putChunks(_:for:)", "files.put") { try await $0.putChunks($1.value(), for: $1.value()) },
     query("commitFiles(_:)", "files.commit") { try await $0.commitFiles($1.value()) },

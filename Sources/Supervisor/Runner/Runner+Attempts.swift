@@ -40,13 +40,15 @@ extension Runner {
   /// Finishes, retries or requeues a job. Its history names whoever stopped it.
   /// - Returns: whether the step is on disk.
   @discardableResult
-  func recordEnd(of id: JobID, _ report: AttemptReport) async -> Bool {
+  func recordEnd(of id: JobID, _ reported: AttemptReport) async -> Bool {
+    let report = reported.startFault == nil ? reported : diverting(id, reported)
     guard case .running(let record)? = running[id]?.phase,
       let verdict = report.verdict(
         for: record, settings, stop: running[id]?.stop, fraction: .random(in: 0..<1), at: store.time.now)
     else { return false }
     let (step, ending) = (verdict.step, EndDetails(verdict.cause, usage: report.usage))
     running[id]?.phase = .ending
+    execution.detours.assumeIsolated { $0.noteEnd(of: record, on: self, report, step) }
     if !step.isEnd, !report.unstored.isEmpty, !isSuperseded(id) {
       try? await store.keep(report.unstored, of: id, attempt: record.attempt)
     }
@@ -63,10 +65,21 @@ extension Runner {
     if step.isEnd {
       noteEnd(of: written, exitStatus: report.end.exitStatus, reason: written.status == .completed ? nil : reason)
     } else if returns, let ticket = Backlog.Ticket(written) {
+      if report.startFault != nil, report.end == .released { await queue.refundStart(ticket) }
       // Its dependencies were met before the first attempt, and may have been deleted since.
       running[id]?.phase = .requeued(ticket.withoutDependencies)
     }
     return true
+  }
+
+  /// Turns a failed start into a release, if another node or worker may be able to start the job.
+  private func diverting(_ id: JobID, _ report: AttemptReport) -> AttemptReport {
+    guard let fault = report.startFault, case .running(let record)? = running[id]?.phase,
+      execution.detours.assumeIsolated({ $0.divert(record, of: self, fault, cause: report.summary ?? "") })
+    else { return report }
+    var release = report
+    release.end = .released
+    return release
   }
 
   private func releaseSlots(of id: JobID) {

@@ -69,12 +69,16 @@ extension Runner {
     beginWrite()
     defer { endWrite() }
     let generation = await queue.generation
-    let job = try await mappingFencedError(await store.record(id).job)
+    let last = try await mappingFencedError(await store.record(id))
+    let job = last.job
     let record = try await uniqueKeys.unlessDuplicate(job, isRetry: true) { () async throws(SupervisorError) in
       try await mappingFencedError(await store.transition(id, .retry(at: .now, generation: generation)))
     }
     await dependencies.noteChanged(id)
     guard removalReason == nil else { return await failIfRemoved(id) }
+    if workers == .cluster, last.status != .completed, last.startedAt != nil {
+      await execution.detours.noteRetry(of: last, on: self, in: .zero)
+    }
     if let ticket = Backlog.Ticket(record) { await queue.enqueueAgain(ticket) }
   }
 
@@ -159,6 +163,7 @@ extension Runner {
       let record = try await mappingStoreErrors(await abilities.transition(id, step, ending: ending))
       ends.logEnd(of: record, reason: reason)
       await queue.withdrawBlocked(record)
+      await execution.detours.forget(id, in: queue)
       await dependencies.noteEnded(record)
     } catch .store(.wrongState(_, let status)) where wasHeld && status.isFinal {
       // It has ended during this call, but that may not be on disk yet.
@@ -169,6 +174,7 @@ extension Runner {
   /// Deletes a job that is not running from the store and the backlog.
   public func delete(_ id: JobID) async throws(SupervisorError) {
     try await mappingStoreErrors(await store.delete(id))
+    await execution.detours.forget(id, in: queue)
     await queue.withdraw(id)
   }
 

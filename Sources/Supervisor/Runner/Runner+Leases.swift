@@ -19,7 +19,9 @@ extension Runner {
   {
     var wanted = request
     if holder != nil { wanted.features = .all }
-    guard let (tickets, hasWaited) = await queue.fetch(wanted, until: hangUp) else { throw .runnerNotFound(name) }
+    guard let (tickets, hasWaited) = await queue.fetch(wanted, by: holder?.node, until: hangUp) else {
+      throw .runnerNotFound(name)
+    }
     let granted =
       tickets.count == 1
       ? [await grant(tickets[0], to: request.worker, holder)]

@@ -56,10 +56,19 @@ extension SupervisorAPI {
           .working, params, call,
           fields: [
             "secret", "lease", "success", "error", "exit_status", "cause", "next", "cpu_seconds", "peak_memory_bytes",
-            "masked",
+            "masked", "not_started",
           ])
         let lease = try Self.lease(try params.required("lease", "a lease"), params.field("lease"), grant)
         let (outcome, usage) = (try params.workOutcome(), try params.resourceUsage())
+        if let fault: StartFault = try params.choice("not_started") {
+          guard case .error(let text) = outcome.result, params.optional("next") == nil else {
+            throw params.invalid("not_started", expected: "to come with error, and without next")
+          }
+          try await mapErrors { () async throws(SupervisorError) in
+            try await registry.finish(lease, unstarted: text, fault)
+          }
+          return JSON.null.write(into: &bytes)
+        }
         if params.optional("next") != nil {
           let next = try params.params("next")
           try next.refuseOthers(than: ["runner", "worker", "executors", "features", "max"])
@@ -98,7 +107,7 @@ extension SupervisorAPI {
     for (index, job) in jobs.enumerated() {
       let item: JSON
       do throws(SecretUnavailable) { item = try encode(job) } catch {
-        try? await registry.abort(job.lease, error.reason)
+        try? await registry.abort(job.lease, error.reason, fault: error.fault)
         continue
       }
       let previousEnd = bytes.count

@@ -1,7 +1,7 @@
 """What happens to the cluster. An event may return a function that waits for its end once no job is running."""
 
 from harness import Cluster, members, settled
-from live_nodes import KEY, PATIENCE, wait_for
+from live_nodes import KEY, PATIENCE, job, wait_for
 from volumes import disk, low_disks
 
 
@@ -14,6 +14,12 @@ def move(scene):
     for node in scene.cluster.nodes[1:]:
         for runner in scene.runners:
             scene.cluster.move(runner, node)
+
+
+def sick_node(scene):
+    (scene.owner.data / "work").rename(scene.owner.data / "misplaced")
+    scene.cluster.runner("sick", scene.owner)
+    assert scene.call("job.run", job=job("sick", "sick", "echo $HERO_NODE"))["success"] != "n1\n"
 
 
 def empty_owner(scene, *arguments):
@@ -88,6 +94,7 @@ def restore(scene):
 EVENTS = {
     "Kill": kill,
     "Move": move,
+    "Sick node": sick_node,
     "Drain": drain,
     "Decommission": decommission,
     "Rolling restart": rolling_restart,
