@@ -15,10 +15,12 @@ from ..command import Command
 from ..figures import Figures
 
 from . import capacity, detection, dns, failover, forwarding, idle, many_runners, members, shell, submission, watching
+from . import sick
 from .hosts import Hosts
 
 PARTS = {
     "capacity": capacity.measure,
+    "sick": sick.measure,
     "shell": shell.measure,
     "submission": submission.measure,
     "forwarding": forwarding.measure,
