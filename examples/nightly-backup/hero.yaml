@@ -3,6 +3,8 @@ name: nightly-backup
 runners:
   - name: backups
     queue: backups
+    # The machine to back up. Without this, another node takes over and archives its own files.
+    require: [node=n1]
 
 schedules:
   - name: nightly-backup

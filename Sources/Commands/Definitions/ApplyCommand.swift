@@ -37,6 +37,13 @@ struct ApplyCommand: AsyncParsableCommand {
     }
     let count = counted(changes.count, "change")
     StandardStreams.out(changes.isEmpty ? "no changes\n" : dryRun ? "would apply \(count)\n" : "applied \(count)\n")
+    if !dryRun { await SchedulePlacement.report(runners: changes.compactMap(Self.newRunner), client) }
+  }
+
+  /// Returns the runner of a schedule that is new, or has got another.
+  private static func newRunner(in change: JSON) -> String? {
+    let runner = change["after"]?["job"]?["runner"]?.stringValue
+    return runner == change["before"]?["job"]?["runner"]?.stringValue ? nil : runner
   }
 
   private func send(_ definitions: AppliedFiles) async throws(CommandFailure) -> JSON {

@@ -37,7 +37,11 @@ struct CrontabConversion {
       "name: \(Self.scalar(name))", "runners:", "  - name: \(Self.scalar(name))", "    concurrency: 1000",
       "    default_timeout_seconds: 0", "    on_node_loss: fail",
     ]
-    if let node { output.append("    require: [\(Self.scalar("node=\(node)"))]") }
+    if let node {
+      output.append("    require: [\(Self.scalar("node=\(node)"))]")
+    } else {
+      output.append("    # In a cluster, the jobs may run on any node. To pin them, import with --node.")
+    }
     output.append("schedules:")
     guard executor == nil else { return }
     warn(

@@ -59,6 +59,7 @@ struct ScheduleCreate: AsyncParsableCommand {
     try flags.apply(to: &job, payload: payload)
     let schedule = try await options.send("schedule.create", name: name, job: job, client)
     if !client.json { StandardStreams.error("job timeout: \(await timeout(of: schedule))\n") }
+    await SchedulePlacement.report(runners: [runner], client)
   }
 
   private func timeout(of schedule: JSON) async -> String {
@@ -104,6 +105,7 @@ struct ScheduleUpdate: AsyncParsableCommand {
     try flags.apply(to: &job, payload: payload)
     if let runner { job["runner"] = .string(runner) }
     try await options.send("schedule.update", name: name, job: job, client)
+    if let runner { await SchedulePlacement.report(runners: [runner], client) }
   }
 }
 
