@@ -32,9 +32,14 @@ extension ClusterNode {
     public var protocols = SWIM.supportedProtocols
     /// The path of the peer snapshot (`PeerSnapshot`).
     public var snapshotPath: String
+    /// Lists the peers in a shared store; see `DirectorySearch`.
+    package var directory: (@Sendable () async -> [String: Int64]?)?
     var links = LinkLimits()
     /// How long a node may have no peer link before it releases the runners that peers could take over.
     public var isolationLimit = Duration.seconds(120)
+
+    /// Whether the node has seeds or former peers. Blocking.
+    package var knowsPeers: Bool { !seeds.isEmpty || !PeerSnapshot(reading: snapshotPath).peers.isEmpty }
 
     /// Creates a configuration with LAN timing and no seeds.
     public init(name: MemberName, cluster: String, listen: SocketAddress, keys: [[UInt8]], snapshotPath: String) {

@@ -22,6 +22,18 @@ extension ClusterTLSFiles {
   }
 }
 
+extension ClusterConfiguration {
+  /// Advertises the address from which a member was reached, unless the operator has chosen one. If it is the default
+  /// anyway, nothing is fixed, so that the node follows a change of its address.
+  package mutating func useSource(_ source: SocketAddress) {
+    guard advertise == nil, let listener = try? listen.socketAddress, listener.isUnspecified, listen.port != 0,
+      !source.isLoopback, !source.isLinkLocal, source.host != listener.advertised.host,
+      listen.host.contains(":") || !source.host.contains(":")
+    else { return }
+    advertise = HostPort(host: source.host, port: listen.port)
+  }
+}
+
 extension NodeConfiguration {
   /// The host at which other machines reach the API. For a wildcard listener it is the host that peers use.
   package var apiHost: String {

@@ -21,7 +21,7 @@ struct ClusterCommand: ParsableCommand {
         hero-supervisor cluster certs init --out authority
       """,
     subcommands: [
-      ClusterInit.self, ClusterJoin.self, ClusterToken.self,
+      ClusterInit.self, ClusterJoin.self, ClusterToken.self, ClusterRecoveryFile.self,
       ClusterMembers.self, ClusterStatusCommand.self, ClusterTop.self, ClusterDrain.self, ClusterDecommission.self,
       ClusterForget.self, ClusterRebalance.self,
       ClusterKeygen.self, ClusterCerts.self,

@@ -18,10 +18,14 @@ struct ClusterInit: AsyncParsableCommand {
       Move recovery.json from the data directory to a safe place. With it and a
       backup, --recover rebuilds a cluster that has lost every disk.
 
+      --adopt converts a stopped single node instead. It keeps its store, keys,
+      schedules, secrets and settings.
+
       EXAMPLES
         hero-supervisor cluster init
         hero-supervisor cluster init --postgres file:postgres.url
         hero-supervisor cluster init --recover recovery.json
+        hero-supervisor cluster init --adopt
       """)
 
   @OptionGroup var options: SetupOptions
@@ -29,22 +33,38 @@ struct ClusterInit: AsyncParsableCommand {
     help: ArgumentHelp("Use the credentials in this recovery file instead of new ones.", valueName: "file"),
     completion: .file())
   var recover: String?
+  @Flag(help: "Keep the single node that has run in the data directory.") var adopt = false
+  @Option(
+    help: ArgumentHelp("With --adopt, the node's configuration file. (default: as for `node`)", valueName: "file"),
+    completion: .file())
+  var config: String?
+
+  func validate() throws {
+    if config != nil, !adopt { throw ValidationError("--config needs --adopt") }
+    if adopt, recover != nil { throw ValidationError("--adopt keeps the node's keys; omit --recover") }
+    if adopt, options.postgres != nil {
+      throw ValidationError("--adopt keeps the node's store; omit --postgres, and move it with `store export`")
+    }
+  }
 
   func run() async throws {
-    var plan = try options.plan()
-    plan.confines = options.confines(byDefault: plan.isService)
+    let adopted = try adopt ? AdoptedNode(options, file: config) : nil
+    var plan = try options.plan(adopting: adopted)
+    plan.confines = adopted?.node.jobs.confines == true || options.confines(byDefault: plan.isService && !adopt)
     guard plan.apiAddress.port != 0 else {
       throw CommandFailure.usage("--api: port 0 cannot be used, because the join token names the port")
     }
     var credentials = try recover.map(Self.read) ?? ClusterCredentials(generatingFor: plan.node.cluster.options.cluster)
     if let url = plan.postgresURL { credentials.parts[.postgresURL] = url }
+    adopted?.keepKeys(in: &credentials)
     let token = JoinToken(addresses: ["\(plan.apiAddress)"], fingerprint: credentials.authority.fingerprint)
     let issued = IssuedToken(token, seconds: JoinToken.defaultSeconds)
-    try await NewDataDirectory.fill(plan.node.dataDirectory) { directory in
-      try directory.write([issued.record(by: plan.node.nodeName)])
+    try await NewDataDirectory.fill(plan.node.dataDirectory, adopts: adopt) { directory in
       try directory.write(Array(credentials.reveal().pretty().utf8), as: NodePlan.recoveryFile)
       try plan.install(credentials, seeds: [], in: directory)
+      try directory.write((adopted?.records ?? []) + [issued.record(by: plan.node.nodeName)])
     }
+    for warning in adopted?.warnings ?? [] { StandardStreams.error("warning: \(warning)\n") }
     report(plan, token, issued, usesSQLite: credentials.parts[.postgresURL] == nil)
   }
 

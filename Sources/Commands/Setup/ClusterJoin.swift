@@ -35,13 +35,15 @@ struct ClusterJoin: AsyncParsableCommand {
   func run() async throws {
     var plan = try options.plan()
     let request = try JoinRequest(readToken(), endpoints: endpoint, for: plan)
-    let (usesPostgres, members) = try await request.check()
+    let (usesPostgres, members, source) = try await request.check()
+    if let source { plan.node.cluster.useSource(source) }
+    let address = plan.node.cluster.advertise ?? plan.node.cluster.listen
     plan.confines = options.confines(byDefault: members.contains(where: \.confinesJobs))
     guard usesPostgres || plan.postgresURL == nil else {
       throw CommandFailure.usage("--postgres: this cluster uses SQLite")
     }
     try await NewDataDirectory.fill(plan.node.dataDirectory) { directory in
-      var (credentials, seeds) = try await request.send()
+      var (credentials, seeds) = try await request.send(advertising: address)
       if let url = plan.postgresURL { credentials.parts[.postgresURL] = url }
       try plan.install(credentials, seeds: seeds, in: directory)
     }

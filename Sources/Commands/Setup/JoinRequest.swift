@@ -36,12 +36,14 @@ struct JoinRequest {
   }
 
   /// Checks the token, the name and the way to the cluster port, without changing anything.
-  func check() async throws(CommandFailure) -> (usesPostgres: Bool, members: [NodeIsolation]) {
-    let answer = try await call(isDryRun: true)
+  /// - Returns: as `source`, the address of this machine from which a member was reached.
+  func check() async throws(CommandFailure) -> (usesPostgres: Bool, members: [NodeIsolation], source: SocketAddress?) {
+    let answer = try await call(isDryRun: true, address: nil)
     var reasons: [String] = []
     for seed in Self.seeds(in: answer) {
-      guard let reason = await connectionProblem(at: seed) else {
-        return (answer["store"] == "postgres", [NodeIsolation](json: answer["isolation"]))
+      let (source, problem) = await connect(to: seed)
+      guard let reason = problem else {
+        return (answer["store"] == "postgres", [NodeIsolation](json: answer["isolation"]), source)
       }
       reasons.append("\(seed): \(reason)")
     }
@@ -50,9 +52,14 @@ struct JoinRequest {
       hints: ["open that port for TCP and UDP, or correct cluster.advertise on the member"], status: .unreachable)
   }
 
-  /// Reserves the name and fetches the credentials.
-  func send() async throws(CommandFailure) -> (ClusterCredentials, seeds: [String]) {
-    let answer = try await call(isDryRun: false)
+  /// Reserves the name and the address, and fetches the credentials.
+  func send(advertising host: HostPort) async throws(CommandFailure) -> (ClusterCredentials, seeds: [String]) {
+    let lookup = Task(executorPreference: loop) { [loop] () -> String? in
+      guard host.port != 0 else { return nil }
+      return try? await SocketAddress.resolve(host: host.host, port: host.port, on: loop).first?.advertised.description
+    }
+    let address = await lookup.value
+    let answer = try await call(isDryRun: false, address: address)
     do throws(ClusterCredentials.Invalid) {
       return (try ClusterCredentials(answer["cluster"] ?? .null), Self.seeds(in: answer))
     } catch {
@@ -62,12 +69,17 @@ struct JoinRequest {
 
   private static func seeds(in answer: JSON) -> [String] { answer["seeds"]?.elements.map(\.cell) ?? [] }
 
-  private func call(isDryRun: Bool) async throws(CommandFailure) -> JSON {
+  private func call(isDryRun: Bool, address: String?) async throws(CommandFailure) -> JSON {
     var params = params
     if isDryRun { params["dry_run"] = true }
+    if let address { params["address"] = .string(address) }
     var pauses = Self.retryPauses
     while true {
       do throws(ClientError) { return try await client.call(Self.method, .object(params)) } catch {
+        // Version 0.2.0 rejects `address`.
+        if case .rpc(ErrorCode.invalidParams, _, _) = error, address != nil {
+          return try await call(isDryRun: isDryRun, address: nil)
+        }
         guard case .rpc(ErrorCode.unavailable, _, _) = error, let pause = pauses.popLast() else {
           throw Self.failure(error)
         }
@@ -76,13 +88,14 @@ struct JoinRequest {
     }
   }
 
-  private func connectionProblem(at seed: String) async -> String? {
-    let attempt = Task(executorPreference: loop) { [loop] () -> String? in
+  private func connect(to seed: String) async -> (source: SocketAddress?, problem: String?) {
+    let attempt = Task(executorPreference: loop) { [loop] () -> (source: SocketAddress?, problem: String?) in
       do throws(UVError) {
-        try await TCPStream.connect(to: SocketAddress(parsing: seed), on: loop).close()
-        return nil
+        let stream = try await TCPStream.connect(to: SocketAddress(parsing: seed), on: loop)
+        defer { stream.close() }
+        return (stream.localAddress, nil)
       } catch {
-        return Task.isCancelled ? "timed out" : error.message
+        return (nil, Task.isCancelled ? "timed out" : error.message)
       }
     }
     let deadline = Task {
@@ -107,6 +120,10 @@ struct JoinRequest {
     case .notSecured: return CommandFailure(message: "\(error)", status: .unreachable)
     case .rpc(ErrorCode.unauthorized, let message, let data):
       return CommandFailure(message: data?["reason"]?.stringValue ?? message, hints: [newToken], status: .refused)
+    case .rpc(ErrorCode.conflict, let message, let data) where data?["address"]?.stringValue != nil:
+      return CommandFailure(
+        message: message, hints: ["pass --advertise with an address and port that only this node has"], status: .refused
+      )
     case .rpc(ErrorCode.conflict, let message, let data):
       let isGone = data?["state"] == "failed" || data?["state"] == "left"
       let forget = isGone ? ", or remove that member with `hero-supervisor cluster forget`" : ""

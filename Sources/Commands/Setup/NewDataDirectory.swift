@@ -5,27 +5,40 @@ import Glibc
 import Gossip
 import Terminal
 
-/// A data directory that is being set up. If that fails, everything created for it is removed.
+/// A data directory that is being set up. If that fails, every change is undone.
 final class NewDataDirectory {
   private let path: String
   /// The files and directories to remove on failure, oldest first.
   private var created: [String] = []
+  /// The files of an adopted node that have been replaced, and are kept with `formerSuffix`.
+  private var replaced: [String] = []
+
+  private static let formerSuffix = ".before-cluster"
+  private static let adoptable: [String] =
+    DataDirectory.stateFiles + [ClusterCredentials.Part.secretKeys, .clusterKeys, .postgresURL].map(\.rawValue)
 
   private init(_ path: String) { self.path = path }
 
   /// Throws if the directory holds a node's state, or any file that a setup writes.
-  static func requireUnused(_ path: String) throws(CommandFailure) {
+  /// - Parameter adopts: allows the files of a single node.
+  static func requireUnused(_ path: String, adopts: Bool) throws(CommandFailure) {
     let names =
       DataDirectory.stateFiles + ClusterCredentials.Part.allCases.map(\.rawValue)
       + [NodePlan.certificateFile, NodePlan.keyFile, NodePlan.recoveryFile]
-    guard let found = names.first(where: { DataDirectory.exists("\(path)/\($0)") }) else { return }
+    let present = names.filter { DataDirectory.exists("\(path)/\($0)") }
+    let obstacles = present.filter { !adoptable.contains($0) }
+    if adopts, !obstacles.isEmpty {
+      throw .usage("--adopt would overwrite \(obstacles.joined(separator: ", ")) in \(path); move them away")
+    }
+    guard !adopts, let found = present.first else { return }
+    let adoption = obstacles.isEmpty ? ["to make that node the first of a cluster, use `cluster init --adopt`"] : []
     throw .usage(
       "\(path) already holds a node's state (\(found)); nothing was changed",
-      hints: ["choose another --data-dir, or stop that node and move its files away"])
+      hints: adoption + ["choose another --data-dir, or stop that node and move its files away"])
   }
 
   /// Creates and locks the directory, and lets `body` fill it. Root becomes the owner of an existing one, for good.
-  static func fill(_ path: String, _ body: (NewDataDirectory) async throws -> Void) async throws {
+  static func fill(_ path: String, adopts: Bool = false, _ body: (NewDataDirectory) async throws -> Void) async throws {
     try becomeOwner(of: path)
     let directory = NewDataDirectory(path)
     var lock: Int32 = -1
@@ -40,16 +53,17 @@ final class NewDataDirectory {
         directory.created = []
         throw CommandFailure.usage("another command is setting up \(path)")
       }
-      try requireUnused(path)
+      try requireUnused(path, adopts: adopts)
       try await body(directory)
     } catch {
       for path in directory.created.reversed() { remove(path) }
+      for path in directory.replaced { rename(path + formerSuffix, path) }
       throw error
     }
   }
 
   /// Dropping root, unlike chown(2) afterwards, cannot be misled by links that the owner has planted.
-  private static func becomeOwner(of path: String) throws(CommandFailure) {
+  static func becomeOwner(of path: String) throws(CommandFailure) {
     var status = stat()
     guard geteuid() == 0, stat(path, &status) == 0, status.st_uid != 0 else { return }
     let group = getpwuid(status.st_uid)?.pointee.pw_gid ?? status.st_gid
@@ -70,12 +84,21 @@ final class NewDataDirectory {
     }
   }
 
-  /// Writes a new file with mode 0600.
+  /// Writes a file with mode 0600.
   func write(_ bytes: [UInt8], as name: String) throws(CommandFailure) {
+    let file = "\(path)/\(name)"
+    if DataDirectory.exists(file) {
+      if (try? FileBytes.read(file).bytes) == bytes { return }
+      guard link(file, file + Self.formerSuffix) == 0 else {
+        throw .failed("cannot create \(file)\(Self.formerSuffix): \(errorText(errno))")
+      }
+      replaced.append(file)
+      return try add(name) { (path) throws(UVError) in try DurableFile.write(bytes, to: path) }
+    }
     try add(name) { (path) throws(UVError) in try DurableFile.write(bytes, to: path, replaces: false) }
   }
 
-  /// Writes the replicated records with which the node starts.
+  /// Writes the replicated records with which the node starts. It must come last, since it keeps no former file.
   func write(_ records: [Record]) throws(CommandFailure) {
     try add("records") { (path) throws(UVError) in try RecordFile(path: path).write(records) }
   }

@@ -12,7 +12,9 @@ struct NodePlan {
   static let recoveryFile = "recovery.json"
 
   /// The name, directory, addresses and store that the flags select.
-  let node: NodeConfiguration
+  var node: NodeConfiguration
+  /// The configuration of an adopted node.
+  let keptSettings: JSONObject?
   var confines = false
 
   /// Whether the data directory is that of the packaged service.
@@ -57,7 +59,8 @@ struct NodePlan {
     try directory.write(issued.chain, as: Self.certificateFile)
     try directory.write(Array(settings(credentials, seeds: seeds).pretty().utf8), as: DataDirectory.configurationFile)
     let loader = ConfigurationLoader(
-      file: DataDirectory.configuration(in: node.dataDirectory), environment: [:], dataDirectory: node.dataDirectory)
+      file: DataDirectory.configuration(in: node.dataDirectory), environment: processEnvironment(),
+      appliesEnvironment: false, dataDirectory: node.dataDirectory)
     do throws(ConfigurationError) { _ = try loader.load() } catch { throw CommandFailure(error) }
   }
 
@@ -85,7 +88,14 @@ struct NodePlan {
     if credentials.parts[.secretKeys] != nil { settings["secrets"] = ["keys": [secret(.secretKeys)]] }
     if credentials.parts[.postgresURL] != nil { settings["store"] = ["postgres": ["url": secret(.postgresURL)]] }
     if confines { settings["jobs"] = ["confine": true] }
+    if let keptSettings { return Self.merged(.object(settings), over: .object(keptSettings)) }
     settings["runners"] = [["name": "default", "workers": "cluster"]]
     return .object(settings)
+  }
+
+  private static func merged(_ new: JSON, over old: JSON?) -> JSON {
+    guard let changes = new.objectValue, var object = old?.objectValue else { return new }
+    for (key, value) in changes.members { object[key] = merged(value, over: object[key]) }
+    return .object(object)
   }
 }

@@ -45,12 +45,13 @@ struct SetupOptions: ParsableArguments {
 
   @Flag(help: "Print JSON.") var json = false
 
-  /// Validates the flags by the rules of `node`, and checks that the data directory is unused.
-  func plan() throws(CommandFailure) -> NodePlan {
+  /// Validates the flags by the rules of `node`, and checks that the data directory is unused or adopted.
+  func plan(adopting adopted: AdoptedNode? = nil) throws(CommandFailure) -> NodePlan {
     let all = processEnvironment()
     var environment = all.filter { key, value in
       !value.isEmpty && (Self.variables.contains(key) || postgres == "env:\(key)")
     }
+    environment.merge(adopted?.defaults ?? [:]) { given, _ in given }
     environment["HERO_API_LISTEN"] = environment["HERO_API_LISTEN"] ?? Self.defaultAPI
     // The loader accepts reachable addresses only together with keys. These two are discarded.
     for variable in ["HERO_CLUSTER_KEYS", "HERO_AUTH_ADMIN_SECRETS"] {
@@ -77,13 +78,13 @@ struct SetupOptions: ParsableArguments {
     if let advertise = node.cluster.advertise, (try? advertise.socketAddress.isUnspecified) == true {
       throw .usage("--advertise: peers cannot connect to \(advertise); pass an address of this machine")
     }
-    try NewDataDirectory.requireUnused(node.dataDirectory)
+    try NewDataDirectory.requireUnused(node.dataDirectory, adopts: adopted != nil)
     for warning in loaded.warnings { StandardStreams.error("warning: \(warning)\n") }
     if all["HERO_CONFIG"]?.isEmpty == false {
       StandardStreams.error(
         "warning: unset HERO_CONFIG, or the node reads that file instead of its new configuration\n")
     }
-    return NodePlan(node: node)
+    return NodePlan(node: node, keptSettings: adopted?.settings)
   }
 
   /// Decides whether the new node confines its jobs, and warns if it should but cannot.

@@ -1,4 +1,5 @@
 import Cluster
+import EventLoop
 import Gossip
 import JSONRPC
 import Supervisor
@@ -52,11 +53,15 @@ extension SupervisorAPI {
       "cluster.join": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         try await requireMembership()
         try await requireToken(try params.optionalString("token_secret") ?? "", call)
-        try params.refuseOthers(than: ["token_secret", "node", "claim", "dry_run"])
+        try params.refuseOthers(than: ["token_secret", "node", "claim", "address", "dry_run"])
         let node: NodeName = try params.name("node")
         let claim = SHA256.digest(try params.string("claim").utf8)
         let isDryRun = try params.bool("dry_run", default: false)
         let credentials = try await invitation().credentials
+        if let address = try params.optionalString("address") {
+          try await reserve(node, for: claim, isDryRun: true)
+          try await reserve(address: address, for: claim, isDryRun: isDryRun)
+        }
         try await reserve(node, for: claim, isDryRun: isDryRun)
         let seeds = JSON.array(await contacts().map { .string($0.address) })
         var answer: JSONObject = ["seeds": seeds, "store": joinSource?.usesPostgres == true ? "postgres" : "sqlite"]
@@ -111,6 +116,26 @@ extension SupervisorAPI {
     call.add(wrongKey: state.rawValue)
     throw .unauthorized(
       state == .revoked ? "the join token was revoked" : "the join token expired at \(token.expiresAt)")
+  }
+
+  /// A new machine may take over the address of a member that is gone.
+  private func reserve(address text: String, for claim: [UInt8], isDryRun: Bool) async throws(JSONRPCError) {
+    guard let address = try? SocketAddress(parsing: text).description else {
+      throw .invalidParams(field: "address", expected: "IP:PORT")
+    }
+    let live = await registry.members().filter { $0.state == "alive" || $0.state == "suspect" }
+    if let member = live.first(where: { $0.address == address }) {
+      throw .conflict(
+        "The address \(address) is taken by the member \"\(member.name)\"", data: ["address": .string(address)])
+    }
+    try await catalog.records.change(NameReservation.kind, "@\(address)") { (known, _) throws(JSONRPCError) in
+      guard !NameReservation.blocks(known, claim) else {
+        throw .conflict(
+          "The address \(address) is taken by a node that joined within the last hour and has not started yet",
+          data: ["address": .string(address)])
+      }
+      return isDryRun ? nil : .set(body: claim)
+    }
   }
 
   private func reserve(_ node: NodeName, for claim: [UInt8], isDryRun: Bool) async throws(JSONRPCError) {

@@ -3,7 +3,7 @@ import ExactText
 import Gossip
 import Supervisor
 
-/// Holds a node's name from its join until its first start, after which the member list holds it.
+/// Holds a node's name, and `@` with its address, from its join until it is in the member list.
 ///
 /// The body identifies the joiner, which may repeat its call. This only gives an early error: if two nodes get one name
 /// anyway, the handshake stops the second.
@@ -20,8 +20,11 @@ package enum NameReservation {
 
   /// Ends the reservation of a node that has become a member. If that fails, it expires.
   package static func release(_ node: NodeName, in records: RecordKeeper) async {
-    let subject = Record.Subject(kind: kind, name: ExactText(node.rawValue))
-    guard await records.record(kind, node.rawValue)?.isRemoved == false else { return }
-    _ = try? await records.change(subject) { (_, _) throws(Never) in .remove(body: []) }
+    guard let own = await records.record(kind, node.rawValue), !own.isRemoved else { return }
+    let addresses = await records.records.filter {
+      $0.kind == kind && $0.body == own.body && $0.name.rawValue.hasPrefix("@")
+    }
+    let subjects = [own.subject] + addresses.map(\.subject)
+    _ = try? await records.change(each: subjects) { (_, _, _) throws(Never) in .remove(body: []) }
   }
 }

@@ -156,6 +156,8 @@ def test_refused_joins_leave_nothing(machines):
 
     n2.join(token)
     assert "has not started yet" in n3.refusal(4, "join", token, "--name", "n2")
+    for holder in (n1, n2):
+        assert f"address {holder.peers} is taken" in n3.refusal(4, "join", token, "--advertise", holder.peers)
     shutil.rmtree(n2.data)
     n2.join(token).start()
     token_id = n2.run("cluster", "token", "list", "--quiet").split()[0]
@@ -311,6 +313,8 @@ ip link add first type veth peer name second netns other
 first() { HERO_DATA_DIR=a "$@"; }
 second() { HERO_DATA_DIR=b ip netns exec other "$@"; }
 first sh -c 'ip link set lo up; ip address add 192.0.2.1/24 dev first; ip link set first up'
+# As in Vagrant, the second machine's first address leads nowhere.
+second ip address add 10.0.2.15/24 dev second
 second sh -c 'ip link set lo up; ip address add 192.0.2.2/24 dev second; ip link set second up'
 start() { $1 "$0" node 2> $1.log & until $1 "$0" health --ready >&2; do sleep 0.1; done; }
 until ip link show first | grep -q 'state UP' && second ip link show second | grep -q 'state UP'; do sleep 0.1; done
