@@ -9,6 +9,7 @@ actor Discovery {
   private let identity: NodeIdentity
   private let pushPull: PushPull
   private let snapshots: SnapshotWriter
+  private let directorySearch: DirectorySearch
   /// Why this node has found none of its seeds or former peers.
   private var failures = JoinFailures()
   /// The incompatible peer that discovery has last met.
@@ -23,6 +24,7 @@ actor Discovery {
     self.identity = identity
     self.pushPull = pushPull
     self.snapshots = snapshots
+    directorySearch = DirectorySearch(node, pushPull)
   }
 
   /// See `ClusterNode.join`.
@@ -38,11 +40,16 @@ actor Discovery {
   private func searchUntilJoinTimeout() async -> Bool {
     let deadline = MonotonicClock.now + node.configuration.joinTimeout
     var (isFirst, isAlone) = (true, false)
+    let hasFormerPeers = await !snapshots.snapshot.peers.isEmpty
+    if let directory = node.configuration.directory, hasFormerPeers || !node.configuration.seeds.isEmpty {
+      node.tasks.start(on: directorySearch) { await $0.run(directory) }
+    }
     while !node.isClosed {
       let search = await searchOnce(until: deadline)
       isAlone = search.isAlone
       record(search)
       if await identity.hasToStop || search.hasFound || isAlone || MonotonicClock.now >= deadline { break }
+      if await directorySearch.hasFound { break }
       if isFirst { node.logger.info("no seed has responded yet", metadata: ["reasons": "\(search.reasons)"]) }
       isFirst = false
       try? await node.loop.sleep(for: .milliseconds(500))

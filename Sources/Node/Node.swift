@@ -155,7 +155,8 @@ package actor Node {
         let host = renewal == nil ? "\(address.reachable(on: loop))" : "\(configuration.apiAddress(port: address.port))"
         let api = "\(certificate == nil ? "" : "https://")\(host)"
         try await cluster.join(
-          registry, system, records: records.keeper, api: api, mustStop: eventHandler { $0.mustStop($1) })
+          registry, system, records: records.keeper, store: store, api: api,
+          mustStop: eventHandler { $0.mustStop($1) })
       }
       let scheduler = Scheduler(registry, records.schedules, records.keeper, logger: logger)
       let alerts = AlertMonitor(

@@ -4,6 +4,7 @@ import EventLoop
 import Glibc
 import Gossip
 import Logging
+import PostgresJobStore
 import Supervisor
 import Terminal
 
@@ -47,13 +48,13 @@ actor NodeCluster {
   ///   - api: the API address to advertise.
   ///   - mustStop: called on the loop, with the reason, if this node cannot remain a member.
   func join(
-    _ registry: RunnerRegistry, _ system: ClusterSystem, records: RecordKeeper, api: String,
+    _ registry: RunnerRegistry, _ system: ClusterSystem, records: RecordKeeper, store: NodeStore, api: String,
     mustStop: @escaping @Sendable (String) -> Void
   ) async throws {
     let cluster: ClusterNode
     do {
       cluster = try ClusterNode(
-        try await options(api: api), records: records, on: loop, logger: logger,
+        try await options(api: api, store: store), records: records, on: loop, logger: logger,
         // The invocation follows the message's one-byte header.
         server: { await system.carryOut($0, from: 1) },
         onEvent: { event in
@@ -77,7 +78,7 @@ actor NodeCluster {
   }
 
   /// Completes the configured options with addresses, keys and certificates.
-  private func options(api: String) async throws -> ClusterNode.Configuration {
+  private func options(api: String, store: NodeStore) async throws -> ClusterNode.Configuration {
     var cluster = settings.options
     cluster.listen = try settings.listen.socketAddress
     // Without a key the node listens only on loopback, which is trusted, so it uses a well-known all-zero key.
@@ -104,6 +105,7 @@ actor NodeCluster {
         throw CommandFailure.failed("cannot look up cluster.advertise \(advertise): \(error)")
       }
     }
+    if case .postgres(let shared, _) = store { cluster.directory = { try? await shared.peerAddresses() } }
     cluster.api = api
     cluster.version = Program.version
     return cluster

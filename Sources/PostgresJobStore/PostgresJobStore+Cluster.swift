@@ -9,6 +9,17 @@ extension PostgresJobStore: ClusterStore {
     return (row.text(0)!, row.bool(1)!)
   }
 
+  /// Returns the cluster addresses of the other nodes, each with the beat of its lease.
+  package func peerAddresses() async throws(JobStoreError) -> [String: Int64] {
+    let query = Statement(
+      sql: "SELECT address, beat FROM hero_nodes WHERE address <> '' AND session <> $1 AND NOT is_over",
+      parameters: [.int(session)])
+    var beats: [String: Int64] = [:]
+    // A dead process may have left a lease with the same address.
+    for row in try await pool.read([query])[0].rows { beats[row.text(0)!, default: 0] ^= row.int(1)! }
+    return beats
+  }
+
   package func logEnds() async throws(JobStoreError) -> [NodeName: LogEnd] {
     // One index lookup for each node. GROUP BY would read all events.
     let query = Statement(
