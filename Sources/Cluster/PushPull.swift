@@ -10,6 +10,8 @@ private enum Mode {
   static let push: UInt8 = 2
   /// A comparison of large records (`LargeRecordSync`).
   static let largeRecords: UInt8 = 3
+  /// The digest of the sender's `OldRemovals`. The response has the receiver's, or is empty if they are the same.
+  static let oldRemovals: UInt8 = 4
 }
 
 enum PushPullResult: Sendable {
@@ -51,6 +53,7 @@ actor PushPull {
       return .failed("\(address): \(refusal)")
     case .success(let link):
       if await identity.hello.standing != .member, let refusal = await checkName(link) { return refusal }
+      do { try await syncOldRemovals(link) } catch { return .failed("\(address): \(error)") }
       // If the peer's state makes this node raise its incarnation, for example because it lists this node as failed,
       // run a second push-pull so that the peer receives the refutation.
       for _ in 0..<2 {
@@ -89,6 +92,20 @@ actor PushPull {
     var state = await node.gossip.membership.state
     state.records.removeAll { $0.largeID != nil }
     return state.encoded()
+  }
+
+  /// Precedes the exchange of states, so that neither side offers what the other knows to be deleted.
+  private func syncOldRemovals(_ link: PeerLink) async throws {
+    guard link.version >= ClusterFeature.oldRemovals.version else { return }
+    let own = await node.gossip.membership.oldRemovals
+    let deadline = MonotonicClock.now + .seconds(10)
+    let response = try await link.request(.pushPull, [Mode.oldRemovals] + own.digest.wireBytes, until: deadline)
+    guard !response.isEmpty else { return }
+    let theirs = try Record.decode(response)
+    await node.gossip.perform { swim, now in theirs.flatMap { swim.record($0, at: now) } }
+    let missing = MembershipState(records: Array(Set(own.all).subtracting(theirs)))
+    guard !missing.records.isEmpty else { return }
+    _ = try await link.request(.pushPull, [Mode.push] + missing.encoded(), until: deadline)
   }
 
   private func syncLargeRecords(_ link: PeerLink) async throws {
@@ -144,6 +161,10 @@ actor PushPull {
 
   /// - Parameter message: the channel byte, the `Mode` byte, then the encoded state.
   func respond(_ message: [UInt8]) async -> [UInt8] {
+    if message.count > 1, message[1] == Mode.oldRemovals {
+      let own = await node.gossip.membership.oldRemovals
+      return message[2...].elementsEqual(own.digest.wireBytes) ? [] : Record.encoded(own.all)
+    }
     if message.count > 1, message[1] == Mode.largeRecords {
       guard let ids = try? [String](wireBytes: Array(message[2...])) else { return [] }
       return LargeRecordSync(await node.gossip.membership.records.all).response(to: ids).wireBytes

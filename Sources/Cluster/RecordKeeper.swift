@@ -28,6 +28,7 @@ public actor RecordKeeper {
   private var changing: Set<Record.Subject> = []
   /// Until `confirmDatabase`, the records from all other sources.
   private var withoutDatabase: RecordMap?
+  private var setAside: [Record] = []
   private weak var cluster: ClusterNode?
   /// Changes so far, and how many of them are on the disk.
   private var changeCount: UInt64 = 0
@@ -75,6 +76,12 @@ public actor RecordKeeper {
   /// Returns one record, which may be a tombstone.
   package func record(_ kind: RecordKind, _ name: String) -> Record? {
     map[Record.Subject(kind: kind, name: ExactText(name))]
+  }
+
+  /// Returns, once, the records that this node still had when their removal had already expired.
+  package func takeSetAside() -> [Record] {
+    defer { setAside = [] }
+    return setAside
   }
 
   /// The records to gossip and to write to disk.
@@ -324,6 +331,8 @@ public actor RecordKeeper {
 
   /// Merges a record from gossip and schedules a write if it wins.
   func learned(_ record: Record) {
+    let isCrowded = map.count(of: record.kind) >= RecordMap.maximumWithOldRemovals
+    if isCrowded, map[record.subject] == nil, map.isOldRemoval(record, at: date()) { return }
     fallbacks[record.subject]?.append(record)
     if merge(record) { scheduleWrite() }
   }
@@ -339,7 +348,9 @@ public actor RecordKeeper {
 
   /// Merges a record into memory and, if it wins, calls `onChange` and returns true.
   private func apply(_ record: Record) -> Bool {
+    let known = map[record.subject]
     guard map.merge(record, date: Self.noExpiryDate) else { return false }
+    if let known, !known.isRemoved, map.isOldRemoval(record, at: date()) { setAside.append(known) }
     changeCount += 1
     unwritten.insert(record.subject)
     onChange(record)
@@ -380,7 +391,7 @@ public actor RecordKeeper {
   /// Drops the records that have expired by the `TrustedDate`, so that a clock that is ahead deletes nothing early.
   private func dropExpired() {
     let date = trusted.advance(to: date(), at: MonotonicClock.now)
-    for record in map.reap(date: date, keepingNewest: true) {
+    for record in map.reap(date: date, keepingNewest: true, keepingRemovals: true) {
       onForget(record)
       database?.assumeIsolated { $0.forget(record) }
     }

@@ -91,6 +91,8 @@ public struct RecordRule: Sendable {
   let overrides: @Sendable (Record, Record) -> Bool
   /// When the record expires, in milliseconds since 1970; `nil` for never. Must be the same at all nodes.
   let droppedAt: @Sendable (Record) -> UInt64?
+  /// Whether an expired tombstone still overrides older records; see `OldRemovals`.
+  package var remembersRemovals = false
 
   /// Creates a rule. Both closures must give the same results at all nodes.
   /// - Parameters:

@@ -5,6 +5,8 @@ public struct RecordMap: Sendable {
   public static let maximumOfKind = 32_768
   /// The maximum number of records of all unknown kinds together. They do not count against known kinds.
   public static let maximumOfUnknownKinds = 4096
+  /// Old removals are kept while their kind has at most this many records, which leaves room for new ones.
+  package static let maximumWithOldRemovals = maximumOfKind / 2
 
   private var entries: FactMap<Record>
   private var counts: [RecordKind: Int] = [:]
@@ -64,7 +66,21 @@ public struct RecordMap: Sendable {
   /// - Returns: the dropped records.
   @discardableResult
   public mutating func reap(date: UInt64, keepingNewest: Bool = false) -> [Record] {
+    reap(date: date, keepingNewest: keepingNewest, keepingRemovals: false)
+  }
+
+  /// - Parameter keepingRemovals: keeps the newest old removals, within `maximumWithOldRemovals`.
+  @discardableResult
+  package mutating func reap(date: UInt64, keepingNewest: Bool, keepingRemovals: Bool) -> [Record] {
     var expired = entries.winners.values.filter { hasExpired($0, at: date) }
+    if keepingRemovals {
+      let removals = Dictionary(grouping: expired.filter { isOldRemoval($0, at: date) }, by: \.kind)
+      expired.removeAll { isOldRemoval($0, at: date) }
+      for (kind, records) in removals where count(of: kind) > Self.maximumWithOldRemovals {
+        let oldestFirst = records.sorted { ($0.version, $0.subject) < ($1.version, $1.subject) }
+        expired += oldestFirst.prefix(count(of: kind) - Self.maximumWithOldRemovals)
+      }
+    }
     if keepingNewest {
       for (kind, records) in Dictionary(grouping: expired, by: \.kind) where records.count == counts[kind] {
         let newest = records.max { $1.isNewer(than: $0) }
@@ -80,6 +96,11 @@ public struct RecordMap: Sendable {
     if entries[subject] != nil { adjustCount(of: subject.kind, by: -1) }
     if entries[subject]?.isRemoved == false { liveCounts[subject.kind, default: 0] -= 1 }
     entries.remove(subject)
+  }
+
+  /// Whether a record is an expired tombstone of a kind that remembers removals.
+  package func isOldRemoval(_ record: Record, at date: UInt64) -> Bool {
+    record.isRemoved && rules[record.kind].remembersRemovals && hasExpired(record, at: date)
   }
 
   private func hasExpired(_ record: Record, at date: UInt64) -> Bool {

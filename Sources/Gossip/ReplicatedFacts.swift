@@ -6,8 +6,12 @@ struct ReplicatedFacts: Sendable {
   /// When each claim that is a tombstone was removed. Claims have no date, so they expire by the monotonic clock.
   private var removedAt: [ExactText: Duration] = [:]
   private(set) var records: RecordMap
+  private(set) var oldRemovals: OldRemovals
 
-  init(rules: RecordRules) { records = RecordMap(rules: rules) }
+  init(rules: RecordRules) {
+    records = RecordMap(rules: rules)
+    oldRemovals = OldRemovals(rules: rules)
+  }
 
   var digest: UInt64 { claims.digest &+ records.digest }
 
@@ -43,7 +47,14 @@ struct ReplicatedFacts: Sendable {
           incarnation.rawValue, of: "member \(record.name) to be forgotten", by: record.author)
       else { return false }
     }
-    guard records.merge(record, date: context.date) else { return false }
+    if records.isOldRemoval(record, at: context.date) {
+      guard oldRemovals.add(record, over: records[record.subject]) else { return false }
+      records.remove(record.subject)
+      context.emit(.recorded(record))
+      return true
+    }
+    guard !oldRemovals.overrides(record), records.merge(record, date: context.date) else { return false }
+    oldRemovals.remove(record.subject)
     context.noteChange()
     context.rebroadcast(record)
     context.emit(.recorded(record))
@@ -60,6 +71,9 @@ struct ReplicatedFacts: Sendable {
       claims.remove(runner)
       removedAt[runner] = nil
     }
-    records.reap(date: context.date)
+    for record in records.reap(date: context.date) where records.isOldRemoval(record, at: context.date) {
+      _ = oldRemovals.add(record, over: nil)
+    }
+    oldRemovals.trim()
   }
 }

@@ -86,6 +86,7 @@ public struct SWIM: Sendable {
   public func claim(of runner: String) -> RunnerClaim? { facts.claims[ExactText(runner)] }
   /// All records, including tombstones that have not expired.
   public var records: RecordMap { facts.records }
+  package var oldRemovals: OldRemovals { facts.oldRemovals }
   /// Lifeguard's local health score, as shown to operators; 0 is healthy.
   public var healthScore: Int { context.health.score }
   /// How many updates, claims and records were rejected for an implausibly high counter.

@@ -18,6 +18,7 @@ struct NodeRecords {
   let schedules = ScheduleDirectory()
   let labels = LabelDirectory()
   let alerts = AlertDirectory()
+  let setAside: SetAsideFile
   private let logger: Logger
 
   /// Reads the file `records`. The node must have locked its data directory before.
@@ -27,6 +28,7 @@ struct NodeRecords {
     logger: Logger
   ) throws(CommandFailure) {
     self.logger = logger
+    setAside = SetAsideFile(configuration, on: loop, logger: logger)
     do throws(RecordsUnreadable) {
       keeper = try RecordKeeper(
         path: "\(configuration.dataDirectory)/records", author: configuration.nodeName.member,
@@ -48,6 +50,7 @@ struct NodeRecords {
           "if you delete it, this node lacks the keys, schedules and settings made at run time until a peer sends them",
         ])
     }
+    runnerOverrides.finishLoading()
   }
 
   /// Loads the records of a shared store, and keeps later changes there.

@@ -15,6 +15,8 @@ extension RecordKind {
   package static let scheduleProblem = RecordKind(rawValue: 17)
   package static let scheduleSource = RecordKind(rawValue: 18)
   package static let scheduleTriggers = RecordKind(rawValue: 19)
+  /// A tombstone for a removed runner, which outlasts the removed claim.
+  package static let runnerRemoval = RecordKind(rawValue: 20)
   package static let departure = RecordKind(rawValue: 25)
   package static let restoreHold = RecordKind(rawValue: 27)
   package static let secret = RecordKind(rawValue: 29)
@@ -48,6 +50,7 @@ extension RecordKind {
     .nameReservation: (.store, nil),
     .login: (.store, nil),
     .scheduleProblem: (.store, .standard),
+    .runnerRemoval: (.store, .standard),
     .restoreHold: (.store, RecordRule()),
 
     .key: (.export, nil),
@@ -74,7 +77,9 @@ extension RecordRule {
 
   /// The newest record wins. Its `version` serves as the time of the change, in milliseconds since 1970.
   fileprivate static func keepingTombstones(days: UInt64) -> RecordRule {
-    RecordRule(droppedAt: { $0.isRemoved ? $0.version + days * 86_400_000 : nil })
+    var rule = RecordRule(droppedAt: { $0.isRemoved ? $0.version + days * 86_400_000 : nil })
+    rule.remembersRemovals = true
+    return rule
   }
 }
 

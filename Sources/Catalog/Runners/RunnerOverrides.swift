@@ -121,6 +121,8 @@ public final class RunnerDirectory: Sendable {
   private struct State {
     var overrides: [RunnerName: RunnerOverrides] = [:]
     var isHeld = false
+    /// The removed runners, and for each whether the removal became known only in this run.
+    var removals: [RunnerName: Bool] = [:]
     var holdObserver: (@Sendable () -> Void)?
     var observer: (@Sendable (RunnerName) -> Void)?
   }
@@ -160,6 +162,9 @@ public final class RunnerDirectory: Sendable {
       }
       observer?()
     }
+    if record.kind == .runnerRemoval, let name = try? RunnerName(record.name.rawValue) {
+      state.withLock { $0.removals[name] = record.isRemoved ? true : nil }
+    }
     guard record.kind == Self.kind, let name = try? RunnerName(record.name.rawValue) else { return }
     let overrides = record.isRemoved ? nil : RunnerOverrides(text: String(decoding: record.body, as: UTF8.self))
     let observer = state.withLock { state in
@@ -168,6 +173,14 @@ public final class RunnerDirectory: Sendable {
     }
     observer?(name)
   }
+
+  /// Call it once the records of the previous run are loaded.
+  package func finishLoading() { state.withLock { $0.removals = $0.removals.mapValues { _ in false } } }
+
+  func hasRemoval(of name: RunnerName) -> Bool { state.withLock { $0.removals[name] != nil } }
+
+  /// Whether a runner was removed after this node's previous run.
+  package func missedRemoval(of name: RunnerName) -> Bool { state.withLock { $0.removals[name] == true } }
 
   /// - Parameter observer: called after each change.
   package func observe(_ observer: @escaping @Sendable (RunnerName) -> Void) {

@@ -16,6 +16,7 @@ package struct RunnerWriter: Sendable {
     // A removal that was interrupted must not leave its secrets to the next runner of this name.
     if host.wasRemoved(name) { await secrets.removeAll(of: name) }
     try await host.register(name, queue: queue)
+    if host.overrides.hasRemoval(of: name) { await noteRemoval(of: name, .set(body: [])) }
     if RunnerOverrides.fields.contains(where: { settings.object[$0] != nil }) { try await update(name, settings) }
   }
 
@@ -46,6 +47,11 @@ package struct RunnerWriter: Sendable {
     }
     await secrets.removeAll(of: name)
     try? await records.remove([.runnerSettings, .runnerOwner], each: [ExactText(name.rawValue)])
+    await noteRemoval(of: name, .remove(body: []))
+  }
+
+  private func noteRemoval(of name: RunnerName, _ change: RecordKeeper.Change) async {
+    _ = try? await records.change(.runnerRemoval, name.rawValue) { (_, _) throws(JSONRPCError) in change }
   }
 
   func change(

@@ -24,7 +24,7 @@ package struct StoredSecret: Sendable {
     sealed = cipher.seal(Array(value.utf8))
   }
 
-  init?(body: [UInt8]) {
+  package init?(body: [UInt8]) {
     let parts = body.split(separator: 0, maxSplits: 2, omittingEmptySubsequences: false)
     guard parts.count == 3 else { return nil }
     runner = RunnerName(trusted: String(decoding: parts[0], as: UTF8.self))

@@ -89,9 +89,11 @@ actor PlacementLoop: NodeActor {
     for member in members { view.learn(member) }
     // After a restart of all nodes, the suspects are those that have yet to start.
     membersAtJoin = Set(members.filter { $0.state != .suspect }.map(\.name))
-    await keeper?.restore { [configured = local.configured] claim in
+    await keeper?.restore { [configured = local.configured, overrides = local.overrides] claim in
       // The configuration decides which of its runners exist, and in which queue.
-      guard let settings = claim.runnerName.flatMap({ configured[$0] }) else { return true }
+      guard let settings = claim.runnerName.flatMap({ configured[$0] }) else {
+        return claim.runnerName.map(overrides.missedRemoval) != true
+      }
       return claim.state != .removed && claim.queueName == settings.queue
     }
     view.setExpected([])

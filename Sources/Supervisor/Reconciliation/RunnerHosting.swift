@@ -39,11 +39,27 @@ actor RunnerHosting: NodeActor {
       if let theirs = await view.cluster?.claim(of: mine.runner), theirs.overrides(mine) {
         view.learn(theirs)
         await yield(theirs)
+      } else if let tombstone = await missedRemoval(of: mine) {
+        services.logger.warning("a runner was removed while this node was away", metadata: ["runner": "\(mine.runner)"])
+        view.learn(tombstone)
+        await yield(tombstone)
+        claims.append(tombstone)
       } else {
         claims.append(mine)
       }
     }
     await publish(claims)
+  }
+
+  /// Returns the claim that removes a runner whose removal is so old that the peers have dropped theirs.
+  private func missedRemoval(of claim: RunnerClaim) async -> RunnerClaim? {
+    guard case .embedded = services.store.kind, let name = claim.runnerName, local.configured[name] == nil,
+      local.overrides.missedRemoval(of: name), await view.cluster?.claim(of: claim.runner) == nil
+    else { return nil }
+    var tombstone = claim
+    tombstone.epoch += 1
+    tombstone.state = .removed
+    return tombstone
   }
 
   /// Announces claims, and returns once the linked peers have acknowledged them, or after a second at most.
