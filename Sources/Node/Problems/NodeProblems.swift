@@ -1,3 +1,4 @@
+import Cluster
 import Configuration
 import Glibc
 import Supervisor
@@ -13,6 +14,8 @@ extension Node {
 
     problems += await failingWebhooks()
     problems += await registry.spaceProblems()
+    problems += await cluster?.node?.addressProblems() ?? []
+    problems += await records.setAside.update(from: records.keeper)
 
     return problems
   }

@@ -12,6 +12,10 @@ package struct Problem: Hashable, Sendable {
     package static let nodeFailsJobs = Kind(rawValue: "node_fails_jobs")
     package static let nodeUnhealthy = Kind(rawValue: "node_unhealthy")
 
+    package static let addressShared = Kind(rawValue: "address_shared")
+    package static let nodeAlone = Kind(rawValue: "node_alone")
+    package static let recordsSetAside = Kind(rawValue: "records_set_aside")
+
     package static let queueUnserved = Kind(rawValue: "queue_unserved")
     package static let scheduleFailing = Kind(rawValue: "schedule_failing")
     package static let webhookFailing = Kind(rawValue: "webhook_failing")
