@@ -28,6 +28,7 @@ package struct ClusterFeature: Hashable, Sendable, CustomStringConvertible {
   package static let storeViews = Self(6, "a comparison of stores")
 
   // Release 0.3.0.
+  package static let leaseHandover = Self(7, "a handover of running jobs")
   package static let countedMasks = Self(7, "a count of masked secrets")
   package static let fileMetadata = Self(7, "a file's time or link")
   package static let health = Self(7, "a report of a node's health")

@@ -75,6 +75,8 @@ struct JobChange: Sendable {
   var eventCountBeforeRecreation = 0
   /// The history that a transferred job brings from another node.
   var transferredHistory = ""
+  /// Whether the job comes from another node, and so may bring a lease.
+  var isTransferred = false
   /// Whether a finished job is retried, so that its last attempt's output must move to the table `pieces`.
   var movesOutput = false
 
@@ -87,6 +89,7 @@ struct JobChange: Sendable {
       if events.isEmpty { events = creation } else { events += creation }
     case .admit(let incoming):
       (eventCountBeforeRecreation, transferredHistory) = (events.count, incoming.history)
+      isTransferred = true
       events.append(
         JobEvent(.moved, at: .now, node: node, attempt: incoming.record.attempt, reason: "from \(incoming.giver)"))
     case .transition(let transition):
@@ -239,6 +242,9 @@ struct Commit: Sendable {
       } else {
         try statements.insert.run(JobRow.insertValues(record, history: history, at: time))
         if database.changedRows == 0 { return false }
+        if change.isTransferred, let lease = record.lease {
+          try database.run("UPDATE jobs SET lease = ? WHERE id = ?", [.text(lease.text), .text(change.id.rawValue)])
+        }
       }
       if let output = change.output {
         if let values = JobRow.outputValues(record, output) { try database.run(JobRow.insertOutput, values) }

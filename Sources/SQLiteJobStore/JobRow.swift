@@ -15,7 +15,7 @@ enum JobRow {
     insert(into: "jobs", extraColumns: ", history, ended", extraValues: ", ?, ?") + " ON CONFLICT (id) DO NOTHING"
   /// Inserts an incoming transfer. Transfer IDs are never reused, so a duplicate is ignored.
   static let insertIncoming =
-    insert(into: "incoming", extraColumns: ", history, transfer, giver", extraValues: ", ?, ?, ?")
+    insert(into: "incoming", extraColumns: ", history, transfer, giver, lease", extraValues: ", ?, ?, ?, ?")
     + " ON CONFLICT DO NOTHING"
 
   private static func insert(into table: String, extraColumns columns: String, extraValues values: String) -> String {
@@ -137,7 +137,9 @@ enum JobRow {
   }
 
   static func incomingValues(_ job: IncomingJob) -> [BoundValue] {
-    values(job.record, and: [.text(job.history), .text(job.transfer.rawValue), .text(job.giver.rawValue)])
+    values(
+      job.record,
+      and: [.text(job.history), .text(job.transfer.rawValue), .text(job.giver.rawValue), .text(job.record.lease?.text)])
   }
 
   /// - Parameters:

@@ -173,6 +173,14 @@ import Testing
     try await peer.returning(Release(offers: [OfferedJob(transfer: transfer, record: record)], activity: activity)) {
       try await node.release(release)
     }
+    var started = record
+    (started.status, started.lease) = (.running, JobLease(number: 7, seconds: 60, worker: WorkerName(trusted: "w")))
+    let leasedOffer = LeasedOffer(
+      transfer: transfer, record: started, history: "h", pieces: [], artifacts: "set", milliseconds: 5)
+    try await peer.returning(LeaseRelease(leased: [leasedOffer], waiting: .empty)) {
+      try await node.releaseWithLeases(release)
+    }
+    try await peer.returning(true) { try await node.isStopping() }
     try await peer.returning([true]) { try await node.claim([transfer]) }
     try await node.confirm([transfer])
     let rated = RatedStart(

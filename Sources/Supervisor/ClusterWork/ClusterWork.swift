@@ -23,7 +23,8 @@ final class ClusterWork: Sendable {
       case .hasWork(let runner): offers?.assumeIsolated { $0.noteWork(of: runner) }
       case .leased(let work, let holder): holders?.assumeIsolated { $0.add(work, of: holder) }
       case .stopRequested(let work, let lease, let holder): holders?.assumeIsolated { $0.stop(work, lease, at: holder) }
-      case .recalled(let work, let lease, let holder): holders?.assumeIsolated { $0.recall(work, lease, from: holder) }
+      case .recalled(let work, let lease, let holder, let mayRestart):
+        holders?.assumeIsolated { $0.recall(work, lease, from: holder, mayRestart: mayRestart) }
       }
     }
   }

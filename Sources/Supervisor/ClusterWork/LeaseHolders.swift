@@ -13,7 +13,6 @@ actor LeaseHolders {
   private let peers: Peers
   private let tasks: BackgroundTasks
   private let logger: Logger
-  /// Whether a runner's next owner can resume this node's leases.
   private let isStoreShared: Bool
   private var leases: [NodeRun: [LeasedWork]] = [:]
 
@@ -47,10 +46,26 @@ actor LeaseHolders {
     }
   }
 
-  /// At this node's shutdown: leaves a job to the next owner if possible, and otherwise interrupts it.
-  func recall(_ work: LeasedWork, _ lease: WorkLease, from holder: NodeRun) {
-    guard isStoreShared, view.ownership.takesRunners(holder.node.member) else { return stop(work, lease, at: holder) }
-    work.assumeIsolated { $0.end(.detached) }
+  /// At this node's shutdown: leaves a job to the next owner. If its holder stops too, the job ends anyway, and this node
+  /// waits for the report.
+  func recall(_ work: LeasedWork, _ lease: WorkLease, from holder: NodeRun, mayRestart: Bool) {
+    let owner = view.claim(of: lease.runner).flatMap { view.ownership.members[$0.owner] }
+    // An older owner takes only queued jobs.
+    if mayRestart, !isStoreShared, owner?.supports(.leaseHandover) == false { return stop(work, lease, at: holder) }
+    tasks.start {
+      guard await self.isStopping(holder.node) else { return await work.end(.detached) }
+      if mayRestart { await self.stop(work, lease, at: holder) }
+    }
+  }
+
+  private func isStopping(_ node: NodeName) async -> Bool {
+    if node.member == view.ownership.me { return true }
+    guard let member = view.ownership.members[node.member], member.isPresent, member.profile.isDraining else {
+      return false
+    }
+    guard member.supports(.leaseHandover) else { return true }
+    let answer = try? await peers.ask(node, within: .seconds(1), "its state") { try await $0.isStopping() }
+    return answer == true
   }
 
   private func watch(_ holder: NodeRun) async {

@@ -72,6 +72,10 @@ struct LocalFiles: NodeComponent {
     return chunks.map { WireBytes($0) }
   }
 
+  func attach(artifacts id: String, to job: JobID, attempt: Int) async throws(SupervisorError) {
+    try await using { try await $0.attach(artifacts: id, to: job, attempt: attempt) }
+  }
+
   func state(of stored: JobRecord) async throws(SupervisorError) -> JobFileState {
     var record = stored
     // An attempt that lost its job must not write under the number of the next one.

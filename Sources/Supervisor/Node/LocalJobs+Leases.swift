@@ -24,9 +24,25 @@ extension LocalJobs {
   }
 
   func renew(_ lease: WorkLease) async throws(SupervisorError) -> RenewalState {
-    if let state = await leasedWork(lease)?.renew(lease) { return state }
-    try refuseIfAwaitingOwner(try await record(lease.job), lease)
+    if let work = await leasedWork(lease), await !work.isDetached { return await work.renew(lease) }
+    let record = try await record(lease.job)
+    // The next owner has not resumed the lease yet, and will grant a full period when it does.
+    if record.status == .running, record.lease?.number == lease.number, await local.held.isDetached(lease.number),
+      !services.lifecycle.isSuspended, await !local.execution.processes.isPastKillDeadline
+    {
+      return .active
+    }
+    try refuseIfAwaitingOwner(record, lease)
     return .lost
+  }
+
+  /// Records the artifacts that an attempt has uploaded.
+  func attach(artifacts id: String, to job: JobID, attempt: Int) async throws(SupervisorError) {
+    try await files.attach(artifacts: id, to: job, attempt: attempt)
+    // The job may have been offered to its next owner without them.
+    if case .embedded = services.store.kind, services.lifecycle.phase == .stopping, await !local.held.contains(job) {
+      throw Self.awaitingOwner(job)
+    }
   }
 
   /// Stores output that a worker uploads. Returns `false` if it would exceed the output limit.
@@ -80,6 +96,10 @@ extension LocalJobs {
   /// will resume the lease, so the worker must not be told that it is over.
   private func refuseIfAwaitingOwner(_ record: JobRecord, _ lease: WorkLease) throws(SupervisorError) {
     guard record.status == .running, record.lease?.number == lease.number else { return }
-    throw .store(.unavailable("job \(lease.job) waits for the next owner of its runner", retryAfterMilliseconds: 500))
+    throw Self.awaitingOwner(lease.job)
+  }
+
+  private static func awaitingOwner(_ job: JobID) -> SupervisorError {
+    .store(.unavailable("job \(job) waits for the next owner of its runner", retryAfterMilliseconds: 500))
   }
 }

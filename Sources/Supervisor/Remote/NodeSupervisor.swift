@@ -69,7 +69,7 @@ public distributed actor NodeSupervisor {
   }
 
   distributed func attachFiles(_ id: String, to job: JobID, attempt: Int) async throws {
-    try await jobs.files.using { try await $0.attach(artifacts: id, to: job, attempt: attempt) }
+    try await jobs.attach(artifacts: id, to: job, attempt: attempt)
   }
 
   distributed func fileSet(_ id: String) async throws -> FileSet? {
@@ -199,6 +199,14 @@ public distributed actor NodeSupervisor {
   distributed func release(_ request: ReleaseRequest) async throws -> Release {
     try await transfers?.giver.release(request) ?? .empty
   }
+
+  /// Like `release`. If this node is stopping, it also offers the jobs that run on peers and remote workers.
+  distributed func releaseWithLeases(_ request: ReleaseRequest) async throws -> LeaseRelease {
+    try await transfers?.giver.release(request, movingLeases: true) ?? LeaseRelease(waiting: .empty)
+  }
+
+  /// Tells a node that shuts down from one that is only drained, which gossip does not.
+  distributed func isStopping() async -> Bool { jobs.services.lifecycle.phase >= .leaving }
 
   /// Commits the transfer of jobs that the receiver has persisted, provided they are unchanged since the offer. The
   /// receiver calls it on the giver; it has nothing to do with the claim of a runner.

@@ -69,6 +69,8 @@ enum PeerCalls {
     query("release(_:)", "$s10Supervisor04NodeA0C7releaseyAA7ReleaseVAA0D7RequestVYaKFTE") {
       try await $0.release($1.value())
     },
+    query("releaseWithLeases(_:)", "transfer.release") { try await $0.releaseWithLeases($1.value()) },
+    query("isStopping()", "node.stopping") { node, _ in try await node.isStopping() },
     query("claim(_:)", "$s10Supervisor04NodeA0C5claimySaySbGSayAA10TransferIDVGYaKFTE") {
       try await $0.claim($1.value())
     },

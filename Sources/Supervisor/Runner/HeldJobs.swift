@@ -16,6 +16,8 @@ actor HeldJobs {
   /// The lent jobs by the name of their own runner.
   private var byLender: [RunnerName: Set<JobID>] = [:]
   private var lentJobObserver: (@Sendable (RunnerName) -> Void)?
+  /// The numbers of the leases that this node's shutdown leaves to the next owners.
+  private var detachedLeases: Set<UInt64> = []
 
   init(loop: EventLoop) { self.loop = loop }
 
@@ -40,6 +42,10 @@ actor HeldJobs {
   /// Sets the observer of lent jobs, replacing any earlier one.
   /// - Parameter observer: called on the loop with a lent job's own runner when its holder is done with it.
   func observeLentJobs(_ observer: @escaping @Sendable (RunnerName) -> Void) { lentJobObserver = observer }
+
+  func noteDetached(_ lease: UInt64) { detachedLeases.insert(lease) }
+
+  func isDetached(_ lease: UInt64) -> Bool { detachedLeases.contains(lease) }
 
   var count: Int { holders.count }
 

@@ -58,6 +58,7 @@ actor LeasedWork {
   }
 
   var hasEnded: Bool { hold.ending != nil }
+  var isDetached: Bool { hold.ending == .detached }
 
   /// Stops the job; a remote worker finds out at its next renewal.
   func stop(_ reason: String) { hold.stop(reason) }
@@ -99,6 +100,8 @@ actor LeasedWork {
     let replacement = output.replacement(for: piece, limit: 2 * maxOutputBytes)
     try await mappingStoreErrors(await store.jobs.keep(replacement ?? [piece], of: lease.job, attempt: attempt))
     outputSignal.signal()
+    // The job may have been offered to its next owner without this piece.
+    if isDetached, store.embedded != nil { return nil }
     return replacement == nil
   }
 

@@ -47,7 +47,7 @@ extension Runner {
   }
 
   /// Waits up to `time` for the running jobs during the node's shutdown, then interrupts the rest. The runner's
-  /// `onNodeLoss` setting decides whether they are queued again or fail.
+  /// `onNodeLoss` setting decides whether they are queued again or fail. Leased jobs continue for the next owner.
   func shutDown(within time: Duration) async {
     if await changes.waitUnlessCancelled(while: { !running.isEmpty }, atMost: time) { return }
     await giveUpAll(.shutdown("the node was stopped"))
@@ -67,10 +67,10 @@ extension Runner {
       running[id]?.request(stop)
       attempt.local?.stop(stop.reason, kills: !isPlanned)
       guard let work = attempt.lease else { continue }
-      if isPlanned, let holder = work.lease.holder, case .running(let record) = attempt.phase,
-        settings.allowsRestart(of: record.job)
-      {
-        events.send(.recalled(work, token(work.lease, of: id), from: holder))
+      if isPlanned { await held.noteDetached(work.lease.number) }
+      if isPlanned, let holder = work.lease.holder, case .running(let record) = attempt.phase {
+        let mayRestart = settings.allowsRestart(of: record.job)
+        events.send(.recalled(work, token(work.lease, of: id), from: holder, mayRestart: mayRestart))
       } else {
         await work.end(.detached)
       }

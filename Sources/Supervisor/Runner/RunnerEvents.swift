@@ -7,8 +7,8 @@ final class RunnerEvents: Sendable {
     case hasWork(RunnerName)
     case leased(LeasedWork, to: NodeRun)
     case stopRequested(LeasedWork, WorkLease, at: NodeRun)
-    /// This node shuts down while another executes one of its jobs, which may be started again.
-    case recalled(LeasedWork, WorkLease, from: NodeRun)
+    /// This node shuts down while another executes one of its jobs.
+    case recalled(LeasedWork, WorkLease, from: NodeRun, mayRestart: Bool)
   }
 
   /// A bare closure in a `Mutex` gains two reabstraction thunks with each `withLock`, so its calls get ever slower.

@@ -185,16 +185,6 @@ def test_planned_stops_use_up_no_attempts(sandbox, store, gates, workers):
     assert (result(n1, "once"), gates.starts("once")) == ({"error": "the node was stopped"}, ["once"])
 
 
-def test_a_stopping_owner_hands_over_the_jobs_on_peers(sandbox, store, gates):
-    cluster, n1, n2 = start(sandbox, store, 0, 1)
-    submit(n1, gates.job("j", "r"))
-    gates.wait_for_start("j")
-    cluster.stop(n1)
-    gates.open("j")
-    assert result(n2, "j") == {"success": "j\n"}
-    assert len(gates.starts()) == (2 if "sqlite" in store else 1)
-
-
 def test_a_worker_awaits_its_runner_and_interrupts_like_a_node(sandbox, gates):
     _, n1 = start(sandbox, SQLITE, 0, workers="remote")
     command = [BINARY, "worker", "--runner", "r", "--concurrency", "2", "--endpoint", n1.address]

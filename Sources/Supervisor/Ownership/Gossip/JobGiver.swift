@@ -16,12 +16,14 @@ struct ReleasedRunner: Sendable {
 
 /// The giver's side of `JobTransfer.swift`. When a runner changes owner, its running jobs finish here and the new owner
 /// pulls the waiting ones. This node commits the change of owner before the first job moves.
+/// If it stops, the jobs that run on peers and remote workers move too.
 actor JobGiver: NodeActor {
   nonisolated let services: NodeServices
   private let store: any EmbeddedJobStore
   private let staged: StagedJobs
   private let names: NameReservations
   private let retries: TransferRetries
+  private nonisolated var detached: DetachedJobs { DetachedJobs(services: services) }
   private var released: [RunnerName: ReleasedRunner] = [:]
   /// The task that transfers each released runner's jobs, and whether none of them waits here any more.
   private var progress: [RunnerName: (task: Task<Void, Never>, isIdle: Bool)] = [:]
@@ -52,6 +54,8 @@ actor JobGiver: NodeActor {
 
   /// How long a new owner that does not pull its jobs delays a shutdown.
   private static var handOverLimit: Duration { .seconds(5) }
+  /// The same for running jobs, which bring their output and files.
+  private static var leaseHandOverLimit: Duration { .seconds(15) }
   /// The limits of one transfer batch, in jobs and in bytes.
   private static var batchJobs: Int { 64 }
   private static var batchBytes: Int { 4 << 20 }
@@ -80,11 +84,24 @@ actor JobGiver: NodeActor {
     func isPending(_ name: RunnerName, _ former: ReleasedRunner) -> Bool {
       view.ownership.takesRunners(former.newOwner.member) && (!settled.contains(name) || outgoing.isUnderWay(name))
     }
+    await handOverLeases()
     let deadline = ContinuousClock.now + Self.handOverLimit
     while let name = released.first(where: { isPending($0.key, $0.value) })?.key {
       guard deadline > .now, await view.change(within: .milliseconds(20)) else {
         return services.logger.warning(
           "jobs that were not handed over wait for this node's return", metadata: ["runner": "\(name)"])
+      }
+    }
+  }
+
+  private func handOverLeases() async {
+    let deadline = ContinuousClock.now + Self.leaseHandOverLimit
+    guard !released.isEmpty, let names = try? await store.all(.running, \.job.runner) else { return }
+    for name in Set(names) {
+      while let owner = newOwner(of: name), view.ownership.takesRunners(owner.member),
+        (try? await detached.ids(of: name, for: owner))?.isEmpty == false
+      {
+        guard deadline > .now, await view.change(within: .milliseconds(20)) else { return }
       }
     }
   }
@@ -135,6 +152,16 @@ actor JobGiver: NodeActor {
       })
     // The runner that executes one of its jobs may stay on this node, and then has no observer.
     await local.held.observeLentJobs(eventHandler { $0.changed($1) })
+  }
+
+  /// Returns the instance of a released runner that serves its leases on this node.
+  func instance(of name: RunnerName) async -> Runner? {
+    guard let former = released[name] else { return nil }
+    if let runner = former.runner { return runner }
+    let runner = local.unhostedRunner(former.entry)
+    released[name]?.runner = runner
+    await runner.observe(handler { $0.changed(name) })
+    return runner
   }
 
   /// Redirects a transfer after the runner has changed owner again.
@@ -240,7 +267,8 @@ actor JobGiver: NodeActor {
         let seenChangeCount = signals.changes.count
         let isWriting = await former.runner?.isWriting == true
         let hasWaiting = try await !waiting(of: name, limit: 1).isEmpty
-        let hasBacklog = isWriting || hasWaiting
+        let hasLeased = try await !detached.ids(of: name, for: former.newOwner).isEmpty
+        let hasBacklog = isWriting || hasWaiting || hasLeased
         guard released[name]?.entry == former.entry else { continue }
         progress[name]?.isIdle = !hasBacklog
         signals.progress.resumeAll()
@@ -294,12 +322,17 @@ actor JobGiver: NodeActor {
   /// Offers the next batch of waiting jobs to the runner's new owner and reports the jobs that run here. Long-polls
   /// while there is neither an offer nor a change to report.
   func release(_ request: ReleaseRequest) async throws(SupervisorError) -> Release {
+    try await release(request, movingLeases: false).waiting
+  }
+
+  /// - Parameter movingLeases: whether the offers include `DetachedJobs`.
+  func release(_ request: ReleaseRequest, movingLeases: Bool) async throws(SupervisorError) -> LeaseRelease {
     try await forgetMoved(request.acknowledged)
     await fail(request.refused, of: request.runner, "its id belongs to another job at \(request.receiver)")
     while true {
       guard let former = released[request.runner] else {
         guard await local.runners[request.runner] == nil else { throw notReleased(request.runner) }
-        return .empty
+        return LeaseRelease(waiting: .empty)
       }
       let signals = signals(of: former)
       let seenChangeCount = signals.changes.count
@@ -309,6 +342,8 @@ actor JobGiver: NodeActor {
         Set(request.known?.running ?? []).subtracting(heldBefore), for: request.receiver)
       let ids = try await waiting(of: request.runner, limit: Self.batchJobs)
       let records = await firstRecords(of: ids, former)
+      var moving: [LeasedOffer] = []
+      if movingLeases { moving = try await leasedOffers(for: request) }
       guard released[request.runner]?.entry == former.entry, former.isRecorded,
         former.newOwner == request.receiver, former.entry.epoch == request.epoch
       else { throw notReleased(request.runner) }
@@ -318,7 +353,7 @@ actor JobGiver: NodeActor {
       guard heldBefore.isSubset(of: held) else { continue }
       let running = held.union(leased.subtracting(ids))
       // Sorted, for the comparison with `request.known`, which is the activity that the receiver was told last.
-      let activity = GiverActivity(running: running.sorted(), hasBacklog: !ids.isEmpty || isWriting)
+      let activity = GiverActivity(running: running.sorted(), hasBacklog: !ids.isEmpty || isWriting || !moving.isEmpty)
       if !activity.hasBacklog {
         progress[request.runner]?.isIdle = true
         signals.progress.resumeAll()
@@ -329,6 +364,10 @@ actor JobGiver: NodeActor {
         settled.insert(request.runner)
       } else {
         settled.remove(request.runner)
+      }
+      if !moving.isEmpty {
+        for offer in moving { outgoing.offer(offer.record, to: request.receiver, as: offer.transfer) }
+        return LeaseRelease(leased: moving, waiting: Release(offers: [], activity: activity))
       }
       if !records.isEmpty || activity != request.known && !isWithheld {
         // An older receiver rejects an offer with interruptions, and takes a placeholder for the output.
@@ -342,14 +381,27 @@ actor JobGiver: NodeActor {
           return offer
         }
         let histories = try? await store.histories(records.map(\.job.id))
-        return Release(
+        let batch = Release(
           offers: offers, activity: activity, histories: histories?.map { $0 ?? "" } ?? [],
           pieces: await pieces(of: records, paging: receiver?.supports(.pagedOutput) == true))
+        return LeaseRelease(waiting: batch)
       }
       // A backlog without an offer may be due to a failed read, whose end nothing signals.
       await signals.changes.wait(after: seenChangeCount, atMost: activity.hasBacklog || isWithheld ? .seconds(1) : nil)
       if Task.isCancelled { throw .store(.cancelled) }
     }
+  }
+
+  /// Reads one batch of the jobs that move with their leases.
+  private func leasedOffers(for request: ReleaseRequest) async throws(SupervisorError) -> [LeasedOffer] {
+    var (offers, bytes) = ([LeasedOffer](), 0)
+    let ids = try await detached.ids(of: request.runner, for: request.receiver)
+    for id in ids.prefix(Self.batchJobs) where bytes < Self.batchBytes {
+      guard let offer = try await mappingStoreErrors(await detached.offer(id, in: store)) else { continue }
+      offers.append(offer)
+      bytes += offer.record.job.bytes
+    }
+    return offers
   }
 
   /// Returns the jobs that may go on running after this node has stopped: remote workers keep their leases.
@@ -364,7 +416,9 @@ actor JobGiver: NodeActor {
   private func isAnyQueued(_ ids: Set<JobID>, for receiver: NodeName) async -> Bool {
     for id in ids {
       guard let record = try? await store.record(id) else { continue }
-      if record.status == .queued, newOwner(of: record.job.runner) == receiver { return true }
+      guard newOwner(of: record.job.runner) == receiver else { continue }
+      if record.status == .queued { return true }
+      if detached.canMove(to: receiver), await detached.contains(record) { return true }
     }
     return false
   }

@@ -15,6 +15,8 @@ actor JobReceiver: NodeActor {
   private let tasks: BackgroundTasks
   /// The pulls in progress, each with the calls that wait for its end.
   private var pulls: [Backlog.Transfer: (runner: Runner, task: Task<Void, Never>, ended: Waiters)] = [:]
+  /// For each staged job that is running: its uploaded artifacts, and its start by this node's clock.
+  private var attempts: [TransferID: (artifacts: String?, start: Timestamp)] = [:]
 
   init(
     _ services: NodeServices, _ store: any EmbeddedJobStore, _ staged: StagedJobs, _ forwarder: JobGiver,
@@ -100,10 +102,8 @@ actor JobReceiver: NodeActor {
         hasRates = true
         // First resolve the jobs that are still staged from an earlier offer: they precede those that are offered next.
         try await claimStaged(from: giver, of: runner.name)
-        let sentRequest = request
-        let release = try await peers.ask(giver, within: nil, "the jobs of runner \(runner.name)") {
-          try await $0.release(sentRequest)
-        }
+        let response = try await send(request, to: giver)
+        let release = response.waiting
         (request.acknowledged, request.known) = ([], nil)
         if release.activity.hasBacklog {
           await queue.begin(transfer)
@@ -113,8 +113,8 @@ actor JobReceiver: NodeActor {
         deadline = nil
         await queue.setRunning(Set(release.activity.running), at: transfer, tickets: running)
         if !release.activity.hasBacklog { await queue.end(transfer) }
-        if !release.offers.isEmpty {
-          try await take(release, from: transfer, runner, &request)
+        if !release.offers.isEmpty || !response.leased.isEmpty {
+          try await take(response, from: transfer, runner, &request)
           // Back off while the giver cannot commit any move.
           if request.acknowledged.isEmpty {
             guard (try? await services.loop.sleep(for: pause)) != nil else { return }
@@ -146,6 +146,14 @@ actor JobReceiver: NodeActor {
         guard await view.change(within: pause) else { return }
         pause = min(pause * 2, .seconds(2))
       }
+    }
+  }
+
+  private func send(_ request: ReleaseRequest, to giver: NodeName) async throws(SupervisorError) -> LeaseRelease {
+    let movesLeases = view.ownership.members[giver.member]?.supports(.leaseHandover) == true
+    return try await peers.ask(giver, within: nil, "the jobs of runner \(request.runner)") { peer -> LeaseRelease in
+      if movesLeases { return try await peer.releaseWithLeases(request) }
+      return LeaseRelease(waiting: try await peer.release(request))
     }
   }
 
@@ -195,16 +203,27 @@ actor JobReceiver: NodeActor {
 
   /// Stages the offered jobs, claims them from the giver, and admits those that it moved.
   private func take(
-    _ release: Release, from transfer: Backlog.Transfer, _ runner: Runner, _ request: inout ReleaseRequest
+    _ response: LeaseRelease, from transfer: Backlog.Transfer, _ runner: Runner, _ request: inout ReleaseRequest
   ) async throws(SupervisorError) {
-    let jobs = release.offers.enumerated().map { index, offer in
+    let release = response.waiting
+    var jobs = release.offers.enumerated().map { index, offer in
       IncomingJob(
         transfer: offer.transfer, record: offer.record, giver: transfer.giver,
         history: release.histories.isEmpty ? "" : release.histories[index],
         pieces: release.pieces.isEmpty ? [] : release.pieces[index])
     }
+    for offer in response.leased {
+      if let id = offer.artifacts { try await files.gather(id, of: runner.name, from: transfer.giver) }
+      let start = Timestamp(milliseconds: store.time.now.milliseconds - Int64(offer.milliseconds))
+      attempts[offer.transfer] = (offer.artifacts, start)
+      jobs.append(
+        IncomingJob(
+          transfer: offer.transfer, record: offer.record, giver: transfer.giver, history: offer.history,
+          pieces: offer.pieces))
+    }
     try await files.gather(for: jobs.map(\.record.job), from: transfer.giver)
     do throws(SupervisorError) { try await staged.add(stagingOutput(of: jobs)) } catch {
+      for job in jobs { attempts[job.transfer] = nil }
       try? await store.drop(jobs.map(\.transfer))
       throw error
     }
@@ -219,7 +238,7 @@ actor JobReceiver: NodeActor {
     request.acknowledged = zip(ids, verdicts).filter(\.1).map(\.0)
     // Tell the queue up to which position the giver's jobs have all arrived, so that it may start jobs up to there.
     // That range ends before the first offered job that was not moved.
-    let arrived = zip(jobs, verdicts).prefix { $0.1 }.compactMap(\.0.record.position).last
+    let arrived = zip(release.offers, verdicts).prefix { $0.1 }.compactMap(\.0.record.position).last
     if let arrived { await runner.queue.advance(transfer, to: arrived) }
   }
 
@@ -318,6 +337,7 @@ actor JobReceiver: NodeActor {
     try await staged.resolve(id) { [self] (job) async throws(SupervisorError) in
       if isMoved { try await admit(job) } else { try await mappingStoreErrors(await store.drop([id])) }
     }
+    attempts[id] = nil
     if let runner { await forwarder.changed(runner) }
   }
 
@@ -339,12 +359,28 @@ actor JobReceiver: NodeActor {
       try await mappingStoreErrors(await store.drop([job.transfer]))
       record = present
     }
+    if record.status == .running, record.lease != nil, record.lease == job.record.lease {
+      try await resumeLease(of: record, arrivedAs: job.transfer)
+    }
     await duplicates.check(record.job.id)
     if let runner = await local.runners[name] {
       if let ticket = Backlog.Ticket(record) { await runner.queue.enqueue(ticket) }
     } else if isRemoved, await forwarder.newOwner(of: name) == nil {
       await local.ends.fail(record.job.id, "its runner \(name) was removed", .runnerRemoved)
     }
+  }
+
+  private func resumeLease(of admitted: JobRecord, arrivedAs transfer: TransferID) async throws(SupervisorError) {
+    let (job, attempt) = (admitted.job, attempts[transfer])
+    if let id = attempt?.artifacts { try await files.attach(artifacts: id, to: job.id, attempt: admitted.attempt) }
+    var record = try await mappingStoreErrors(await store.record(job.id))
+    guard record.status == .running, await !local.held.contains(job.id) else { return }
+    if let attempt { record.startedAt = attempt.start }
+    var runner = await local.runners[job.runner]
+    if runner == nil { runner = await forwarder.instance(of: job.runner) }
+    // The runner is returning to this node. The admission is repeated.
+    if runner == nil, !view.isRemoved(job.runner) { throw .runnerNotFound(job.runner) }
+    await runner?.resume(Backlog.Ticket(started: record), record)
   }
 
   // MARK: Returning runners

@@ -48,8 +48,13 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
   }
 
   nonisolated func handle(_ event: ClusterNode.Event) {
-    guard case .member(let member) = event, member.state == .failed else { return }
-    services.tasks.start { await self.leases.endLease(of: member) }
+    guard case .member(let member) = event else { return }
+    if member.state == .failed { services.tasks.start { await self.leases.endLease(of: member) } }
+    guard member.state == .left else { return }
+    // It releases its lease shortly after leaving. Its jobs on peers and workers cannot renew theirs until adopted.
+    services.tasks.start { [services, reconciliation] in
+      for _ in 0..<6 where (try? await services.loop.sleep(for: .milliseconds(250))) != nil { reconciliation.request() }
+    }
   }
 
   func handOver() {}

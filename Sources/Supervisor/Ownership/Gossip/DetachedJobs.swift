@@ -1,0 +1,43 @@
+import Cluster
+import Gossip
+
+/// The jobs that continue on peers and remote workers while this node stops. No runner holds them any more, so they no
+/// longer change here, and can move to their runner's new owner like waiting jobs.
+struct DetachedJobs: NodeComponent {
+  let services: NodeServices
+
+  /// Whether such jobs may exist, and `receiver` could resume their leases.
+  func canMove(to receiver: NodeName) -> Bool {
+    services.lifecycle.phase == .stopping && view.ownership.members[receiver.member]?.supports(.leaseHandover) == true
+  }
+
+  func contains(_ record: JobRecord) async -> Bool {
+    guard record.status == .running, record.lease != nil else { return false }
+    return await !local.held.contains(record.job.id)
+  }
+
+  /// Returns those of a runner that can move to `receiver`.
+  func ids(of runner: RunnerName, for receiver: NodeName) async throws(SupervisorError) -> [JobID] {
+    guard canMove(to: receiver) else { return [] }
+    let running: [JobRecord] = try await mappingStoreErrors(await services.store.all(.running, of: runner) { $0 })
+    var ids: [JobID] = []
+    for record in running where await contains(record) { ids.append(record.job.id) }
+    return ids
+  }
+
+  /// Reads what moves with a job; `nil` if it has ended meanwhile.
+  func offer(_ id: JobID, in store: any EmbeddedJobStore) async throws(JobStoreError) -> LeasedOffer? {
+    let record = try await store.record(id)
+    guard await contains(record) else { return nil }
+    var pieces: [AttemptPiece] = [.placeholder(for: record)]
+    if try await services.abilities.embedded?.needsPages(id) != true {
+      pieces = try await store.pieces(of: id, atMost: .max)
+    }
+    let histories = try await store.histories([id])
+    let artifacts = try await services.abilities.full?.artifacts(of: id, attempt: record.attempt)
+    let now = store.time.now
+    return LeasedOffer(
+      transfer: .random(), record: record, history: histories[0] ?? "", pieces: pieces, artifacts: artifacts,
+      milliseconds: Int(max(0, now.milliseconds - (record.startedAt ?? now).milliseconds)))
+  }
+}
