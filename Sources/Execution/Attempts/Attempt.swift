@@ -21,6 +21,14 @@ package final class Attempt: @unchecked Sendable {
   var state = State.preparing
   /// Set once it was told to stop, which also ends the transfer of its files.
   private(set) var stopReason: String?
+  /// When the guard process kills a leased job. Tell the guard before moving it.
+  var deadline: ContinuousClock.Instant? {
+    willSet { if process != nil { wasExtendedLate = hasMissedDeadline } }
+  }
+  private var wasExtendedLate = false
+
+  /// Whether the guard process may have killed the job.
+  var hasMissedDeadline: Bool { wasExtendedLate || deadline.map { $0 <= .now } ?? false }
 
   package init(of runner: RunnerName, executor: ExecutorName, lease: WorkLease? = nil) {
     self.runner = runner

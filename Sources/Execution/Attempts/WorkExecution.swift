@@ -16,7 +16,6 @@ public actor WorkExecution {
   package nonisolated let health: StartHealth
   /// The attempts of other owners.
   private var leased: [WorkLease: Attempt] = [:]
-  private var deadlines = LeaseDeadlines()
   private var fileProvider: FileProvider = { _, _ in nil }
 
   /// How long a job must live before its process and output are stored, which saves short jobs the writes.
@@ -88,7 +87,7 @@ public actor WorkExecution {
         for warning in staged?.warnings ?? [] { await process.warn(warning) }
         report = try await supervise(process, attempt, assignment, stdin: staged?.stdin, by: executor, for: source)
         health.assumeIsolated { $0.noteStart(by: attempt.executor, at: begun) }
-        if mayBeKilledByGuard(attempt, report.end, since: begun) { (report.end, report.summary) = (.expired, nil) }
+        if mayBeKilledByGuard(attempt, report.end) { (report.end, report.summary) = (.expired, nil) }
         await staged?.collect(after: &report, mask: assignment.mask)
       }
     } catch {
@@ -137,7 +136,6 @@ public actor WorkExecution {
 
   private func finish(_ attempt: Attempt, _ report: AttemptReport, to source: any WorkSource) async {
     attempt.state = .exited(attempt.process)
-    if let lease = attempt.lease { setDeadline(nil, of: lease) }
     try? await source.finish(report)
   }
 
@@ -169,15 +167,21 @@ public actor WorkExecution {
       wrapperEnvironment: { settings.environment(of: executor).map { "\($0.key)=\($0.value)" } }, by: launcher,
       groupBoundsProcesses: groups?.boundsProcesses ?? false)
     // If this process is paused before the spawn, the job may be running elsewhere by the time it resumes.
-    let leaseEnd = attempt.lease.flatMap { deadlines[$0] }
+    let leaseEnd = attempt.deadline
     order.deadline = processes.assumeIsolated { $0.deadlineMilliseconds(orEarlier: leaseEnd) }
+    if leaseEnd != nil { processes.assumeIsolated { $0.setLaunchDeadline(to: leaseEnd) } }
+    defer { if leaseEnd != nil { processes.assumeIsolated { $0.setLaunchDeadline(to: nil) } } }
     let process = try JobProcess(
       order, job: job.id, in: workspace.path,
       readsInput: executor.configuration.payload == .stdin || job.attachments.stdin != nil, by: launcher,
       from: processes.pool, group: group, maxOutputBytes: settings.maxOutputBytes, killGrace: settings.killGrace,
       on: loop, mask: assignment.mask, onExec: assignment.onExec)
     attempt.state = .running(process)
-    processes.assumeIsolated { $0.add(process.pid) }
+    if let lease = attempt.lease, let leaseEnd {
+      processes.assumeIsolated { $0.add(process.pid, under: lease, until: leaseEnd) }
+    } else {
+      processes.assumeIsolated { $0.add(process.pid) }
+    }
     return process
   }
 
@@ -224,14 +228,16 @@ public actor WorkExecution {
   func run(_ job: Job, by lease: WorkLease, until end: ContinuousClock.Instant, from source: any WorkSource) async {
     let attempt = Attempt(of: lease.runner, executor: job.executor, lease: lease)
     leased[lease] = attempt
-    setDeadline(end, of: lease)
+    attempt.deadline = end
     await run(attempt, from: source)
     leased[lease] = nil
   }
 
   /// Moves a job's deadline after its lease was renewed.
   public func extend(_ lease: WorkLease, until end: ContinuousClock.Instant) async {
-    if deadlines[lease] != nil { setDeadline(end, of: lease) }
+    guard let attempt = leased[lease] else { return }
+    if let pid = attempt.process?.pid { processes.assumeIsolated { $0.extend(pid, under: lease, until: end) } }
+    attempt.deadline = end
   }
 
   /// Stops a job with SIGTERM, followed by SIGKILL after the grace period.
@@ -240,25 +246,11 @@ public actor WorkExecution {
   /// Kills a job without a grace period.
   public func kill(_ lease: WorkLease, _ reason: String) async { leased[lease]?.stop(reason, kills: true) }
 
-  private func setDeadline(_ end: ContinuousClock.Instant?, of lease: WorkLease) {
-    deadlines.set(end, of: lease) { earliest in
-      processes.assumeIsolated { $0.setLeaseDeadline(to: earliest) }
-      return .now
-    }
-  }
-
   /// Whether the node's lease on a shared store has run out, so that no job may run here.
   private var isFenced: Bool { processes.assumeIsolated { $0.isPastKillDeadline } }
 
   /// Whether a failure may be the guard's doing, and not the job's.
-  private func mayBeKilledByGuard(_ attempt: Attempt, _ end: AttemptEnd, since start: ContinuousClock.Instant) -> Bool {
-    guard !end.isSuccess else { return false }
-    let isSwept = deadlines.mayHaveKilledJobs(since: start, at: .now)
-    if attempt.lease != nil { return isSwept || isFenced }
-    switch end {
-    case .finished(let outcome): return isSwept && outcome.cause == .signal
-    case .aborted: return isSwept
-    default: return false
-    }
+  private func mayBeKilledByGuard(_ attempt: Attempt, _ end: AttemptEnd) -> Bool {
+    !end.isSuccess && attempt.lease != nil && (attempt.hasMissedDeadline || isFenced)
   }
 }

@@ -12,29 +12,33 @@ public enum GuardProcess {
 
   /// Runs until standard input ends, then kills what the node left, and returns.
   ///
-  /// Input lines: `+PID` (a launcher has a job), `-PID` (no longer), `=MILLISECONDS` (sets or replaces a deadline,
-  /// by `nowMilliseconds`, at which all jobs are killed even if the node is suspended by SIGSTOP), and `=` (clears it).
+  /// The input is `GuardOrders`. Their deadlines apply even if the node is suspended by SIGSTOP.
   public static func run(instance: String) {
     let node = getppid()
     setsid()
     // Raise the priority so that jobs die promptly on an overloaded machine. This fails harmlessly unless root.
     setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, -20)
     for signal in [SIGINT, SIGTERM, SIGHUP, SIGPIPE] { Glibc.signal(signal, SIG_IGN) }
-    var launchers: Set<Int32> = []
+    var orders = GuardOrders()
     var line: [UInt8] = []
     var chunk = [UInt8](repeating: 0, count: 4096)
-    var killDeadline: Int64?
     while true {
-      if let deadline = killDeadline {
+      if let deadline = orders.nextDeadline {
         // Pending input takes precedence over the deadline, which it may extend. The timeout of poll(2) does not count
         // the time that the machine sleeps, so keep it short to notice a deadline that passed during a sleep.
         let left = min(max(0, deadline - nowMilliseconds), 250)
         var input = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
         if poll(&input, 1, Int32(left)) == 0 {
           guard nowMilliseconds >= deadline else { continue }
-          // Include all children of the node: it may have stalled between spawning a launcher and reporting it.
-          Orphans.kill(instance: instance, launchers: launchers.union(ProcessTable.children(of: node)))
-          killDeadline = nil
+          let expired = orders.expire(at: nowMilliseconds)
+          // The node may have stalled between spawning a launcher and reporting it.
+          let unreported = Set(ProcessTable.children(of: node)).subtracting(orders.launchers)
+          if expired.isNode {
+            Orphans.kill(instance: instance, launchers: orders.launchers.union(unreported))
+          } else {
+            let starting = expired.launchers.contains(GuardOrders.unreported) ? unreported : []
+            Orphans.kill(instance: instance, launchers: expired.launchers.union(starting), sparingOtherJobsOf: node)
+          }
           continue
         }
       }
@@ -46,16 +50,12 @@ public enum GuardProcess {
           line.append(byte)
           continue
         }
-        if line.first == UInt8(ascii: "=") {
-          killDeadline = Int64(String(decoding: line.dropFirst(), as: UTF8.self))
-        } else if let pid = Int32(String(decoding: line.dropFirst(), as: UTF8.self)), pid > 1 {
-          if line.first == UInt8(ascii: "+") { launchers.insert(pid) } else { launchers.remove(pid) }
-        }
+        orders.read(line)
         line.removeAll(keepingCapacity: true)
       }
-      if count < chunk.count { pauseReading(until: killDeadline) }
+      if count < chunk.count { pauseReading(until: orders.nextDeadline) }
     }
-    Orphans.kill(instance: instance, launchers: launchers)
+    Orphans.kill(instance: instance, launchers: orders.launchers)
   }
 
   /// Lets reports gather for a moment, so that the guard is not woken twice for every job. Returns at once when the

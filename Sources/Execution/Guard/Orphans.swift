@@ -28,8 +28,11 @@ public enum Orphans {
   }
 
   /// - Parameter launchers: the PIDs that may be launchers of this instance; other processes among them are ignored.
+  /// - Parameter node: if set, the jobs of its other launchers continue.
   @discardableResult
-  package static func kill(instance: String, launchers: Set<Int32>, hadJobs: Bool = true) -> Int {
+  package static func kill(
+    instance: String, launchers: Set<Int32>, hadJobs: Bool = true, sparingOtherJobsOf node: Int32? = nil
+  ) -> Int {
     var living = launchers.filter { ProcessTable.name(of: $0) == Launcher.fileName }.compactMap(ProcessTable.entry)
     // SIGQUIT tells a launcher to kill its job. That is better than killing the launcher, because it also finds those
     // of the job's processes that have removed `HERO_INSTANCE` from their environment, which the scan below misses.
@@ -39,7 +42,8 @@ public enum Orphans {
     }
     var killed: Set<Int32> = []
     for attempt in 0..<100 {
-      let found = processes(of: instance)
+      var found = processes(of: instance)
+      if let node { found.removeAll { !belongs($0, to: launchers, orIsOrphanOf: node) } }
       // A zombie counts as gone; its new parent reaps it.
       living = living.filter { launcher in
         ProcessTable.entry(launcher.pid).map { !$0.isZombie && $0.startTicks == launcher.startTicks } ?? false
@@ -56,6 +60,16 @@ public enum Orphans {
     // Kill the launchers that remain, such as one that its job keeps suspending.
     for launcher in living where Glibc.kill(launcher.pid, SIGKILL) == 0 { killed.insert(launcher.pid) }
     return killed.count
+  }
+
+  /// Whether a process descends from one of these launchers, or from the node through no launcher at all.
+  private static func belongs(_ process: ProcessEntry, to launchers: Set<Int32>, orIsOrphanOf node: Int32) -> Bool {
+    var top = process
+    while top.parent != node {
+      guard let parent = ProcessTable.entry(top.parent) else { return false }
+      top = parent
+    }
+    return launchers.contains(top.pid) || ProcessTable.name(of: top.pid) != Launcher.fileName
   }
 
   /// The living processes of this instance, except the caller.

@@ -32,8 +32,8 @@ public actor ProcessGuard {
   private var mayHaveSurvivors = false
   /// When the guard process kills all jobs, unless the node renews its lease on a shared store first.
   private var killDeadline: ContinuousClock.Instant?
-  /// The same for the leases of the jobs that this process executes for other owners.
-  private var leaseDeadline: ContinuousClock.Instant?
+  /// When it kills each job of another owner, by launcher.
+  private var jobDeadlines: [Int32: (lease: WorkLease, end: ContinuousClock.Instant)] = [:]
 
   /// Creates a guard that is inactive until `start`.
   /// - Parameter command: program and arguments of the guard process (`GuardProcess.run`); `nil` for none.
@@ -69,6 +69,7 @@ public actor ProcessGuard {
   /// Cleans up after a launcher has finished with a job: kills surviving processes and closes `process`.
   package func clear(after process: JobProcess, of job: JobID) async {
     launchers.remove(process.pid)
+    jobDeadlines[process.pid] = nil
     guardProcess?.stdin?.write(Array("-\(process.pid)\n".utf8))
     if await process.hasSurvivors {
       mayHaveSurvivors = true
@@ -97,9 +98,27 @@ public actor ProcessGuard {
   /// before it has noticed that its lease expired.
   package var isPastKillDeadline: Bool { killDeadline.map { $0 <= .now } ?? false }
 
-  /// Sets a second deadline, independent of `setKillDeadline`. The guard process has the earlier one.
-  func setLeaseDeadline(to end: ContinuousClock.Instant?) {
-    if exchange(&leaseDeadline, with: end) != end { sendKillDeadline() }
+  /// Sets or clears the deadline of the leased job that is being launched.
+  func setLaunchDeadline(to end: ContinuousClock.Instant?) { send(end, of: GuardOrders.unreported) }
+
+  /// Registers the launcher of a leased job, which the guard process kills at `end`.
+  func add(_ pid: Int32, under lease: WorkLease, until end: ContinuousClock.Instant) {
+    jobDeadlines[pid] = (lease, end)
+    // One write, or a stall in between would leave the job without a deadline.
+    guardProcess?.stdin?.write(Array("+\(pid)\n@\(pid) \(GuardProcess.milliseconds(at: end))\n".utf8))
+    launchers.insert(pid)
+  }
+
+  /// Moves a job's deadline, unless its launcher has finished with it.
+  func extend(_ pid: Int32, under lease: WorkLease, until end: ContinuousClock.Instant) {
+    guard jobDeadlines[pid]?.lease == lease else { return }
+    jobDeadlines[pid] = (lease, end)
+    send(end, of: pid)
+  }
+
+  private func send(_ end: ContinuousClock.Instant?, of pid: Int32) {
+    let time = end.map { " \(GuardProcess.milliseconds(at: $0))" } ?? ""
+    guardProcess?.stdin?.write(Array("@\(pid)\(time)\n".utf8))
   }
 
   /// Returns the kill deadline as `GuardProcess.nowMilliseconds`, the clock that the guard and launchers read.
@@ -107,8 +126,7 @@ public actor ProcessGuard {
     (killDeadline.map { min($0, other ?? $0) } ?? other).map(GuardProcess.milliseconds(at:))
   }
 
-  /// The deadline that the guard process has.
-  var killDeadlineMilliseconds: Int64? { deadlineMilliseconds(orEarlier: leaseDeadline) }
+  private var killDeadlineMilliseconds: Int64? { deadlineMilliseconds(orEarlier: nil) }
 
   private func sendKillDeadline() {
     guardProcess?.stdin?.write(Array("=\(killDeadlineMilliseconds.map(String.init) ?? "")\n".utf8))
@@ -140,6 +158,7 @@ public actor ProcessGuard {
         stderr: .inherit, newSession: true), on: loop)
     guardProcess = child
     for pid in launchers { child.stdin?.write(Array("+\(pid)\n".utf8)) }
+    for (pid, deadline) in jobDeadlines { send(deadline.end, of: pid) }
     if killDeadlineMilliseconds != nil { sendKillDeadline() }
     replacement = Task(executorPreference: loop) { await self.replaceGuardProcess(after: child) }
   }

@@ -48,16 +48,15 @@ struct WorkExecutionTests {
     try result.get()
   }
 
-  @Test func `a failure after the guard's time says nothing, of any job; a success counts`() async throws {
+  @Test func `a failure after the guard's time says nothing, but other jobs keep their outcomes`() async throws {
     try await withExecution { scene in
       async let late = scene.run("sleep 0.5; exit 3", seconds: 0.1)
       async let beside = scene.run("sleep 0.5; exit 4", seconds: 60)
       async let well = scene.run("sleep 0.5; echo done", seconds: 60)
       let outcomes = try await [late, beside, well]
-      #expect(outcomes[0] == nil && outcomes[1] == nil && outcomes[2]?.result == .success("done\n"))
-      // The guard may still be killing what it finds.
+      #expect(outcomes[0] == nil && outcomes[1]?.exitStatus == 4 && outcomes[2]?.result == .success("done\n"))
       let next = try await scene.run("exit 5", seconds: 60)
-      #expect(next == nil)
+      #expect(next?.exitStatus == 5)
     }
   }
 
