@@ -31,6 +31,8 @@ struct HTTPSource: WorkSource {
 
   func fetch() async -> Assignment? { assignment }
 
+  var pollsForStops: Bool { true }
+
   func renew(within time: Duration) async throws(WorkSourceError) -> RenewalState {
     do throws(ClientError) {
       let answer = try await client.call("work.renew", ["leases": [.string(lease.text)]], timeout: time)

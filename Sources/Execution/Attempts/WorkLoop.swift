@@ -20,15 +20,20 @@ package actor WorkLoop {
     let length: Duration
     /// When the last successful fetch or renewal request was sent.
     var requestedAt: ContinuousClock.Instant
+    /// When to renew early, in order to learn of a stop.
+    var poll: ContinuousClock.Instant?
 
-    var renewal: ContinuousClock.Instant { requestedAt + length / 3 }
+    var renewal: ContinuousClock.Instant { min(requestedAt + length / 3, poll ?? end) }
+    /// The pause after a failed call.
+    var retryDelay: Duration { min(length / 10, .seconds(1)) }
     /// When this process treats the lease as lost and kills the job.
     var end: ContinuousClock.Instant { requestedAt + length * 0.9 }
     /// When the guard process kills the job, if this process has not.
     var guardDeadline: ContinuousClock.Instant { requestedAt + length * 0.97 }
   }
 
-  private static var retryDelay: Duration { .seconds(1) }
+  /// Each job polls twice a second, but all together at most 200 times.
+  private var nextPoll: ContinuousClock.Instant { .now + .milliseconds(max(500, 5 * terms.count)) }
 
   package init(_ execution: WorkExecution, logger: Logger) {
     self.execution = execution
@@ -45,7 +50,7 @@ package actor WorkLoop {
     _ job: Job, by lease: WorkLease, lasting length: Duration, requestedAt: ContinuousClock.Instant,
     from source: any WorkSource
   ) async {
-    let first = Term(length: length, requestedAt: requestedAt)
+    let first = Term(length: length, requestedAt: requestedAt, poll: source.pollsForStops ? nextPoll : nil)
     terms[lease] = first
     // A long wait for the job may have used up the lease here.
     if first.end <= .now { await renew(lease, at: source) }
@@ -99,9 +104,12 @@ package actor WorkLoop {
     }
   }
 
+  /// A renewal that crosses the job's report would find the lease over.
+  private func endPolling(_ lease: WorkLease) { terms[lease]?.poll = nil }
+
   /// Tries once to renew a lease. After a failure it pauses, unless the lease has run out.
   private func renew(_ lease: WorkLease, at source: any WorkSource) async {
-    guard let end = terms[lease]?.end else { return }
+    guard let end = terms[lease]?.end, let pause = terms[lease]?.retryDelay else { return }
     let sentAt = ContinuousClock.now
     let time = max(end - sentAt, .milliseconds(100))
     // The job must end in time even if the call does not.
@@ -111,13 +119,15 @@ package actor WorkLoop {
       let state = try await source.renew(within: time)
       guard state != .lost else { return await lose(lease) }
       terms[lease]?.requestedAt = sentAt
+      let poll = state == .stop || terms[lease]?.poll == nil ? nil : nextPoll
+      terms[lease]?.poll = poll
       if let term = terms[lease] { await execution.extend(lease, until: term.guardDeadline) }
       if state == .stop { await execution.stop(lease, "stopped") }
     } catch {
       guard !Task.isCancelled else { return }
       guard end > .now else { return await lose(lease) }
       logger.warning("cannot renew a lease, trying again", metadata: ["job": "\(lease.job)", "reason": "\(error)"])
-      try? await loop.sleep(for: min(end - .now, Self.retryDelay))
+      try? await loop.sleep(for: min(end - .now, pause))
     }
   }
 
@@ -127,12 +137,12 @@ package actor WorkLoop {
   private func insist(
     _ lease: WorkLease, _ failure: Logger.Message, _ call: @Sendable () async throws(WorkSourceError) -> Void
   ) async throws(WorkSourceError) {
-    while terms[lease] != nil {
+    while let term = terms[lease] {
       do throws(WorkSourceError) { return try await call() } catch {
         if Task.isCancelled { throw error }
         logger.warning(failure, metadata: ["job": "\(lease.job)", "reason": "\(error)"])
         guard case .transient = error else { throw error }
-        try? await loop.sleep(for: Self.retryDelay)
+        try? await loop.sleep(for: term.retryDelay)
       }
     }
   }
@@ -156,6 +166,7 @@ package actor WorkLoop {
     }
 
     func finish(_ report: AttemptReport) async throws(WorkSourceError) {
+      await work.endPolling(lease)
       try await work.insist(lease, "cannot finish or release a job") { () async throws(WorkSourceError) in
         try await base.finish(report)
       }

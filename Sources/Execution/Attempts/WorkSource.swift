@@ -6,6 +6,8 @@ package protocol WorkSource: Sendable {
   func fetch() async -> Assignment?
   /// Extends the lease.
   func renew(within time: Duration) async throws(WorkSourceError) -> RenewalState
+  /// Whether a stop request arrives only as the response to a renewal.
+  var pollsForStops: Bool { get }
   /// Stores output of the running job.
   func keep(_ pieces: [OutputPiece]) async throws(WorkSourceError)
   /// Records how the attempt ended, or releases the job. It is called again after a transient error.
@@ -18,6 +20,7 @@ package protocol WorkSource: Sendable {
 }
 
 extension WorkSource {
+  package var pollsForStops: Bool { false }
   package func noteLaunch(after time: Duration) {}
   package func noteRunning(_ pid: Int32) async {}
 }
