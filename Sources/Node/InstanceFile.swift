@@ -6,9 +6,11 @@ import Terminal
 /// The file `instance` in the data directory: the identity of a node in a store that it shares with others.
 ///
 /// Only one process can lock the directory, so any other lease with this identity in the store belongs to an earlier
-/// run of this node.
+/// run of this node, or to a copy of the directory.
 struct InstanceFile {
   let identity: String
+  /// Differs in a copy of the directory or of the machine, and after a reboot.
+  let lockName: String
   private let lock: FileLock
 
   /// Locks the directory, then reads or creates the identity.
@@ -22,6 +24,9 @@ struct InstanceFile {
       case .cannotOpen(let reason): throw .failed("cannot open \(reason)")
       }
     }
+    var status = stat()
+    stat("\(dataDirectory)/instance.lock", &status)
+    lockName = "\(status.st_dev) \(status.st_ino) \(ProcessTable.bootID())"
     do throws(FileBytes.Failure) {
       identity = try SecretFile.loadOrCreate("\(dataDirectory)/instance", bytes: 16).reveal()
     } catch {

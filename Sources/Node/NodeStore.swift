@@ -31,6 +31,7 @@ enum NodeStore: Sendable {
       var options = postgres.options
       options.url = postgres.url.reveal()
       options.instance = instance.identity
+      options.site = DirectorySite(lock: instance.lockName)
       options.freshURL = postgres.freshURL
       options.requiresWritableSchema = true
       options.waitsForDatabase = true

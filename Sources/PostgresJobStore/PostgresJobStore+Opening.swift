@@ -51,6 +51,9 @@ extension PostgresJobStore {
       try await connect(options, on: loop, logger: logger)
     }
     if options.isReadOnly { return try await readableSchema(connection) }
+    if let site = options.site {
+      try await CloneCheck(connection: connection, instance: options.instance, site: site, logger: logger).run()
+    }
     return try await Schema.migrate(
       connection, olderNodes: OlderNodes(connection: connection, options: options, logger: logger), logger: logger)
   }

@@ -20,6 +20,8 @@ public actor PostgresJobStore: SharedJobStore {
     public var node: NodeName
     /// The identity of the node's data directory. Another lease with this identity is from a previous run of this node.
     public var instance: String
+    /// If set, opening fails while a copy of the data directory holds a lease.
+    package var site: DirectorySite?
     /// Returns the current connection string if it can change, as with a password file. Called for each new connection,
     /// on a thread that may block.
     public var freshURL: (@Sendable () throws -> String)?
@@ -76,7 +78,7 @@ public actor PostgresJobStore: SharedJobStore {
   /// The options with which the store was opened.
   public nonisolated let options: Options
   /// The random ID of this process in `hero_nodes`; never 0.
-  public nonisolated let session = Int64.random(in: 1 ... .max)
+  public nonisolated let session: Int64
   public nonisolated let time = StoreTime()
   public nonisolated let logSignal: ChangeSignal
 
@@ -100,6 +102,7 @@ public actor PostgresJobStore: SharedJobStore {
 
   init(_ options: Options, schema: Schema.State, loop: EventLoop, logger: Logger) {
     self.options = options
+    session = options.site?.newSession() ?? Int64.random(in: 1 ... .max)
     self.loop = loop
     logSignal = ChangeSignal(on: loop)
     context = StoreContext(options, session: session, loop: loop, logger: logger)
