@@ -39,13 +39,19 @@ def promises(kind):
     rule = {event: "Holds" for event, _ in table("Events")}
     cells = {title: dict(rule) for titles in groups.values() for title in titles}
     for store, names, events, result in table("Exceptions"):
-        if kind not in KINDS[store]:
+        if kind not in KINDS[store] or result == "Reruns":
             continue
         titles = [title for name in names.split("; ") for title in groups.get(name, [name])]
         for title, event in itertools.product(titles, events.split("; ")):
             assert cells[title][event] == "Holds", f"two exceptions for {title} and {event}"
             cells[title][event] = result
     return cells
+
+
+def reruns(kind, event):
+    """The running work that starts again. That comes on top of any other exception."""
+    rows = [row for row in table("Exceptions") if row[3] == "Reruns"]
+    return {title for store, title, events, _ in rows if kind in KINDS[store] and event in events.split("; ")}
 
 
 def each(features, step):
@@ -72,6 +78,7 @@ def test_guarantees(sandbox, new_store, kind, event):
     volume = Volume(sandbox, sandbox.path / "n1", 64) if event == "Full disk" else None
     scene = Scene(sandbox, kind, new_store)
     scene.volume = volume
+    scene.reruns = reruns(kind, event)
     promised = {FEATURES[title](scene): row[event] for title, row in promises(kind).items()}
     [firings] = [feature for feature in promised if isinstance(feature, settings.Firings)]
 
@@ -95,4 +102,5 @@ def test_guarantees(sandbox, new_store, kind, event):
         scene.cluster.start(scene.owner)
         firings.wait_for_more()
         failures += each(waiting, lambda feature: feature.check())
-    report(failures)
+    kept = [feature for feature, cell in promised.items() if cell != "Lost"]
+    report(failures or each(kept, lambda feature: feature.check_starts()))

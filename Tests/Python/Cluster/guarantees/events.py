@@ -50,6 +50,11 @@ def decommission(scene):
     return finish
 
 
+def restart(scene):
+    scene.cluster.stop(scene.owner)
+    scene.cluster.start(scene.owner)
+
+
 def rolling_restart(scene):
     for node in scene.cluster.nodes:
         scene.cluster.stop(node)
@@ -97,6 +102,7 @@ EVENTS = {
     "Sick node": sick_node,
     "Drain": drain,
     "Decommission": decommission,
+    "Restart": restart,
     "Rolling restart": rolling_restart,
     "Full restart": full_restart,
     "Full disk": full_disk,

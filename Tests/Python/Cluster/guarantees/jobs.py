@@ -6,7 +6,7 @@ import os
 
 from live_nodes import wait_for
 
-from .scene import Feature
+from .scene import ON_OWNER, ON_PEERS, Feature
 
 
 class Ids(Feature):
@@ -47,7 +47,8 @@ class Atomic(Feature):
 
     def check(self):
         clashing = [self.job("new"), self.job(0, payload="true")]
-        self.scene.node.respond("jobs.submit", {"jobs": clashing, "atomic": True})
+        outcomes = self.call("jobs.submit", jobs=clashing, atomic=True)
+        assert outcomes[1]["error"]["code"] == -32004
         assert sorted(job["id"] for job in self.call("jobs.query", runner=self.runner)["jobs"]) == self.stored
 
 
@@ -92,6 +93,10 @@ class Leases(Feature):
         self.lease = wait_for("a lease", self.fetch)[0]["lease"]
 
     def check(self):
+        assert len(self.get("job")["attempts"]) == 1
+        self.finish()
+
+    def finish(self):
         assert self.call("work.renew", leases=[self.lease])[0]["state"] == "active"
         self.call("work.finish", lease=self.lease, success="done")
         assert self.call("job.result", job_id=self.id("job")) == {"success": "done"}
@@ -99,26 +104,37 @@ class Leases(Feature):
     def check_reset(self):
         assert self.call("work.renew", leases=[self.lease])[0]["state"] == "lost"
         self.lease = wait_for("a new lease", self.fetch)[0]["lease"]
-        self.check()
+        self.finish()
 
 
-class Peers(Feature):
-    title = "Jobs that run on peers"
-    settings, is_busy = {"workers": "cluster", "lease_seconds": 10}, True
+class Running(Feature):
+    title = ON_OWNER
+    is_busy = True
 
     def arrange(self):
-        # The owner may fill its own slots first.
-        for number in range(os.cpu_count() + 1):
-            self.hold(number)
-            if self.get(number)["attempts"][0]["node"] != self.scene.owner.name:
-                return
-        raise AssertionError("no job ran on a peer")
+        self.hold(0)
 
     def check(self):
         self.gates.open(*self.stored)
         for number in range(len(self.stored)):
             self.wait(number)
             assert [attempt["outcome"] for attempt in self.get(number)["attempts"]].count("completed") == 1
+
+
+class Peers(Running):
+    title = ON_PEERS
+    settings = {"workers": "cluster", "lease_seconds": 10}
+
+    def arrange(self):
+        if not self.scene.is_shared:
+            # The job waits for a killed owner only while its lease lasts.
+            self.scene.owner.call("runner.update", name=self.runner, lease_seconds=600)
+        # The owner may fill its own slots first.
+        for number in range(os.cpu_count() + 1):
+            self.hold(number)
+            if ON_PEERS in self.held.values():
+                return
+        raise AssertionError("no job ran on a peer")
 
 
 class History(Feature):

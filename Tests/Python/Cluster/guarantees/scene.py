@@ -5,11 +5,13 @@ import fcntl
 import http.server
 import json
 import threading
+from collections import Counter
 
 from harness import Cluster, Gates, settled
 from live_nodes import job, wait_for
 
 CALLER_LIMIT = 2
+ON_OWNER, ON_PEERS = "Jobs that run on the owner", "Jobs that run on peers"
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -47,6 +49,8 @@ class Scene:
         config = {"webhooks": [webhook, webhook | alerts], "jobs": jobs, "secrets": {"keys": ["ab" * 32]}}
         self.cluster = Cluster(sandbox, self.new_store(), config=config)
         self.owner = self.cluster.nodes[0]
+        # Those of ON_OWNER and ON_PEERS that the manual says start again.
+        self.reruns = set()
 
     @property
     def node(self):
@@ -82,6 +86,8 @@ class Feature:
     def __init__(self, scene):
         self.scene, self.gates, self.call = scene, scene.gates, scene.call
         self.runner, self.stored = type(self).__name__.lower(), []
+        # Where each job runs during the event.
+        self.held = {}
         scene.cluster.runner(self.runner, scene.owner, **self.settings)
         scene.runners.append(self.runner)
 
@@ -102,6 +108,7 @@ class Feature:
     def hold(self, name, **options):
         self.submit(name, held=True, **options)
         self.gates.wait_for_start(self.id(name))
+        self.held[str(name)] = ON_OWNER if self.get(name)["attempts"][0]["node"] == self.scene.owner.name else ON_PEERS
 
     def get(self, name):
         return self.call("job.get", job_id=self.id(name))
@@ -115,6 +122,11 @@ class Feature:
 
     def starts(self):
         return [start.removeprefix(self.id("")) for start in self.gates.starts(self.id(""))]
+
+    def check_starts(self):
+        """A job starts once, unless the event stops the node that executes it."""
+        repeated = {name for name, count in Counter(self.starts()).items() if count > 1}
+        assert repeated == {name for name, place in self.held.items() if place in self.scene.reruns}
 
     def check_jobs_fail_with(self, code):
         def responses():

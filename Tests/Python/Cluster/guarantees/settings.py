@@ -7,7 +7,7 @@ from harness import sql
 from live_nodes import wait_for
 from logins import Login
 
-from .scene import Feature
+from .scene import ON_OWNER, Feature
 
 
 class Keys(Feature):
@@ -168,7 +168,10 @@ class Overlap(Feature):
 
     def check(self):
         before = len(self.starts())
+        assert before == 1 or ON_OWNER in self.scene.reruns
         self.gates.open(self.id("run"))
         self.gates.wait_for_start(self.id("run"), before + 1)
         self.call("schedule.delete", name=self.runner)
+
+    def check_starts(self):
         assert "clash" not in self.starts()
