@@ -105,12 +105,12 @@ dist: deps $(if $(BINARIES),,release) python  ## Build the Debian package, tarba
 test-dist: dist  ## Test the packages and deploy/ with real parts (needs root; ONLY=part selects parts)
 	@Tests/Python/Dist/check $(ONLY)
 
-install: $(if $(BINARIES),,release)  ## Install the binaries, man pages and systemd unit under DESTDIR
+install: $(if $(BINARIES),,release)  ## Install the binaries, man pages and systemd units under DESTDIR
 	install -D -m 755 $(PROGRAMS)/hero-supervisor $(DESTDIR)/usr/local/bin/hero-supervisor
 	install -D -m 755 $(PROGRAMS)/hero-launcher $(DESTDIR)/usr/local/bin/hero-launcher
 	install -d $(DESTDIR)/usr/local/share/man/man1
 	$(PROGRAMS)/hero-supervisor manual $(DESTDIR)/usr/local/share/man/man1
-	install -D -m 644 deploy/hero-supervisor.service $(DESTDIR)/etc/systemd/system/hero-supervisor.service
+	install -D -m 644 -t $(DESTDIR)/etc/systemd/system deploy/*.service
 	install -D -m 644 deploy/hero-supervisor.sysusers $(DESTDIR)/usr/local/lib/sysusers.d/hero-supervisor.conf
 	install -D -m 644 -t $(DESTDIR)/usr/local/share/hero-supervisor/drop-ins deploy/drop-ins/*
 	$(if $(DESTDIR),,deploy/create-user)

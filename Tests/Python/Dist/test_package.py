@@ -44,10 +44,18 @@ def test_ships_the_manual_and_what_it_links_to(binary, tmp_path):
         assert attempt("git", "-C", ROOT, "check-ignore", *shipped).returncode == 1
 
 
+def test_ships_the_worker_unit(binary, tmp_path):
+    run("dpkg-deb", "--extract", artifact("*.deb"), tmp_path)
+    for root, prefix in (tmp_path, "/usr"), (binary.parents[1], "/usr/local"):
+        unit = (root / "lib/systemd/system/hero-worker@.service").read_text()
+        assert f"ExecStart={prefix}/bin/hero-supervisor worker --confine" in unit
+
+
 def test_make_install(tmp_path):
     run("make", "-C", ROOT, "install", f"BINARIES={BINARIES}", f"DESTDIR={tmp_path}")
     assert (tmp_path / "usr/local/lib/sysusers.d/hero-supervisor.conf").exists()
     assert (tmp_path / "usr/local/share/hero-supervisor/drop-ins/sandbox.conf").exists()
+    assert (tmp_path / "etc/systemd/system/hero-worker@.service").exists()
     unit = (tmp_path / "etc/systemd/system/hero-supervisor.service").read_text()
     program = unit.split("ExecStart=/")[1].split()[0]
     assert run(tmp_path / program, "--version") in artifact("*.deb").name
