@@ -97,4 +97,8 @@ def database():
 
 
 if __name__ == "__main__":
-    sys.exit(main([takeover, upgrade, *CHECKS, cluster, *UNIT_CHECKS, database]))
+    known = {check.__name__: check for check in [takeover, upgrade, *CHECKS, cluster, *UNIT_CHECKS, database]}
+    checks = [known[name] for name in sys.argv[1:] or known]
+    if takeover not in checks:
+        must("dpkg", "--install", "/root/newer.deb")
+    sys.exit(main(checks))

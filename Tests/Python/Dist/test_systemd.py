@@ -1,4 +1,7 @@
-"""The package under systemd, in a virtual machine without a network. `package_checks.py` runs inside."""
+"""The package under systemd, in a virtual machine without a network. `package_checks.py` runs inside.
+
+HERO_CHECKS="cluster confinement" runs only those checks, in that order. A check may rely on an earlier one.
+"""
 
 import os
 import re
@@ -14,7 +17,7 @@ FailureAction=poweroff-force
 Wants=basic.target
 [Service]
 Type=oneshot
-ExecStart=/usr/bin/python3 /root/package_checks.py
+ExecStart=/usr/bin/python3 /root/package_checks.py {checks}
 StandardOutput=file:/dev/ttyS1
 StandardError=inherit
 """
@@ -43,7 +46,7 @@ def test_service(suite, engine, tmp_path):
     shutil.copy(artifact("*.deb"), root / "root/hero.deb")
     for script in ("machine_checks.py", "Dist/package_checks.py", "Dist/unit_checks.py"):
         shutil.copy(ROOT / "Tests/Python" / script, root / "root")
-    (root / "etc/systemd/system/checks.service").write_text(UNIT)
+    (root / "etc/systemd/system/checks.service").write_text(UNIT.format(checks=os.environ.get("HERO_CHECKS", "")))
     (root / "etc/hosts").write_text("127.0.0.1 localhost\n")
     (root / "etc/hostname").write_text("localhost\n")
     run("mke2fs", "-q", "-t", "ext4", "-d", root, disk, "4G")
