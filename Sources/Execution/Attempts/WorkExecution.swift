@@ -86,7 +86,7 @@ public actor WorkExecution {
         let staged = try? files?.get()
         for warning in staged?.warnings ?? [] { await process.warn(warning) }
         report = try await supervise(process, attempt, assignment, stdin: staged?.stdin, by: executor, for: source)
-        health.assumeIsolated { $0.noteStart(by: attempt.executor, at: begun) }
+        await health.noteStart(by: attempt.executor, at: begun)
         if mayBeKilledByGuard(attempt, report.end) { (report.end, report.summary) = (.expired, nil) }
         await staged?.collect(after: &report, mask: assignment.mask)
       }
@@ -236,7 +236,7 @@ public actor WorkExecution {
   /// Moves a job's deadline after its lease was renewed.
   public func extend(_ lease: WorkLease, until end: ContinuousClock.Instant) async {
     guard let attempt = leased[lease] else { return }
-    if let pid = attempt.process?.pid { processes.assumeIsolated { $0.extend(pid, under: lease, until: end) } }
+    if let pid = attempt.process?.pid { await processes.extend(pid, under: lease, until: end) }
     attempt.deadline = end
   }
 

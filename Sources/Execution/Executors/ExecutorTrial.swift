@@ -53,7 +53,7 @@ struct ExecutorTrial: Sendable {
     let process = try JobProcess(
       order, job: job.id, in: workspace.path, readsInput: false, by: launcher, group: group, maxOutputBytes: 1000,
       killGrace: .zero, on: workspaces.loop)
-    processes.assumeIsolated { $0.add(process.pid) }
+    await processes.add(process.pid)
     let ending = await process.run(input: nil, timeout: .seconds(10))
     await processes.clear(after: process, of: job.id)
     return ending

@@ -48,7 +48,7 @@ extension Runner {
     else { return false }
     let (step, ending) = (verdict.step, EndDetails(verdict.cause, usage: report.usage))
     running[id]?.phase = .ending
-    execution.detours.assumeIsolated { $0.noteEnd(of: record, on: self, report, step) }
+    await execution.detours.noteEnd(of: record, on: self, report, step)
     if !step.isEnd, !report.unstored.isEmpty, !isSuperseded(id) {
       try? await store.keep(report.unstored, of: id, attempt: record.attempt)
     }
