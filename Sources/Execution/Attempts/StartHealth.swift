@@ -1,4 +1,5 @@
 import EventLoop
+import Glibc
 import JobModel
 
 /// Knows which kinds of job this machine cannot start. A failed start only raises a suspicion. A check that takes
@@ -36,6 +37,10 @@ package actor StartHealth {
     let part = Part.executor(executor.configuration.name)
     if suspicions[part]?.doubts == 0 { return true }
     if await trial.passes(executor) { return false }
+    // The error of a launch does not tell a missing directory from a missing program.
+    let path = trial.workspaces.path
+    let isMissing = try? await loop.blocking { access(path, F_OK) != 0 }
+    let cause = isMissing == true ? "cannot reach the work directory \(path)" : cause
     suspicions[part] = Suspicion(cause: cause, passes: { [trial] in await trial.passes(executor) }, doubts: 0)
     return true
   }

@@ -21,7 +21,9 @@ actor HealthGossip: NodeActor {
       broken: starts.assumeIsolated { Array($0.faults.keys) })
   }
 
-  private var causes: [String] { (writeFault.map { [$0] } ?? []) + starts.assumeIsolated { $0.faults.values.sorted() } }
+  private var causes: [String] {
+    (writeFault.map { [$0] } ?? []) + starts.assumeIsolated { Set($0.faults.values).sorted() }
+  }
 
   var problems: [Problem] {
     if causes.isEmpty { return [] }

@@ -10,6 +10,11 @@ actor HealthRouting: NodeActor, SiteDirectory {
   private nonisolated let offers: WorkOffers
   private nonisolated let jobs: LocalJobs
   private var moving: Set<QueueName> = []
+  /// Since when this node's own store has refused work for lack of space.
+  private var fullSince: ContinuousClock.Instant?
+
+  /// Retention or the end of a job may free space, so queues do not leave immediately.
+  private static let fullDiskPatience = Duration.seconds(3)
 
   init(_ services: NodeServices, _ hosting: RunnerHosting, _ offers: WorkOffers, _ jobs: LocalJobs) {
     self.services = services
@@ -102,19 +107,31 @@ actor HealthRouting: NodeActor, SiteDirectory {
       let targets = view.ownership.peers.filter { eligible.contains(.peer($0)) && hasExecutor($0, for: work) == true }
       move(runner.queue.name, toOneOf: targets)
     }
-    // A node that cannot write to its own store cannot hand over jobs either.
-    guard health.grade != .healthy, view.ownership.allPresentSupport(.health),
-      await services.store.unavailability() == nil
-    else { return }
-    for runner in runners.values where runner.workers == .local || runner.workers == .both {
-      guard await isStalled(runner) else { continue }
-      let healthy = fittingPeers(of: runner).filter { view.ownership.health(of: $0.member).grade == .healthy }
-      move(runner.queue.name, toOneOf: healthy)
+    let isFull = await staysFull()
+    guard health.grade != .healthy, view.ownership.allPresentSupport(.health) else { return }
+    // A full store hands over its jobs with its reserve. One that fails otherwise cannot.
+    if !isFull, await services.store.unavailability() != nil { return }
+    for runner in runners.values {
+      if !isFull, await !isStalled(runner) { continue }
+      let worst = health.grade == .failsSomeStarts ? NodeHealth.Grade.healthy : .failsSomeStarts
+      let better = fittingPeers(of: runner).filter { view.ownership.health(of: $0.member).grade <= worst }
+      move(runner.queue.name, toOneOf: better)
     }
+  }
+
+  private func staysFull() async -> Bool {
+    guard case .embedded = services.store.kind, await jobs.ownSpace().store.isFull else {
+      fullSince = nil
+      return false
+    }
+    let since = fullSince ?? .now
+    fullSince = since
+    return since.duration(to: .now) >= Self.fullDiskPatience
   }
 
   /// Whether jobs wait because of a shortage here, or because this node executes none.
   private func isStalled(_ runner: Runner) async -> Bool {
+    guard runner.workers == .local || runner.workers == .both else { return false }
     let queue = runner.queue
     if await local.gate.reason(of: queue.name) != nil { return true }
     guard local.execution.slots.total == 0, runner.workers == .local, view.ownership.preferences[queue.name] != node

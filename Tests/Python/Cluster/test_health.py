@@ -43,7 +43,7 @@ def owned(node):
 
 
 def test_jobs_go_around_sick_nodes_until_they_are_repaired(sandbox, store, gates):
-    cluster = Cluster(sandbox, store, 0, {"jobs": {"slots": 1}, "secrets": {"keys": [SECRETS_KEY]}})
+    cluster = Cluster(sandbox, store, 0, {"jobs": {"slots": 1}})
     n1, n2, n3 = [cluster.add(config=tool(sandbox, name)) for name in ("n1", "n2", "n3")]
     cluster.start(n1, n2, n3)
     (sandbox.path / "n1.tool").unlink()
@@ -150,6 +150,14 @@ def test_runners_avoid_a_full_disk_and_a_node_without_slots(sandbox, store):
 
     volume.free()
     wait_for("a share for the repaired node", lambda: [n1.call("cluster.rebalance")] and owned(n1)["n3"] == 3)
+
+    cluster.move("r0", n3)
+    n1.call("runner.pause", name="r0")
+    ids = submit(n1, "waiting", 2, "r0")
+    volume.fill()
+    wait_for("the fault", lambda: "n3" in subjects(n1))
+    n1.call("runner.resume", name="r0")
+    assert sites(n1, ids) == {"n1"}
 
 
 def test_the_work_directory_is_restored(sandbox):
