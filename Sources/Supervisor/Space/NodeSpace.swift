@@ -18,8 +18,11 @@ package struct NodeSpace: Sendable {
     let left = "\(sizeText(volume.free)) of \(sizeText(volume.total)) is free"
     if store.isFull, !isShared {
       problems.append(problem(node.rawValue, "\(left), so the node refuses new work", shrink))
-    } else if volume.free + store.reusableBytes < min(volume.total / 5, 1 << 30) {
-      problems.append(problem(node.rawValue, left, isShared ? "free some space for the data directory" : shrink))
+    } else if volume.free < min(volume.total / 5, 1 << 30) {
+      // Workspaces cannot use the room within the store's file.
+      let compact = "stop the node and run `store compact`, which frees \(sizeText(store.reusableBytes))"
+      let remedy = store.reusableBytes > max(volume.free, 1 << 20) ? compact : shrink
+      problems.append(problem(node.rawValue, left, isShared ? "free some space for the data directory" : remedy))
     }
     return problems
   }

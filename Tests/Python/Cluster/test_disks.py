@@ -70,6 +70,7 @@ def test_a_store_that_fills_its_volume_can_be_shrunk(sandbox):
     for number in range(2, count):
         node.call("job.delete", job_id=f"j{number}")
     complete(node, job("again", "r", "true"))
+    wait_for("the advice", lambda: "store compact" in str(node.call("cluster.problems")))
     kept = node.call("job.result", job_id="j0")
     node.stop()
     sizes = json.loads(node.cli("store", "compact", "--json").stdout)
