@@ -19,13 +19,14 @@ extension RunnerRegistry {
     view.claim(of: name).map(\.queueName)
   }
 
-  /// Registers and starts a runner on the node that hosts its queue, or by default on this node. Idempotent.
+  /// Registers and starts a runner on the node that hosts its queue, or else on this node if it is fit. Idempotent.
   /// - Throws: `queueConflict` if the runner is registered with another queue.
   public func register(_ name: RunnerName, queue: QueueName) async throws(SupervisorError) {
     try context.lifecycle.requireOpen()
     if try hosting.isRegistered(name, queue) { return }
-    let owner =
-      view.ownership.owner(of: queue) ?? (view.ownership.isDrained ? view.ownership.place(queue) : node) ?? node
+    let known = view.ownership
+    let isFit = !known.isDrained && known.health(of: node.member).grade == .healthy
+    let owner = known.owner(of: queue) ?? (isFit ? node : known.place(queue)) ?? node
     if owner == node { return try await hosting.register(name, queue: queue) }
     try await router.ask(owner, "registering runner \(name)") { try await $0.register(name, queue: queue) }
   }

@@ -65,7 +65,6 @@ extension Runner {
     if step.isEnd {
       noteEnd(of: written, exitStatus: report.end.exitStatus, reason: written.status == .completed ? nil : reason)
     } else if returns, let ticket = Backlog.Ticket(written) {
-      if report.startFault != nil, report.end == .released { await queue.refundStart(ticket) }
       // Its dependencies were met before the first attempt, and may have been deleted since.
       running[id]?.phase = .requeued(ticket.withoutDependencies)
     }
@@ -77,6 +76,8 @@ extension Runner {
     guard let fault = report.startFault, case .running(let record)? = running[id]?.phase,
       execution.detours.assumeIsolated({ $0.divert(record, of: self, fault, cause: report.summary ?? "") })
     else { return report }
+    // The queue may move before the release is on disk, and takes its rate windows along.
+    queue.assumeIsolated { $0.refundStart(Backlog.Ticket(started: record)) }
     var release = report
     release.end = .released
     return release

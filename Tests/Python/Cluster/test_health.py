@@ -145,6 +145,9 @@ def test_runners_avoid_a_full_disk_and_a_node_without_slots(sandbox, store):
     assert owned(n1) == {"n1": 3, "n2": 3, "n3": 0, "n4": 0}
     cluster.kill(n2)
     wait_for("the failover", lambda: owned(n1)["n1"] == 6)
+    settled(n3, "register_runner", name="new", queue="new")
+    assert owned(n1)["n1"] == 7
+    n1.call("remove_runner", actor_id="new")
     cluster.move("r0", n4)
     assert sites(n1, submit(n1, "stranded", 1, "r0")) == {"n1"}
 
