@@ -204,7 +204,7 @@ let package = Package(
     .target(
       name: "Webhooks",
       dependencies: [
-        "CCurl", "COpenSSL", "EventLoop", "JSONRPC", "Supervisor", "SupervisorAPI", "TLS",
+        "CCurl", "COpenSSL", "EventLoop", "ExactText", "JSONRPC", "Supervisor", "SupervisorAPI", "TLS",
         .product(name: "Logging", package: "swift-log"), .product(name: "DequeModule", package: "swift-collections"),
       ], swiftSettings: swift),
     // One node, wired from the parts above.

@@ -9,12 +9,14 @@ package struct CatalogWriters: Sendable {
   package let runners: RunnerWriter
   package let schedules: ScheduleWriter
   package let secrets: SecretWriter
+  package let webhooks: WebhookWriter
 
   package init(host: any CatalogHost, records: RecordWriter, vault: SecretVault) {
     self.records = records
     secrets = SecretWriter(host: host, records: records, vault: vault)
     runners = RunnerWriter(host: host, records: records, secrets: secrets)
     schedules = ScheduleWriter(host: host, records: records)
+    webhooks = WebhookWriter(host: host, records: records, vault: vault)
   }
 
   /// Describes a writer's error for the log.
@@ -36,6 +38,7 @@ package protocol CatalogHost: Actor {
   nonisolated func wasRemoved(_ name: RunnerName) -> Bool
   nonisolated func firing(forResuming name: ScheduleName) -> Firing?
   func configuredRunners() async throws(SupervisorError) -> Set<RunnerName>
+  func webhookNames() async -> Set<String>
   func unfinishedJobs(of name: RunnerName) async throws(SupervisorError) -> String?
   func problem(of job: Job, queue: QueueName, overrides: RunnerOverrides) async -> String?
   func require(_ feature: ClusterFeature, for subject: String?) async throws(SupervisorError)

@@ -70,7 +70,7 @@ struct ReferenceResolver {
     }
   }
 
-  /// Loads a webhook's signing secrets and makes the path of its CA file absolute.
+  /// Loads a webhook's URL and signing secrets, and makes the path of its CA file absolute.
   func webhook(_ hook: WebhookReading) -> WebhookConfiguration {
     let setting = "\(hook.path + "secret")"
     let secrets = hook.secret.map { self.secrets($0, setting, findings.source(of: setting)) } ?? []
@@ -79,6 +79,13 @@ struct ReferenceResolver {
     }
     hook.checkForm(of: secrets, findings)
     var options = hook.options
+    let urlSetting = "\(hook.path + "url")"
+    let urls = self.secrets(hook.url, urlSetting, findings.source(of: urlSetting)).map { $0.reveal() }
+    if urls.count > 1 || !urls.allSatisfy(WebhookReading.isWebAddress) {
+      findings.problem(
+        urlSetting, "expected a URL such as \"https://example.com/hook\"; for mail, use `webhook create`")
+    }
+    options.url = urls.first ?? ""
     options.authorities = options.authorities.map { absolute($0, "\(hook.path + "ca_file")") }
     return WebhookConfiguration(options: options, secrets: secrets)
   }
@@ -129,6 +136,7 @@ struct ReferenceResolver {
     var settings = reading.keySettings
     if case .postgres(let url, _) = reading.store.choice { settings.append(("store.postgres.url", [url])) }
     settings += reading.webhooks.map { ("\($0.path + "secret")", [$0.secret].compactMap(\.self)) }
+    settings += reading.webhooks.map { ("\($0.path + "url")", [$0.url]) }
     settings += reading.executors.map { ($0.variablesSetting, $0.variables.map(\.value)) }
     return settings.flatMap { setting, references in
       references.compactMap { if case .file(let path) = $0 { absolute(path, setting) } else { nil } }

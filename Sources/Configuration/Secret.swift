@@ -24,7 +24,7 @@ package enum SecretReference: Hashable, Sendable, CustomStringConvertible {
   case environment(String)
   case file(String)
 
-  init(_ text: String) {
+  package init(_ text: String) {
     if text.hasPrefix("env:") {
       self = .environment(String(text.dropFirst("env:".count)))
     } else if text.hasPrefix("file:") {

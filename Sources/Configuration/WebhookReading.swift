@@ -1,9 +1,10 @@
 import Supervisor
 import Webhooks
 
-/// A configured webhook, with its secret reference still unresolved.
+/// A configured webhook, with its references still unresolved.
 struct WebhookReading {
   var options: Webhook
+  let url: SecretReference
   /// `nil` only with the Slack format, whose receivers verify no signature.
   let secret: SecretReference?
   let path: SettingPath
@@ -16,7 +17,7 @@ struct WebhookReading {
     var entry = entry
     defer { entry.finish() }
     let name = entry.required("name", .label(1...64))
-    let url = entry.required("url", .webAddress)
+    let url = entry.required("url", .secret)
     let format = entry.value("format", .word, default: WebhookFormat.standard)
     let secret = format == .slack ? entry.optional("secret", .secret) : entry.required("secret", .secret)
     let events = entry.value(
@@ -24,7 +25,7 @@ struct WebhookReading {
       default: Self.jobEventNames)
     let runner: RunnerName? = entry.optional("runner", .name)
     // Empty placeholders let the remaining keys be validated; the entry is dropped below.
-    options = Webhook(name: name ?? "", url: url ?? "")
+    options = Webhook(name: name ?? "", url: "")
     options.filter.kinds = Set(Self.finalEvents.filter { events.contains("job.\($0.rawValue)") })
     options.alerts = Set(events.compactMap(Alert.Kind.init(rawValue:)))
     options.format = format
@@ -33,8 +34,9 @@ struct WebhookReading {
     entry.fill(&options.allowsPrivate, "allow_private", .bool)
     options.authorities = entry.optional("ca_file", .path)
     path = entry.path
-    guard name != nil, url != nil, secret != nil || format == .slack else { return nil }
+    guard name != nil, let url, secret != nil || format == .slack else { return nil }
     self.secret = secret
+    self.url = url
   }
 
   /// Warns of secrets from which a receiver's library would derive another key.
@@ -45,13 +47,15 @@ struct WebhookReading {
       "is not whsec_ followed by base64, so its text is the signing key; Standard Webhooks libraries will reject the "
         + "signatures unless they get it as raw bytes. Generate a secret with `echo whsec_$(openssl rand -base64 32)`")
   }
-}
 
-extension SettingKind<String> {
-  /// The HTTP or HTTPS URL of a server to call.
-  static let webAddress = string("a URL such as \"https://example.com/hook\"") { text in
+  static func isWebAddress(_ text: String) -> Bool {
     let isWeb = ["http://", "https://"].contains { text.hasPrefix($0) && text.utf8.count > $0.utf8.count }
     // Only printable ASCII without spaces.
     return isWeb && text.utf8.allSatisfy { $0 > 0x20 && $0 < 0x7F }
   }
+}
+
+extension SettingKind<String> {
+  /// An HTTP or HTTPS URL.
+  static let webAddress = string("a URL such as \"https://example.com\"") { WebhookReading.isWebAddress($0) }
 }

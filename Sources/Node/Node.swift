@@ -221,20 +221,36 @@ package actor Node {
     return registry
   }
 
-  /// Starts delivering the configured webhooks for finished jobs.
-  private func startWebhooks(_ store: NodeStore, _ registry: RunnerRegistry) async throws(CommandFailure) {
-    guard !configuration.webhooks.isEmpty else {
-      // Peers would otherwise continue from the checkpoints of removed webhooks, once this node stops.
-      if case .postgres(let shared, _) = store { _ = try? await shared.claimWebhooks([], known: [:]) }
-      return
-    }
-    let hooks = configuration.webhooks.map { hook in
+  /// Returns a function that lists the current webhooks. A configured one hides a stored one of the same name.
+  private func webhookSource(_ registry: RunnerRegistry) -> @Sendable () -> [Webhook] {
+    let configured = configuration.webhooks.map { hook -> Webhook in
       var options = hook.options
       options.secrets = hook.secrets.map { $0.reveal() }
-      options.isHeld = { [overrides = registry.overrides] in overrides.isHeld }
-      options.userAgent += "/\(Program.version)"
       return options
     }
+    let (names, vault, overrides) = (configured.map(\.name), secrets.vault, registry.overrides)
+    let dashboard: @Sendable () async -> String? = { [weak self] in await self?.dashboardURL }
+    for (hook, _) in vault.webhooks where names.contains(hook.name) {
+      logger.warning("a configured webhook hides the stored one on this node", metadata: ["webhook": "\(hook.name)"])
+    }
+    return {
+      let stored = vault.webhooks.filter { !names.contains($0.hook.name) }.map {
+        Webhook($0.hook, revision: $0.revision)
+      }
+      return (configured + stored).map { hook -> Webhook in
+        var hook = hook
+        hook.isHeld = { overrides.isHeld }
+        hook.dashboard = dashboard
+        hook.userAgent += "/\(Program.version)"
+        return hook
+      }
+    }
+  }
+
+  /// Starts delivering to the configured and the stored webhooks.
+  private func startWebhooks(_ store: NodeStore, _ registry: RunnerRegistry) async throws(CommandFailure) {
+    let source = webhookSource(registry)
+    let hooks = source()
     let webhooks = Webhooks(path: "\(configuration.dataDirectory)/webhooks.json", on: loop, logger: logger)
     do throws(JobStoreError) {
       switch store {
@@ -250,7 +266,11 @@ package actor Node {
       throw .failed("webhooks need libcurl: \(error.reason)", hints: ["install the Debian package libcurl4"])
     }
     self.webhooks = webhooks
-    await registry.provideWebhooks { await webhooks.statuses }
+    await webhooks.follow(secrets.vault.webhookChanges, wanted: source)
+    await registry.provideWebhooks {
+      await webhooks.catchUp()
+      return await webhooks.statuses
+    }
   }
 
   private func listen(
@@ -263,6 +283,7 @@ package actor Node {
       audit: trail, logger: logger, confirmClock: { await store.confirmClock() }
     )
     service.secrets = secrets.vault
+    service.webhookTester = webhooks
     service.joinSource = NodeJoinSource(configuration, on: loop)
     let methods = service.methods
     let metrics = Metrics(registry: registry, methods: Array(methods.keys)) { [weak self] in

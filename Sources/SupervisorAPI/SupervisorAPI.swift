@@ -21,6 +21,7 @@ public struct SupervisorAPI: Sendable {
   package var joinSource: (any JoinSource)?
   /// The secrets of jobs; empty and without a key unless the node sets it.
   package var secrets: SecretVault
+  package var webhookTester: (any WebhookTester)?
   var catalog: CatalogWriters { CatalogWriters(host: registry, records: RecordWriter(records), vault: secrets) }
 
   /// Creates the API of one node.
@@ -70,7 +71,7 @@ public struct SupervisorAPI: Sendable {
     let groups = [
       runnerMethods, runnerSettingMethods, jobMethods, bulkMethods, scheduleMethods, eventMethods, feedMethods,
       queryMethods, overviewMethods, clusterMethods, maintenanceMethods, keyMethods, secretMethods, backupMethods,
-      joinMethods, fileMethods,
+      joinMethods, fileMethods, webhookMethods,
       workMethods, applyMethods, discover,
     ]
     // This traps if two methods have the same name.

@@ -82,6 +82,8 @@ enum SafeCalls {
     // A retry is rejected because the key exists by then, and only the lost first response held the key's secret.
     "key.create": .notIdempotent,
     "secret.set": .idempotent, "secret.delete": .notIdempotent, "secret.list": .reads,
+    "webhook.create": .notIdempotent, "webhook.update": .notIdempotent, "webhook.delete": .notIdempotent,
+    "webhook.test": .notIdempotent,
     "token.create": .notIdempotent, "token.list": .reads, "token.revoke": .idempotent,
     "cluster.join": .idempotent,  // The same `claim` gets its name again.
     // Subscriptions need a WebSocket. Over plain HTTP requests, which this client sends, a node refuses them.
@@ -102,6 +104,6 @@ enum SafeCalls {
   private static let waiting: Set<String> = [
     "job.run", "job.result", "store.export", "job.stop", "jobs.stop", "stop_runner", "stop_all", "remove_runner",
     "node.drain",
-    "runner.move", "cluster.rebalance", "node.decommission",
+    "runner.move", "cluster.rebalance", "node.decommission", "webhook.test",
   ]
 }

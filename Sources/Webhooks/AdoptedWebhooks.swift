@@ -11,7 +11,7 @@ actor AdoptedWebhooks {
 
   private nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
-  private let hooks: [Webhook]
+  private var hooks: [Webhook] = []
   private let store: any ClusterStore
   private let logger: Logger
   private var senders: [Log: (sender: WebhookSender, task: Task<Void, Never>)] = [:]
@@ -22,14 +22,16 @@ actor AdoptedWebhooks {
 
   private static let pollInterval = Duration.seconds(2)
 
-  init(_ hooks: [Webhook], _ store: any ClusterStore, on loop: EventLoop, logger: Logger) {
-    self.hooks = hooks
+  init(_ store: any ClusterStore, on loop: EventLoop, logger: Logger) {
     self.store = store
     self.loop = loop
     self.logger = logger
   }
 
   func start() { task = Task(executorPreference: loop) { await self.run() } }
+
+  /// Takes effect at the next poll.
+  func use(_ hooks: [Webhook]) { self.hooks = hooks }
 
   func stop() async {
     task?.cancel()
@@ -51,7 +53,9 @@ actor AdoptedWebhooks {
   }
 
   private func reconcile() async throws(JobStoreError) {
+    for (log, entry) in senders where !hooks.contains(where: entry.sender.hook.isSameRevision) { await end(log) }
     try await save()
+    if hooks.isEmpty { return }
     // These logs are delivered to their end, or their nodes are back.
     var ended = Set(senders.keys)
     for checkpoint in try await store.adoptWebhooks(hooks.map(\.name)) {

@@ -8,7 +8,7 @@ public struct Webhook: Sendable {
   /// The name under which the webhook's log position is saved.
   public let name: String
   /// The HTTP or HTTPS URL to which messages are posted.
-  public let url: String
+  public package(set) var url: String
   /// The signing secrets. Each adds a signature, which allows rotation.
   public var secrets: [String] = []
   /// Selects the events to deliver.
@@ -24,11 +24,34 @@ public struct Webhook: Sendable {
   package var userAgent = "hero-supervisor"
   /// Returns whether the `RestoreHold` is in force.
   package var isHeld: @Sendable () -> Bool = { false }
+  /// Returns the dashboard's URL, for links in messages.
+  package var dashboard: @Sendable () async -> String? = { nil }
+
+  // Only stored webhooks have these.
+  var revision: Int?
+  /// The kinds of `filter` that are delivered only for the jobs of schedules.
+  var scheduledOnly: Set<JobEvent.Kind> = []
+  /// CA certificates in PEM format, in place of `authorities`.
+  var authorityText: String?
+  var mail: MailEnvelope?
+  /// Why this node cannot send. Its messages wait.
+  var obstacle: String?
+
+  /// How often people are told about a continuing flood of jobs; `nil` if every event is delivered by itself.
+  var summaryInterval: Duration? { mail != nil ? .seconds(60) : format == .slack ? .seconds(10) : nil }
 
   /// Creates a webhook with the default options. The caller has validated `name` and `url`.
   public init(name: String, url: String) {
     self.name = name
     self.url = url
+  }
+
+  func wants(_ logged: LoggedEvent) -> Bool {
+    filter.matches(logged) && (!scheduledOnly.contains(logged.event.kind) || Schedule.firing(of: logged.job) != nil)
+  }
+
+  func isSameRevision(as other: Webhook) -> Bool {
+    name == other.name && revision == other.revision && obstacle == other.obstacle
   }
 
   /// Decodes a secret in the standard form, `whsec_` followed by base64 with or without padding. Returns `nil` for any

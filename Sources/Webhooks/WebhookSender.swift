@@ -1,4 +1,3 @@
-import CCurl
 import DequeModule
 import EventLoop
 import JSONRPC
@@ -30,9 +29,11 @@ actor WebhookSender {
 
   private struct Delivery: Sendable {
     let source: Source
-    /// Identifies the job or alert in the log.
-    let metadata: Logger.Metadata
-    let message: WebhookMessage
+    let id: String
+    /// `nil` for an alert.
+    var event: LoggedEvent?
+    /// A job's data is read before its first attempt, and then stays the same.
+    var data: JSON?
     var attempts = 0
   }
 
@@ -43,16 +44,21 @@ actor WebhookSender {
   private var (pendingAlerts, finishedAlerts) = (Set<String>(), Set<String>())
   /// Signal it after adding to the outbox.
   nonisolated let outboxSignal: ChangeSignal
-  /// Deliveries waiting for a free request slot.
-  private var ready = Deque<Delivery>()
-  /// Deliveries in flight or in backoff.
+  /// The alerts that are ready, in flight or in backoff, even if withdrawn.
+  private var activeAlerts = Set<String>()
+  /// Deliveries waiting for their turn. Alerts go first.
+  private var (readyAlerts, readyJobs) = (Deque<Delivery>(), Deque<Delivery>())
+  /// Requests in flight or in backoff, by their first delivery.
   private var tasks: [Source: Task<Void, Never>] = [:]
+  /// Calls `sendNext` when the pace allows the next request.
+  private var alarm: (time: Duration, task: Task<Void, Never>)?
   private var requestsInFlight = 0
   private var isStopping = false
   /// Whether the receiver has returned 410. Messages then stay undelivered, for the node's next start.
   private var isDisabled = false
-  /// No request starts before this instant. While it is set, which is until a later success, they go one at a time.
-  private var heldUntil: ContinuousClock.Instant?
+  private var pace: DeliveryPace
+  private let created = ContinuousClock.now
+  private var now: Duration { created.duration(to: .now) }
   /// Why the latest attempt failed; `nil` after a success.
   private var problem: String?
   /// Counts of delivered messages, failed attempts, and messages dropped after `maximumAttempts`.
@@ -62,11 +68,11 @@ actor WebhookSender {
 
   /// Reading the log stops while this many events are undelivered.
   private static let maximumUndelivered = 1000
-  private static let maximumRequests = 8
   private static let pageSize = 200
   /// A message is dropped after this many attempts, which take about a day with the default `Backoff`. The limit is a
   /// count rather than a deadline, so a jump of the wall clock cannot drop messages early.
   private static let maximumAttempts = 300
+  private static let attemptsWithoutBackoff = 10
 
   init(
     _ hook: Webhook, _ store: any JobStore, outbox: (any WebhookOutbox)? = nil, node: NodeName, on loop: EventLoop,
@@ -74,6 +80,8 @@ actor WebhookSender {
     onCheckpoint: @escaping @Sendable (Int64) async -> Void
   ) {
     self.hook = hook
+    pace = DeliveryPace(interval: hook.summaryInterval)
+    problem = hook.obstacle
     self.store = store
     self.outbox = outbox
     outboxSignal = ChangeSignal(on: loop)
@@ -116,7 +124,7 @@ actor WebhookSender {
           "events were deleted before their delivery to a webhook; raise retention.events")
         position = oldest
       } else {
-        for event in page.events where place != .end && hook.filter.matches(event) {
+        for event in page.events where place != .end && hook.wants(event) {
           enqueue(
             PendingWebhook(webhook: hook.name, node: RestoredLog.origin(of: node), event: event),
             from: .log(event.position))
@@ -124,6 +132,7 @@ actor WebhookSender {
         position = page.last
       }
       place = .after(position)
+      sendNext()
       await reportCheckpoint()
       if !page.isFull, page.oldest == nil {
         if isOwnLog {
@@ -145,9 +154,10 @@ actor WebhookSender {
         continue
       }
       // An export that was taken without the configuration has the ends of all jobs.
-      let unwanted = page.filter { !hook.filter.matches($0.message.event) }.map(\.key)
+      let unwanted = page.filter { !hook.wants($0.message.event) }.map(\.key)
       if !unwanted.isEmpty { try? await outbox.removeFromOutbox(unwanted) }
       for (key, message) in page where !unwanted.contains(key) { enqueue(message, from: .outbox(key)) }
+      sendNext()
       if let key = page.last?.key { last = key } else { await outboxSignal.wait(after: seen) }
       await deliveryEnded.waitUnlessCancelled(while: { undelivered.count >= Self.maximumUndelivered })
     }
@@ -161,10 +171,11 @@ actor WebhookSender {
     finishedAlerts.formIntersection(alerts.map(\.id))
     for alert in alerts where !finishedAlerts.contains(alert.id) && pendingAlerts.insert(alert.id).inserted {
       // An alert that was withdrawn and has returned may still be on its way.
-      let source = Source.alert(alert.id)
-      guard tasks[source] == nil, !ready.contains(where: { $0.source == source }) else { continue }
-      let message = WebhookMessage(id: alert.id, body: hook.format.body(of: alert.data))
-      ready.prepend(Delivery(source: source, metadata: ["alert": "\(alert.id)"], message: message))
+      guard activeAlerts.insert(alert.id).inserted else { continue }
+      let delivery = Delivery(source: .alert(alert.id), id: alert.id, data: alert.data)
+      // A failed node often explains the other alerts.
+      let isFirst = alert.data["event"]?.stringValue == Alert.Kind.nodeFailed.rawValue
+      if isFirst { readyAlerts.prepend(delivery) } else { readyAlerts.append(delivery) }
     }
     sendNext()
     return finished
@@ -188,11 +199,12 @@ actor WebhookSender {
     }
   }
 
-  /// Allows pending deliveries up to two seconds, then cancels them. They are sent again after the next start.
-  func stop() async {
-    await deliveryEnded.waitUnlessCancelled(while: { !undelivered.isEmpty && problem == nil }, atMost: .seconds(2))
+  /// Allows pending deliveries some time, then cancels them. They are sent again after the next start.
+  func stop(grace: Duration = .seconds(2)) async {
+    await deliveryEnded.waitUnlessCancelled(while: { !undelivered.isEmpty && problem == nil }, atMost: grace)
     isStopping = true
-    let remainingTasks = Array(tasks.values)
+    var remainingTasks = Array(tasks.values)
+    if let alarm { remainingTasks.append(alarm.task) }
     for task in remainingTasks { task.cancel() }
     for task in remainingTasks { await task.value }
   }
@@ -200,27 +212,53 @@ actor WebhookSender {
   private func enqueue(_ pending: PendingWebhook, from source: Source) {
     let event = pending.event
     // The id includes the time because positions restart at 1 in a recreated log.
-    let message = WebhookMessage(
-      id: "\(pending.node):\(event.position):\(event.event.at.milliseconds)", body: hook.format.body(of: .event(event)))
+    let id = "\(pending.node):\(event.position):\(event.event.at.milliseconds)"
     undelivered[source] = pending
-    ready.append(Delivery(source: source, metadata: ["job": "\(event.job)"], message: message))
-    sendNext()
+    readyJobs.append(Delivery(source: source, id: id, event: event))
   }
 
   private func sendNext() {
-    while requestsInFlight < (heldUntil == nil ? Self.maximumRequests : 1), !isStopping, !isDisabled,
-      let next = ready.popFirst()
-    {
-      tasks[next.source] = nil
-      // It may have been handed over.
-      guard isPending(next.source) else { continue }
+    guard !isStopping, !isDisabled, hook.obstacle == nil else { return }
+    while requestsInFlight < pace.maximumRequests, !readyAlerts.isEmpty || !readyJobs.isEmpty {
+      if hook.isHeld() { return setAlarm(now + .milliseconds(200)) }
+      // A full backlog stops the reading of the log, which retention could then overtake.
+      let isFull = hook.summaryInterval != nil && readyJobs.count >= Self.maximumUndelivered
+      let start = pace.start(isUrgent: !readyAlerts.isEmpty || isFull)
+      if start > now { return setAlarm(start) }
+      let batch = readyAlerts.isEmpty ? takeJobs() : takeAlerts()
+      guard let first = batch.first else { continue }
       requestsInFlight += 1
-      tasks[next.source] = Task(executorPreference: loop) { await self.attempt(next) }
+      tasks[first.source] = Task(executorPreference: loop) { await self.attempt(batch) }
     }
   }
 
-  private func isPending(_ source: Source) -> Bool {
-    if case .alert(let id) = source { pendingAlerts.contains(id) } else { undelivered[source] != nil }
+  /// Leaves out those that were handed over.
+  private func takeJobs() -> [Delivery] {
+    let batch = Array(readyJobs.prefix(pace.combines(jobs: readyJobs.count, at: now) ? readyJobs.count : 1))
+    readyJobs.removeFirst(batch.count)
+    return batch.filter { undelivered[$0.source] != nil }
+  }
+
+  /// Leaves out those that were withdrawn. A summary names all of its alerts.
+  private func takeAlerts() -> [Delivery] {
+    let combines = hook.summaryInterval != nil && readyAlerts.count > DeliveryPace.maximumSeparate
+    let batch = Array(readyAlerts.prefix(combines ? Notice.maximumLines : 1))
+    readyAlerts.removeFirst(batch.count)
+    for delivery in batch where !pendingAlerts.contains(delivery.id) { activeAlerts.remove(delivery.id) }
+    return batch.filter { pendingAlerts.contains($0.id) }
+  }
+
+  private func setAlarm(_ time: Duration) {
+    if let alarm, alarm.time <= time { return }
+    alarm?.task.cancel()
+    alarm = (time, Task(executorPreference: loop) { await self.ring(at: time) })
+  }
+
+  private func ring(at time: Duration) async {
+    try? await loop.sleep(for: max(time - now, .milliseconds(1)))
+    if Task.isCancelled { return }
+    alarm = nil
+    sendNext()
   }
 
   private func reportCheckpoint() async {
@@ -231,68 +269,81 @@ actor WebhookSender {
     }
   }
 
-  private func attempt(_ delivery: Delivery) async {
-    while let heldUntil, heldUntil > .now {
-      guard (try? await loop.sleep(for: ContinuousClock.now.duration(to: heldUntil))) != nil else { return }
-    }
-    while hook.isHeld() {
-      guard (try? await loop.sleep(for: .milliseconds(200))) != nil else { return }
-    }
-    let failure = await send(delivery.message)
+  private func describe(_ event: LoggedEvent) async -> JSON {
+    await JobEndData.of(event, in: store, dashboard: hook.dashboard())
+  }
+
+  private func compose(_ batch: [Delivery]) async -> WebhookMessage {
+    if batch.count == 1, let data = batch[0].data { return hook.message(id: batch[0].id, data: data) }
+    let burst = JobBurst(events: batch.compactMap(\.event))
+    var examples: [JSON] = burst.events.isEmpty ? batch.compactMap(\.data) : []
+    for event in burst.examples { examples.append(await describe(event)) }
+    let notice = Notice(
+      summary: burst.events.isEmpty ? "\(batch.count) alerts" : burst.headline, examples: examples, count: batch.count,
+      link: await hook.dashboard())
+    return hook.message(id: "\(batch[0].id)+\(batch.count - 1)", notice)
+  }
+
+  /// Sends one request for some jobs or some alerts, and makes them ready again if it fails.
+  private func attempt(_ deliveries: [Delivery]) async {
+    var batch = deliveries
+    let first = batch[0]
+    if batch.count == 1, let event = first.event, case .none = first.data { batch[0].data = await describe(event) }
+    let failure = await hook.send(compose(batch), on: loop)
     requestsInFlight -= 1
-    adjustPace(after: failure)
+    pace.record(failure, jobs: first.event == nil ? 0 : batch.count, at: now)
+    if let failure, failure.isGone, !isDisabled {
+      (isDisabled, problem) = (true, failure.reason)
+      logger.error("webhook disabled until the node restarts, because the receiver returned 410 Gone")
+    }
     sendNext()
     if Task.isCancelled { return }
-    guard let problem = failure?.reason else {
-      delivered += 1
-      if self.problem != nil, !isDisabled {
+    if let failure {
+      await retry(batch, after: failure)
+    } else {
+      delivered += batch.count
+      if problem != nil, !isDisabled {
         logger.info("webhook delivery recovered")
-        self.problem = nil
+        problem = nil
       }
-      return await finish(delivery.source)
+      await finish(batch)
     }
-    failures += 1
-    if isDisabled { return }
-    var metadata = delivery.metadata
-    metadata["reason"] = "\(problem)"
-    if self.problem == nil {
-      logger.warning(
-        "webhook delivery failed; retrying",
-        metadata: metadata)
-    }
-    self.problem = problem
-    var next = delivery
-    next.attempts += 1
-    guard next.attempts < Self.maximumAttempts else {
-      givenUp += 1
-      logger.error(
-        "webhook delivery abandoned after the last attempt", metadata: metadata)
-      return await finish(delivery.source)
-    }
-    let pause = Backoff().pause(after: next.attempts, fraction: .random(in: 0..<1))
-    guard (try? await loop.sleep(for: pause)) != nil else { return }
-    ready.append(next)
+    tasks[first.source] = nil
     sendNext()
   }
 
-  private func adjustPace(after failure: DeliveryFailure?) {
-    let now = ContinuousClock.now
-    if let hold = failure?.hold { heldUntil = max(heldUntil ?? now, now + hold) }
-    if failure == nil, let end = heldUntil, end <= now { heldUntil = nil }
-    guard let failure, failure.isGone, !isDisabled else { return }
-    isDisabled = true
+  private func retry(_ failed: [Delivery], after failure: DeliveryFailure) async {
+    failures += 1
+    if isDisabled { return }
+    let job = failed[0].event?.job
+    var metadata: Logger.Metadata = ["reason": "\(failure.reason)"]
+    if let job { metadata["job"] = "\(job)" } else { metadata["alert"] = "\(failed[0].id)" }
+    if problem == nil { logger.warning("webhook delivery failed; retrying", metadata: metadata) }
     problem = failure.reason
-    logger.error("webhook disabled until the node restarts, because the receiver returned 410 Gone")
+    var batch = failed
+    for index in batch.indices { batch[index].attempts += 1 }
+    let abandoned = batch.filter { $0.attempts >= Self.maximumAttempts }
+    if !abandoned.isEmpty {
+      givenUp += abandoned.count
+      logger.error("webhook delivery abandoned after the last attempt", metadata: metadata)
+      await finish(abandoned)
+    }
+    batch.removeAll { $0.attempts >= Self.maximumAttempts }
+    guard let attempts = batch.map(\.attempts).min() else { return }
+    // The pace already holds the next request, and a backoff would let jobs overtake the alert.
+    let keepsTurn = job == nil && failure.isRateLimit && attempts <= Self.attemptsWithoutBackoff
+    if keepsTurn { return readyAlerts.prepend(contentsOf: batch) }
+    let pause = Backoff().pause(after: attempts, fraction: .random(in: 0..<1))
+    guard (try? await loop.sleep(for: pause)) != nil else { return }
+    if job == nil { readyAlerts.append(contentsOf: batch) } else { readyJobs.append(contentsOf: batch) }
   }
 
-  private func finish(_ source: Source) async {
-    if case .alert(let id) = source {
-      pendingAlerts.remove(id)
-      finishedAlerts.insert(id)
-    } else {
-      await settle([source])
-    }
-    tasks[source] = nil
+  private func finish(_ batch: [Delivery]) async {
+    guard batch[0].event == nil else { return await settle(batch.map(\.source)) }
+    let ids = batch.map(\.id)
+    pendingAlerts.subtract(ids)
+    activeAlerts.subtract(ids)
+    finishedAlerts.formUnion(ids)
   }
 
   /// Records that this node need not send these messages any more.
@@ -305,27 +356,5 @@ actor WebhookSender {
     for source in sources { undelivered[source] = nil }
     deliveryEnded.resumeAll()
     await reportCheckpoint()
-  }
-
-  /// - Returns: why the delivery failed, or `nil` on success.
-  private func send(_ message: WebhookMessage) async -> DeliveryFailure? {
-    let (hook, time) = (hook, Timestamp.now.milliseconds / 1000)
-    do throws(UVError) {
-      return try await loop.onOwnThread(
-        named: "webhook",
-        { () -> DeliveryFailure? in
-          var error = [CChar](repeating: 0, count: 256)
-          var retryAfter = 0
-          let headers = message.headers(signedBy: hook.secrets, at: time) + ["User-Agent: \(hook.userAgent)"]
-          let status = hero_post(
-            hook.url, headers.joined(separator: "\n"), message.body, message.body.count, hook.authorities,
-            hook.allowsPrivate ? 1 : 0, &retryAfter, &error, error.count)
-          // Status 0 means that the request failed without an HTTP status.
-          if status == 0 { return DeliveryFailure(reason: Webhooks.text(error)) }
-          return DeliveryFailure(status: status, retryAfterSeconds: retryAfter)
-        }, late: { (_: DeliveryFailure?) in })
-    } catch {
-      return DeliveryFailure(reason: error.message)
-    }
   }
 }

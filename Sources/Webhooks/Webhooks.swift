@@ -6,7 +6,7 @@ import Logging
 import Supervisor
 import SupervisorAPI
 
-/// Delivers the job-end events in this node's log to each configured webhook, at least once.
+/// Delivers the job-end events in this node's log to each webhook, at least once.
 ///
 /// A shared store, or else a file in the data directory, holds each webhook's checkpoint.
 public actor Webhooks {
@@ -24,6 +24,10 @@ public actor Webhooks {
   private var isSaveFailing = false
   private var pendingSave: Task<Void, Never>?
   private var outbox: (any WebhookOutbox)?
+  private var log: (store: any JobStore, node: NodeName)?
+  private var follower: (task: Task<Void, Never>, wanted: @Sendable () -> [Webhook])?
+  private var (isReconciling, isSaving) = (false, false)
+  private let stepEnded: Waiters
 
   /// Creates the service, which is idle until `start`.
   /// - Parameter path: the checkpoint file.
@@ -31,6 +35,7 @@ public actor Webhooks {
     self.path = path
     self.loop = loop
     self.logger = logger
+    stepEnded = Waiters(on: loop)
   }
 
   /// Keeps the checkpoints in a shared store, and moves those of the file there. Call it before `start`.
@@ -41,7 +46,7 @@ public actor Webhooks {
     for checkpoint in try await store.claimWebhooks(hooks.map(\.name), known: known) {
       checkpoints[checkpoint.webhook] = .int(checkpoint.position)
     }
-    shared = (store, node, AdoptedWebhooks(hooks, store, on: loop, logger: logger))
+    shared = (store, node, AdoptedWebhooks(store, on: loop, logger: logger))
   }
 
   /// Also delivers the messages that former members have left in an embedded store. Call it before `start`.
@@ -57,19 +62,15 @@ public actor Webhooks {
 
   /// Starts delivering from the saved checkpoints. A new webhook receives only future events.
   /// - Parameter node: the node whose event log is read.
-  /// - Throws: `Unavailable` without libcurl.
+  /// - Throws: `Unavailable` without libcurl, if a webhook is configured.
   public func start(_ hooks: [Webhook], _ store: any JobStore, node: NodeName) async throws(Unavailable) {
-    var error = [CChar](repeating: 0, count: 256)
-    guard hero_post_prepare(&error, error.count) == 0 else {
-      throw Unavailable(reason: Self.text(error))
+    if hooks.contains(where: { $0.revision == nil }), let reason = Self.loadLibrary() {
+      throw Unavailable(reason: reason)
     }
+    log = (store, node)
     // The checkpoint of a webhook that is no longer configured is dropped, so it starts afresh if added again.
     let savedCheckpoints = shared == nil ? Self.read(path) : checkpoints
-    for hook in hooks {
-      let sender = WebhookSender(hook, store, outbox: outbox, node: node, on: loop, logger: logger) {
-        [unowned self] position in
-        await self.setCheckpoint(position, of: hook.name)
-      }
+    for hook in Self.checked(hooks) {
       var start = savedCheckpoints[hook.name]?.integerValue
       // Start at the end of the log if there is no checkpoint, or if the checkpoint lies beyond the end.
       if let page = try? await store.log(of: node, from: .end, limit: 1), start ?? .max > page.last {
@@ -80,20 +81,53 @@ public actor Webhooks {
         start = page.last
       }
       if let start { checkpoints[hook.name] = .int(start) }
-      let task = Task(executorPreference: loop) { [start] in
-        async let inherited: Void = sender.runOutbox()
-        await sender.run(from: start)
-        await inherited
-      }
-      senders.append((sender, task))
+      startSender(hook)
     }
+    await shared?.adopted.use(self.hooks)
     // Save before any job can end. If the node crashed while a new webhook had no checkpoint on disk, the webhook would
     // start at the end of the log again and skip the jobs that had ended meanwhile.
-    await save()
+    if !hooks.isEmpty || !savedCheckpoints.isEmpty { await save() }
   }
+
+  private func startSender(_ hook: Webhook) {
+    guard let (store, node) = log else { return }
+    let sender = WebhookSender(hook, store, outbox: outbox, node: node, on: loop, logger: logger) {
+      [unowned self] position in
+      await self.setCheckpoint(position, of: hook.name)
+    }
+    let start = checkpoints[hook.name]?.integerValue
+    let task = Task(executorPreference: loop) {
+      async let inherited: Void = sender.runOutbox()
+      await sender.run(from: start)
+      await inherited
+    }
+    senders.append((sender, task))
+  }
+
+  /// Returns why libcurl cannot be loaded.
+  private static func loadLibrary() -> String? {
+    var error = [CChar](repeating: 0, count: 256)
+    return hero_post_prepare(&error, error.count) == 0 ? nil : text(error)
+  }
+
+  /// A stored webhook must not keep a node without libcurl from running.
+  private static func checked(_ hooks: [Webhook]) -> [Webhook] {
+    guard !hooks.isEmpty, let reason = loadLibrary() else { return hooks }
+    return hooks.map { hook in
+      var hook = hook
+      hook.obstacle = "install libcurl4 and restart the node: \(reason)"
+      return hook
+    }
+  }
+
+  /// The webhooks to which this node can send.
+  package var hooks: [Webhook] { senders.map { $0.sender.hook }.filter { $0.obstacle == nil } }
 
   /// Stops all senders after a short grace period and flushes the checkpoints.
   public func stop() async {
+    follower?.task.cancel()
+    await follower?.task.value
+    follower = nil
     await withDiscardingTaskGroup { group in
       if let adopted = shared?.adopted { group.addTask { await adopted.stop() } }
       for (sender, task) in senders {
@@ -144,6 +178,68 @@ public actor Webhooks {
     }
   }
 
+  // MARK: Changes at run time
+
+  /// Serves the `wanted` webhooks after each of the `changes`. Call it after `start`.
+  package func follow(_ changes: AsyncStream<Void>, wanted: @escaping @Sendable () -> [Webhook]) {
+    let task = Task(executorPreference: loop) {
+      for await _ in changes {
+        // The store logs its outages.
+        while (try? await self.reconcile(Self.checked(wanted()))) == nil {
+          guard (try? await self.loop.sleep(for: .seconds(1))) != nil else { return }
+        }
+      }
+    }
+    follower = (task, wanted)
+  }
+
+  /// Waits briefly until the changes that this node knows of are in effect.
+  package func catchUp() async {
+    guard let wanted = follower?.wanted else { return }
+    await stepEnded.waitUnlessCancelled(
+      while: { isReconciling || !serves(Self.checked(wanted())) }, atMost: .seconds(3))
+  }
+
+  private func serves(_ wanted: [Webhook]) -> Bool {
+    wanted.count == senders.count && senders.allSatisfy { wanted.contains(where: $0.sender.hook.isSameRevision) }
+  }
+
+  /// A changed webhook continues from its checkpoint, so its pending messages go to the new URL.
+  private func reconcile(_ wanted: [Webhook]) async throws(JobStoreError) {
+    guard let (store, node) = log, !serves(wanted) else { return }
+    isReconciling = true
+    defer {
+      isReconciling = false
+      stepEnded.resumeAll()
+    }
+    let names = wanted.map(\.name)
+    let end = try await store.log(of: node, from: .end, limit: 1).last
+    var known: [String: Int64] = [:]
+    for name in names {
+      let position = checkpoints[name]?.integerValue ?? end
+      checkpoints[name] = .int(position)
+      known[name] = position
+    }
+    _ = try await shared?.store.claimWebhooks(names, known: known)
+    for (sender, task) in senders where !wanted.contains(where: sender.hook.isSameRevision) {
+      task.cancel()
+      await task.value
+      await sender.stop(grace: .zero)
+      if !names.contains(sender.hook.name) { await emptyOutbox(of: sender.hook.name) }
+    }
+    senders.removeAll { !wanted.contains(where: $0.sender.hook.isSameRevision) }
+    for hook in wanted where !senders.contains(where: { $0.sender.hook.name == hook.name }) { startSender(hook) }
+    checkpoints = JSONObject(members: checkpoints.members.filter { names.contains($0.key) })
+    await shared?.adopted.use(hooks)
+    await save()
+  }
+
+  private func emptyOutbox(of name: String) async {
+    while let page = try? await outbox?.outbox(of: name, after: 0, limit: 1000), !page.isEmpty {
+      guard (try? await outbox?.removeFromOutbox(page.map { $0.key })) != nil else { return }
+    }
+  }
+
   // MARK: Checkpoints
 
   private func setCheckpoint(_ position: Int64, of name: String) {
@@ -166,6 +262,12 @@ public actor Webhooks {
   }
 
   private func save() async {
+    await stepEnded.wait(while: { isSaving })
+    isSaving = true
+    defer {
+      isSaving = false
+      stepEnded.resumeAll()
+    }
     do {
       if let (store, node, _) = shared {
         try await store.advanceWebhooks(
@@ -197,6 +299,18 @@ public actor Webhooks {
     var bytes = [UInt8](repeating: 0, count: 1 << 16)
     let count = fread(&bytes, 1, bytes.count, file)
     return (try? JSON.parse(Array(bytes[..<count])))?.objectValue ?? [:]
+  }
+}
+
+extension Webhooks: WebhookTester {
+  package func test(_ name: String) async throws(JSONRPCError) -> String? {
+    await catchUp()
+    guard let hook = senders.first(where: { $0.sender.hook.name == name })?.sender.hook, let node = log?.node else {
+      throw .notFound("webhook", name)
+    }
+    if hook.isHeld() { return RestoreHold.notice }
+    if let obstacle = hook.obstacle { return obstacle }
+    return await hook.send(hook.testMessage(from: node, at: .now), on: loop)?.reason
   }
 }
 

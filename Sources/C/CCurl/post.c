@@ -74,6 +74,7 @@ static int is_public(const struct sockaddr *address) {
 struct call {
   int allows_private;
   int was_private;
+  char details[CURL_ERROR_SIZE];
 };
 
 /* Checks the address at connect time, so that DNS rebinding cannot bypass the check. */
@@ -92,55 +93,104 @@ static size_t ignore(char *bytes, size_t size, size_t count, void *data) {
   return size * count;
 }
 
-long hero_post(
-  const char *url, const char *headers, const void *body, size_t size, const char *authorities, int allows_private,
-  long *retry_after, char *error, size_t error_size) {
-  CURL *handle = curl.easy_init();
-  if (!handle) {
-    snprintf(error, error_size, "out of memory");
-    return 0;
-  }
+static struct curl_slist *split_lines(const char *text) {
   struct curl_slist *lines = NULL;
-  for (const char *next = headers; *next;) {
+  for (const char *next = text; *next;) {
     size_t length = strcspn(next, "\n");
     char *line = strndup(next, length);
     lines = curl.slist_append(lines, line);
     free(line);
     next += length + (next[length] == '\n');
   }
-  struct call call = {.allows_private = allows_private};
-  char details[CURL_ERROR_SIZE] = "";
+  return lines;
+}
+
+/* Runs a transfer with the checks that all protocols share. `call` must outlive the handle. */
+static int perform(
+  CURL *handle, struct call *call, const char *url, const char *authorities, const char *authority_text, char *error,
+  size_t error_size) {
   curl.easy_setopt(handle, CURLOPT_URL, url);
-  curl.easy_setopt(handle, CURLOPT_PROTOCOLS_STR, "http,https");
-  curl.easy_setopt(handle, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)size);
-  curl.easy_setopt(handle, CURLOPT_POSTFIELDS, body);
-  curl.easy_setopt(handle, CURLOPT_HTTPHEADER, lines);
   curl.easy_setopt(handle, CURLOPT_TIMEOUT_MS, timeout_ms);
   curl.easy_setopt(handle, CURLOPT_NOSIGNAL, 1L);
   /* Disable proxies: `open_socket` would check the proxy's address instead of the server's. */
   curl.easy_setopt(handle, CURLOPT_PROXY, "");
   curl.easy_setopt(handle, CURLOPT_OPENSOCKETFUNCTION, open_socket);
-  curl.easy_setopt(handle, CURLOPT_OPENSOCKETDATA, &call);
+  curl.easy_setopt(handle, CURLOPT_OPENSOCKETDATA, call);
   curl.easy_setopt(handle, CURLOPT_WRITEFUNCTION, ignore);
-  curl.easy_setopt(handle, CURLOPT_ERRORBUFFER, details);
-  if (authorities) {
+  curl.easy_setopt(handle, CURLOPT_ERRORBUFFER, call->details);
+  if (authorities || authority_text) {
     curl.easy_setopt(handle, CURLOPT_CAINFO, authorities);
     /* libcurl would also trust its built-in directory of system CAs. */
     curl.easy_setopt(handle, CURLOPT_CAPATH, (char *)NULL);
   }
-  CURLcode code = curl.easy_perform(handle);
+  CURLcode code = CURLE_OK;
+  if (authority_text) {
+    struct curl_blob blob = {(void *)authority_text, strlen(authority_text), CURL_BLOB_COPY};
+    code = curl.easy_setopt(handle, CURLOPT_CAINFO_BLOB, &blob);
+  }
+  if (code == CURLE_OK) code = curl.easy_perform(handle);
+  if (code == CURLE_OK) return 0;
+  if (call->was_private) {
+    snprintf(error, error_size, "the URL resolves to a private address; set allow_private to permit it");
+  } else {
+    snprintf(error, error_size, "%s", *call->details ? call->details : curl.easy_strerror(code));
+  }
+  return -1;
+}
+
+long hero_post(
+  const char *url, const char *headers, const void *body, size_t size, const char *authorities,
+  const char *authority_text, int allows_private, long *retry_after, char *error, size_t error_size) {
+  CURL *handle = curl.easy_init();
+  if (!handle) {
+    snprintf(error, error_size, "out of memory");
+    return 0;
+  }
+  struct curl_slist *lines = split_lines(headers);
+  struct call call = {.allows_private = allows_private};
+  curl.easy_setopt(handle, CURLOPT_PROTOCOLS_STR, "http,https");
+  curl.easy_setopt(handle, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)size);
+  curl.easy_setopt(handle, CURLOPT_POSTFIELDS, body);
+  curl.easy_setopt(handle, CURLOPT_HTTPHEADER, lines);
   long status = 0;
-  if (code == CURLE_OK) {
+  if (perform(handle, &call, url, authorities, authority_text, error, error_size) == 0) {
     curl.easy_getinfo(handle, CURLINFO_RESPONSE_CODE, &status);
     curl_off_t seconds = 0;
     curl.easy_getinfo(handle, CURLINFO_RETRY_AFTER, &seconds);
     *retry_after = (long)seconds;
-  } else if (call.was_private) {
-    snprintf(error, error_size, "the URL resolves to a private address; set allow_private to permit it");
-  } else {
-    snprintf(error, error_size, "%s", *details ? details : curl.easy_strerror(code));
   }
   curl.slist_free_all(lines);
   curl.easy_cleanup(handle);
+  return status;
+}
+
+int hero_mail(
+  const char *url, const char *sender, const char *recipients, const void *message, size_t size,
+  const char *authority_text, int allows_private, int needs_tls, char *error, size_t error_size) {
+  FILE *source = fmemopen((void *)message, size, "r");
+  CURL *handle = source ? curl.easy_init() : NULL;
+  if (!handle) {
+    if (source) fclose(source);
+    snprintf(error, error_size, "out of memory");
+    return -1;
+  }
+  struct curl_slist *lines = split_lines(recipients);
+  struct call call = {.allows_private = allows_private};
+  curl.easy_setopt(handle, CURLOPT_PROTOCOLS_STR, "smtp,smtps");
+  curl.easy_setopt(handle, CURLOPT_USE_SSL, (long)(needs_tls ? CURLUSESSL_ALL : CURLUSESSL_TRY));
+  curl.easy_setopt(handle, CURLOPT_MAIL_FROM, sender);
+  curl.easy_setopt(handle, CURLOPT_MAIL_RCPT, lines);
+  curl.easy_setopt(handle, CURLOPT_UPLOAD, 1L);
+  curl.easy_setopt(handle, CURLOPT_READDATA, source);
+  int status = perform(handle, &call, url, NULL, authority_text, error, error_size);
+  long reply = 0;
+  curl.easy_getinfo(handle, CURLINFO_RESPONSE_CODE, &reply);
+  if (status != 0 && reply >= 400) {
+    size_t length = strlen(error);
+    snprintf(error + length, error_size - length, " (SMTP status %ld)", reply);
+  }
+  curl.easy_cleanup(handle);
+  curl.slist_free_all(lines);
+  fclose(source);
   return status;
 }

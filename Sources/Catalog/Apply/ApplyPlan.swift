@@ -57,7 +57,7 @@ package struct ApplyPlan: Sendable {
     for kind in DefinitionKind.all { try await planWanted(kind, kind.writer(catalog)) }
     for kind in DefinitionKind.all.reversed() {
       if prunes { try await planDeletions(kind, kind.writer(catalog)) }
-      for value in leftovers[kind.noun] ?? [] where !prunes && access.allows(value.runner) {
+      for value in leftovers[kind.noun] ?? [] where !prunes && value.runners.allSatisfy(access.allows) {
         warnings.append("\(kind.noun) \(value.key.rawValue) is no longer in the file; it remains until it is pruned")
       }
     }
@@ -73,15 +73,18 @@ package struct ApplyPlan: Sendable {
   }
 
   private mutating func planWanted<Writer: DefinitionWriter>(_ kind: DefinitionKind, _ writer: Writer) async throws {
-    let configured = Set(try await writer.configured())
+    let isRelevant = kind.isKnownToAllClients || request.defines(kind)
+    let configured: Set<ExactText> = isRelevant ? Set(try await writer.configured()) : []
     let stored = await writer.stored()
     var all = Dictionary(stored.map { ($0.key, $0) }) { $1 }
     var changes: [Change] = []
     for case let value as Writer.Value in request.definitions[kind.noun] ?? [] {
       let (name, present) = (value.key, all.updateValue(value, forKey: value.key))
-      try access.require(value.runner)
+      for runner in value.runners { try access.require(runner) }
       try writer.authorize(value, access)
-      if let present, !access.allows(present.runner) { throw kind.conflict(name, "exists for another runner") }
+      if let present, !present.runners.allSatisfy(access.allows) {
+        throw kind.conflict(name, "exists for another runner")
+      }
       if configured.contains(name) { throw kind.conflict(name, "is defined in a node's configuration") }
       let former = await owner(kind, name)
       if present != nil, let former, former != request.owner {
@@ -106,7 +109,7 @@ package struct ApplyPlan: Sendable {
   private mutating func planDeletions<Writer: DefinitionWriter>(_ kind: DefinitionKind, _ writer: Writer) async throws {
     var changes: [Change] = []
     for case let value as Writer.Value in leftovers[kind.noun] ?? [] {
-      try access.require(value.runner)
+      for runner in value.runners { try access.require(runner) }
       let secrets = try await writer.checkDeletion(of: value, in: self)
       changes.append(
         Change(
@@ -116,7 +119,7 @@ package struct ApplyPlan: Sendable {
     }
     add(changes, of: kind)
     for (name, value) in outcomes[kind.noun, default: [:]].sorted(by: { $0.key > $1.key }) {
-      users[value.runner] = "\(kind.noun) \"\(name.rawValue)\""
+      for runner in value.runners { users[runner] = "\(kind.noun) \"\(name.rawValue)\"" }
     }
   }
 

@@ -17,14 +17,14 @@ package struct DefinitionKind: Sendable {
   /// Whether an entry needs the scope even if it changes nothing, because that reveals the definition.
   package var isConfidential = true
   /// Whether every client knows the kind. Any other is pruned only if the request has its list, which may be empty.
-  var isKnownToAllClients = false
+  package var isKnownToAllClients = false
   /// How many may exist in the cluster.
   var limit = Int.max
   var batchSize = 500
   let writer: @Sendable (CatalogWriters) -> any DefinitionWriter
 
   /// A kind follows those that it refers to. They are written in this order, and deleted in reverse.
-  package static let all = [runner, schedule]
+  package static let all = [runner, schedule, webhook]
 
   /// Each registration is a call to the runner's owner, and its settings must follow immediately.
   static let runner = DefinitionKind(
@@ -33,6 +33,9 @@ package struct DefinitionKind: Sendable {
   static let schedule = DefinitionKind(
     noun: "schedule", fields: ["job"] + Schedule.fields, ownerRecord: .scheduleOwner, scope: "user", feature: .apply,
     isKnownToAllClients: true, limit: ScheduleWriter.maximumSchedules, writer: { $0.schedules })
+  static let webhook = DefinitionKind(
+    noun: "webhook", fields: StoredWebhook.fields, ownerRecord: .webhookOwner, scope: "admin", feature: .storedWebhooks,
+    limit: WebhookWriter.maximumWebhooks, writer: { $0.webhooks })
 
   /// Its key in a file and in `config.apply`.
   package var list: String { noun + "s" }
@@ -46,8 +49,8 @@ package struct DefinitionKind: Sendable {
 protocol Definition: Sendable {
   /// Its name.
   var key: ExactText { get }
-  /// The runner to which a key needs access, and which cannot be pruned while this remains.
-  var runner: RunnerName { get }
+  /// The runners to which a key needs access, and which cannot be pruned while this remains.
+  var runners: [RunnerName] { get }
   /// What `apply` compares and shows.
   var definition: JSON { get }
 }

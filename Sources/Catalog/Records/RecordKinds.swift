@@ -26,6 +26,8 @@ extension RecordKind {
   package static let alert = RecordKind(rawValue: 34)
   package static let login = RecordKind(rawValue: 35)
   package static let health = RecordKind(rawValue: 40)
+  package static let webhook = RecordKind(rawValue: 45)
+  package static let webhookOwner = RecordKind(rawValue: 46)
 
   /// How far a record travels beyond the members' disks.
   package enum Reach: Sendable {
@@ -66,6 +68,8 @@ extension RecordKind {
     .alert: (.export, .standard),
     // A node may return with a deleted secret after a long time.
     .secret: (.export, .keepingTombstones(days: 365)),
+    .webhook: (.export, .keepingTombstones(days: 365)),
+    .webhookOwner: (.export, .standard),
   ]
 
   /// The protocol floor is exported, and so is a kind that only a newer peer knows, since it may be a user's.

@@ -8,6 +8,7 @@ struct RunnerDefinition: Definition {
   /// Never paused, since a pause is not part of a definition.
   let overrides: RunnerOverrides
 
+  var runners: [RunnerName] { [runner] }
   var key: ExactText { ExactText(runner.rawValue) }
   var definition: JSON { .object(JSONObject(members: [("queue", .string(queue.rawValue))] + overrides.members)) }
 }

@@ -127,7 +127,7 @@ extension Params {
 
 extension Schedule: Definition {
   var key: ExactText { ExactText(name.rawValue) }
-  var runner: RunnerName { job.runner }
+  var runners: [RunnerName] { [job.runner] }
 
   /// The fields of `schedule.create`, except the name.
   var definition: JSON { .object(JSONObject(members: timingMembers.members + [("job", jobJSON)])) }

@@ -2,7 +2,8 @@ import Gossip
 import JobModel
 import Synchronization
 
-/// The cluster's secrets, fed by replicated records, and this node's keys for them. It keeps no value in plain text.
+/// The cluster's secrets and stored webhooks, fed by replicated records, and this node's keys for them. It keeps no
+/// value in plain text.
 package final class SecretVault: SecretSource {
   /// Generates and stores a node's first key, and returns its keys.
   package typealias MakeKey = @Sendable () async throws -> [[UInt8]]
@@ -16,6 +17,8 @@ package final class SecretVault: SecretSource {
   private let makeKey: MakeKey?
   /// By the name of the record.
   private let entries = Mutex<[String: Entry]>([:])
+  private let webhookRecords = Mutex<[String: Record]>([:])
+  private let changes = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
   private let keyList: Mutex<[[UInt8]]>
   private var keys: [[UInt8]] { keyList.withLock { $0 } }
 
@@ -27,10 +30,28 @@ package final class SecretVault: SecretSource {
   }
 
   /// Replaces the keys. The first encrypts, and all decrypt.
-  package func use(_ keys: [[UInt8]]) { keyList.withLock { $0 = keys } }
+  package func use(_ keys: [[UInt8]]) {
+    keyList.withLock { $0 = keys }
+    changes.continuation.yield()
+  }
 
-  /// Applies a secret's record. Ignores records of other kinds.
+  /// Yields when `webhooks` may have changed. It has one consumer.
+  package var webhookChanges: AsyncStream<Void> { changes.stream }
+
+  /// The stored webhooks, sorted by name. The revision differs after each change.
+  package var webhooks: [(hook: StoredWebhook, revision: Int)] {
+    let records: [Record] = webhookRecords.withLock { Array($0.values) }
+    return records.sorted { $0.name < $1.name }.compactMap { record in
+      StoredWebhook(record, keys: keys).map { (hook: $0, revision: record.hashValue) }
+    }
+  }
+
+  /// Applies the record of a secret or webhook. Ignores records of other kinds.
   package func learn(_ record: Record) {
+    if record.kind == .webhook {
+      webhookRecords.withLock { $0[record.name.rawValue] = record.isRemoved ? nil : record }
+      changes.continuation.yield()
+    }
     guard record.kind == .secret else { return }
     var entry: Entry?
     if !record.isRemoved, let secret = StoredSecret(body: record.body), secret.recordName == record.name.rawValue {
@@ -62,23 +83,36 @@ package final class SecretVault: SecretSource {
   }
 
   /// Encrypts a new value.
-  ///
-  /// A node that can read none of the stored secrets has lost its key or has another than its peers. It must neither
-  /// generate a key nor use its own, or no node could read all secrets.
   func seal(_ value: String, named name: String, of runner: RunnerName) async throws(SecretUnavailable) -> StoredSecret
   {
-    let stored = entries.withLock { $0.values }
-    guard stored.isEmpty || stored.contains(where: canRead) else {
-      throw SecretUnavailable(
-        "Node \(node) lacks the key of the stored secrets; add it to secrets.keys or, if it is lost, delete them")
-    }
+    guard let secret = StoredSecret(value, named: name, of: runner, keys: try await sealingKeys()) else { throw noKey }
+    return secret
+  }
+
+  /// Returns the keys for a new value, and generates the first if necessary.
+  func sealingKeys() async throws(SecretUnavailable) -> [[UInt8]] {
+    try checkSealing()
     if keys.isEmpty, let makeKey {
       do { use(try await makeKey()) } catch { throw SecretUnavailable("Cannot create a key for secrets: \(error)") }
     }
-    guard let secret = StoredSecret(value, named: name, of: runner, keys: keys) else {
+    return keys
+  }
+
+  /// A node that can read none of the stored values has lost its key or has another than its peers. It must neither
+  /// generate a key nor use its own, or no node could read all of them.
+  func checkSealing() throws(SecretUnavailable) {
+    let (stored, hooks) = (entries.withLock { $0.values }, webhooks)
+    let hasKey = stored.contains(where: canRead) || hooks.contains { $0.hook.url != nil }
+    guard hasKey || (stored.isEmpty && hooks.isEmpty) else {
+      let values = stored.isEmpty ? "webhooks" : "secrets"
       throw SecretUnavailable(
-        "Node \(node) has no key for secrets; generate one with `cluster keygen`, and set secrets.keys on every node")
+        "Node \(node) lacks the key of the stored \(values); add it to secrets.keys or, if it is lost, delete them")
     }
-    return secret
+    if keys.isEmpty, makeKey == nil { throw noKey }
+  }
+
+  private var noKey: SecretUnavailable {
+    SecretUnavailable(
+      "Node \(node) has no key for secrets; generate one with `cluster keygen`, and set secrets.keys on every node")
   }
 }

@@ -1,3 +1,4 @@
+import Configuration
 import JSONRPC
 import Supervisor
 import Terminal
@@ -12,7 +13,12 @@ struct AppliedFiles {
   private static let lists = DefinitionKind.all.map(\.list)
 
   init(_ paths: [String]) throws(CommandFailure) {
-    for path in paths { files.append(try DefinitionFile(path, keys: ["name"] + Self.lists)) }
+    for path in paths {
+      var file = try DefinitionFile(path, keys: ["name"] + Self.lists)
+      let full = path.hasPrefix("/") ? path : "\(DataDirectory.workingDirectory)/\(path)"
+      try file.resolveWebhooks(in: String(full[..<(full.lastIndex(of: "/") ?? full.startIndex)]))
+      files.append(file)
+    }
     let named = files.filter { $0.fields["name"] != nil }
     if let other = named.first(where: { $0.fields["name"] != named[0].fields["name"] }) {
       throw other.problem("name", "differs from that of \(named[0].name); use one name, or apply the files separately")

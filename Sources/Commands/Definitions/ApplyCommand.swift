@@ -7,11 +7,11 @@ import Terminal
 /// `hero-supervisor apply`
 struct ApplyCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "apply", abstract: "Set runners and schedules from a YAML file.",
+    commandName: "apply", abstract: "Set runners, schedules and webhooks from a YAML file.",
     discussion: """
-      The file has a name, and lists of runners and schedules as in a node's
-      configuration. Nothing is changed unless the whole file is valid. Several
-      files with the same name are merged.
+      The file has a name, and lists of runners, schedules and webhooks. Nothing is
+      changed unless the whole file is valid. Several files with the same name are
+      merged.
 
       EXAMPLES
         hero-supervisor apply -f hero.yaml --dry-run
@@ -51,7 +51,7 @@ struct ApplyCommand: AsyncParsableCommand {
     params["dry_run"] = .bool(dryRun)
     params["prune"] = .bool(prune)
     let node = try NodeConnection.open(client)
-    do throws(ClientError) { return try await node.client.call("config.apply", .object(params)) } catch {
+    do throws(ClientError) { return try await Self.apply(params, at: node) } catch {
       switch error {
       case .rpc(ErrorCode.invalidParams, let message, let data):
         let fault = JSONRPCError(code: ErrorCode.invalidParams, message: message, data: data).fault
@@ -59,6 +59,21 @@ struct ApplyCommand: AsyncParsableCommand {
       case .rpc(ErrorCode.methodNotFound, _, _):
         throw CommandFailure(message: "the node does not support apply; upgrade it", status: .refused)
       default: throw node.failure(error, calling: "config.apply")
+      }
+    }
+  }
+
+  /// A node prunes a newer kind only if it gets its list, so empty ones are added, except those that it refuses.
+  private static func apply(_ params: JSONObject, at node: NodeConnection) async throws(ClientError) -> JSON {
+    var empty = DefinitionKind.all.filter { !$0.isKnownToAllClients && !params.keys.contains($0.list) }.map(\.list)
+    while true {
+      var full = params
+      for list in empty { full[list] = .array([]) }
+      do throws(ClientError) { return try await node.client.call("config.apply", .object(full)) } catch {
+        guard case .rpc(ErrorCode.invalidParams, _, let data) = error, let field = data?["field"]?.stringValue,
+          let index = empty.firstIndex(of: String(field.trimmingPrefix("params.")))
+        else { throw error }
+        empty.remove(at: index)
       }
     }
   }

@@ -23,10 +23,6 @@ struct CrontabConversion {
   /// What is converted, but may not run as it did.
   private(set) var warnings: [String] = []
 
-  private static let unsupportedVariables = [
-    "MAILTO": "output is stored, not mailed; use a webhook", "RANDOM_DELAY": "jobs are not delayed; set jitter_seconds",
-  ]
-
   init(name: String, user: String, home: String?, zone: String, node: String?, executor: String?, hasUserColumn: Bool?)
   {
     self.executor = executor
@@ -60,7 +56,10 @@ struct CrontabConversion {
       case .variable(let key, let value):
         guard (try? VariableName(key)) != nil else { throw Unconvertible(reason: "invalid variable \(quoted(key))") }
         if key != "LOGNAME" { variables[key] = .string(value) }
-        if !value.isEmpty, let reason = Self.unsupportedVariables[key] { throw Unconvertible(reason: reason) }
+        if key == "MAILTO", !value.isEmpty { throw Unconvertible(reason: mailAdvice(for: value)) }
+        if key == "RANDOM_DELAY", !value.isEmpty {
+          throw Unconvertible(reason: "jobs are not delayed; set jitter_seconds")
+        }
       case .entry(let fields, let rest):
         if hasUserColumn == nil, let word = CrontabCommand.possibleUser(in: rest, path: variables["PATH"]?.stringValue)
         {
@@ -72,6 +71,20 @@ struct CrontabConversion {
       problems.append("line \(number): \(error.reason)")
       output += ["  # Not converted: \(error.reason.printable())", "  #   \(Self.scalar(text))"]
     }
+  }
+
+  /// Shows the command that mails failures to the recipients of a `MAILTO`.
+  private func mailAdvice(for recipients: String) -> String {
+    func word(_ text: String) -> String {
+      if text.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "@._+-".contains($0)) }) { return text }
+      let escaped = text.unicodeScalars.map { $0 == "'" ? #"'\''"# : String($0) }
+      return "'\(escaped.joined())'"
+    }
+    func address(_ text: String) -> String { word(text.contains("@") ? text : "\(text)@localhost") }
+    let to = recipients.split { $0 == "," || $0.isWhitespace }.map { " --to \(address(String($0)))" }.joined()
+    let from = address(variables["MAILFROM"]?.stringValue ?? user)
+    return "output is stored, not mailed; to mail failures, run: hero-supervisor webhook create mail "
+      + "--url smtp://localhost --allow-private --runner \(word(name)) --from \(from)\(to)"
   }
 
   private func command(in rest: Substring) throws(Unconvertible) -> Substring {

@@ -39,6 +39,17 @@ struct DefinitionFile {
     }
   }
 
+  /// Reads the variables and files that the webhooks refer to.
+  mutating func resolveWebhooks(in directory: String) throws(CommandFailure) {
+    guard var entries = fields["webhooks"]?.arrayValue else { return }
+    for index in entries.indices {
+      guard let entry = entries[index].objectValue else { continue }
+      let resolved = try WebhookEntry.resolve(entry, in: directory) { problem("webhooks[\(index)].\($0)", $1) }
+      entries[index] = .object(resolved)
+    }
+    fields["webhooks"] = .array(entries)
+  }
+
   /// Points out what copying from a web page leaves behind, which the parser's errors do not name.
   private static func pasteMarks(in input: InputText) -> [String] {
     let lines = input.lines

@@ -5,12 +5,103 @@ import Terminal
 /// `hero-supervisor webhook …`: the servers that are notified when jobs end.
 struct WebhookCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "webhook", abstract: "Inspect webhook deliveries.",
+    commandName: "webhook", abstract: "Send alerts and job outcomes to HTTP, chat or mail.",
     discussion: """
+      A stored webhook applies to all nodes. All commands but list need an admin key.
+
       EXAMPLES
+        hero-supervisor webhook create ops --url env:SLACK_URL --format slack
         hero-supervisor webhook list
       """,
-    subcommands: [WebhookList.self])
+    subcommands: [WebhookList.self, WebhookCreate.self, WebhookUpdate.self, WebhookDelete.self, WebhookTest.self])
+}
+
+struct WebhookCreate: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "create", abstract: "Store a webhook for the whole cluster.",
+    discussion: """
+      By default it gets problems, and scheduled runs that fail or are missed. The URL
+      and signing secret are stored encrypted. Mail needs --from and --to.
+
+      EXAMPLES
+        hero-supervisor webhook create ops --url env:SLACK_URL --format slack
+      """)
+
+  @OptionGroup var client: ClientOptions
+  @Argument(help: "The webhook's name.") var name: String
+  @OptionGroup var fields: WebhookFields
+
+  func run() async throws {
+    guard fields.url != nil else { throw CommandFailure.usage("--url is required") }
+    let result = try await fields.send("webhook.create", name: name, client)
+    StandardStreams.out(client.json ? result.pretty() : "created \(name)\n")
+  }
+}
+
+struct WebhookUpdate: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "update", abstract: "Change a stored webhook.",
+    discussion: """
+      Omitted settings stay. Pending messages are sent with the new settings.
+
+      EXAMPLES
+        hero-supervisor webhook update ops --event job.failed --event node.failed
+        hero-supervisor webhook update ops --unset events
+      """)
+
+  private static let optionalFields = ["events", "runner", "caller_id", "signing_secret", "ca"]
+
+  @OptionGroup var client: ClientOptions
+  @Argument(help: "The webhook's name.") var name: String
+  @OptionGroup var fields: WebhookFields
+  @Option(help: ArgumentHelp("Reset events, runner, caller_id, signing_secret or ca. Repeatable.", valueName: "field"))
+  var unset: [String] = []
+
+  func run() async throws {
+    for field in unset where !Self.optionalFields.contains(field) {
+      throw CommandFailure.usage(
+        "--unset: expected one of \(Self.optionalFields.joined(separator: ", ")), got \(quoted(field))")
+    }
+    let result = try await fields.send("webhook.update", name: name, unset: unset, client)
+    StandardStreams.out(client.json ? result.pretty() : "updated \(name)\n")
+  }
+}
+
+struct WebhookDelete: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "delete", abstract: "Delete a stored webhook and its pending messages.",
+    discussion: """
+      EXAMPLES
+        hero-supervisor webhook delete ops
+      """)
+
+  @OptionGroup var client: ClientOptions
+  @Argument(help: "The webhook's name.") var name: String
+
+  func run() async throws { try await client.change(name, by: "webhook.delete", "deleted") }
+}
+
+struct WebhookTest: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "test", abstract: "Send a test message.",
+    discussion: """
+      The responding node makes one attempt. The command fails if that does.
+
+      EXAMPLES
+        hero-supervisor webhook test ops
+      """)
+
+  @OptionGroup var client: ClientOptions
+  @Argument(help: "The webhook's name.") var name: String
+
+  func run() async throws {
+    let result = try await client.call("webhook.test", ["name": .string(name)])
+    if client.json { StandardStreams.out(json: result) }
+    guard result["delivered"] == .bool(true) else {
+      throw CommandFailure.failed("node \(result[cell: "node"]) cannot deliver to \(name): \(result[cell: "problem"])")
+    }
+    if !client.json { StandardStreams.out("delivered a test message to \(name)\n") }
+  }
 }
 
 struct WebhookList: AsyncParsableCommand {
@@ -18,7 +109,7 @@ struct WebhookList: AsyncParsableCommand {
     commandName: "list", abstract: "List the webhooks of all nodes with their delivery counts.",
     discussion: """
       Each node reports the jobs that ended on it, and counts since its start.
-      Webhooks are defined in the configuration.
+      A warning names the members whose configuration lacks a webhook.
 
       EXAMPLES
         hero-supervisor webhook list
@@ -30,6 +121,13 @@ struct WebhookList: AsyncParsableCommand {
   func run() async throws {
     let webhooks = try await NodeConnection.open(client).answer(to: "webhook.list", .array([])).warnIfIncomplete()
       .result
+    var seen: Set<String> = []
+    for webhook in webhooks.elements where seen.insert(webhook[cell: "name"]).inserted {
+      let missing = (webhook["missing_on"]?.elements ?? []).map(\.cell).joined(separator: ", ")
+      if missing.isEmpty { continue }
+      StandardStreams.error(
+        "warning: webhook \(webhook[cell: "name"]) is missing on \(missing); `webhook create` covers all nodes\n")
+    }
     if lists.print(webhooks, client) { return }
     let header = ["WEBHOOK", "NODE", "SERVER", "DELIVERED", "WAITING", "PROBLEM"]
     let rows = webhooks.elements.map { $0.cells("name", "node", "server", "delivered", "waiting", "problem") }

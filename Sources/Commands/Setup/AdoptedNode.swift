@@ -37,9 +37,10 @@ struct AdoptedNode {
     secretKeys = try node.loadSecretKeys().keys
     let vault = SecretVault(node: node.nodeName, keys: secretKeys)
     for record in records { vault.learn(record) }
-    guard vault.unreadableCount == 0 else {
+    let unreadable = vault.unreadableCount + vault.webhooks.count { $0.hook.url == nil }
+    guard unreadable == 0 else {
       throw CommandFailure.usage(
-        "--adopt: secrets.keys cannot decrypt \(counted(vault.unreadableCount, "secret"))", hints: [Self.settingsHint])
+        "--adopt: secrets.keys cannot decrypt \(counted(unreadable, "secret"))", hints: [Self.settingsHint])
     }
   }
 

@@ -75,6 +75,7 @@ actor SetAsideFile {
       return [
         "kind": "runner", "name": .string(name), "settings": .string(String(decoding: record.body, as: UTF8.self)),
       ]
+    case .webhook: return ["kind": "webhook", "name": .string(name)]
     case .secret:
       guard let secret = StoredSecret(body: record.body) else { return nil }
       return ["kind": "secret", "name": .string(secret.name), "runner": .string(secret.runner.rawValue)]

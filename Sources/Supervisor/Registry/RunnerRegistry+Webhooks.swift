@@ -46,6 +46,9 @@ extension RunnerRegistry {
     let webhooks = answers.values.joined().sorted { ($0.name, $0.node) < ($1.name, $1.node) }
     return (webhooks, answers.unreachable)
   }
+
+  /// The names of the webhooks that any reachable member serves. Each first applies the changes that it knows of.
+  package func webhookNames() async -> Set<String> { Set(await webhooks().webhooks.map(\.name)) }
 }
 
 extension WebhookStatus: WireValue {

@@ -90,7 +90,7 @@ extension Schedule {
   }
 
   /// The inverse of `id(of:at:)`.
-  static func firing(of job: JobID) -> (ScheduleName, Int64)? {
+  package static func firing(of job: JobID) -> (ScheduleName, Int64)? {
     let bytes = job.rawValue.utf8
     guard let at = bytes.lastIndex(of: UInt8(ascii: "@")),
       let instant = Timestamp(rfc3339: String(decoding: bytes[at...].dropFirst(), as: UTF8.self))

@@ -44,12 +44,6 @@ extension SupervisorAPI {
         }
         return call.marking(.history(minutes), lacking: unreachable)
       },
-      "webhook.list": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
-        try authenticator.admit(.reading, params, call).requireAllRunners()
-        let (webhooks, unreachable) = await registry.webhooks()
-        call.add(unreachable: unreachable)
-        return .array(webhooks.map(JSON.webhook))
-      },
       "node.drain": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.require([.admin], params, call, fields: ["secret", "node", "undo"])
         let node: NodeName = try params.name("node")
@@ -98,15 +92,6 @@ extension JSON {
       "kind": .string(open.problem.kind.rawValue), "subject": .string(open.problem.subject), "since": time(open.since),
       "cause": .string(open.problem.cause), "remedy": .string(open.problem.remedy),
       "reported_by": nodeNames(open.reporters),
-    ]
-  }
-
-  fileprivate static func webhook(_ webhook: WebhookStatus) -> JSON {
-    [
-      "name": .string(webhook.name), "node": .string(webhook.node.rawValue), "server": .string(webhook.server),
-      "delivered": .int(Int64(webhook.delivered)), "failed": .int(Int64(webhook.failures)),
-      "given_up": .int(Int64(webhook.givenUp)), "waiting": .int(Int64(webhook.waiting)),
-      "problem": webhook.problem.map(JSON.string) ?? .null,
     ]
   }
 

@@ -86,6 +86,8 @@ public struct AuditTrail: Sendable {
     "schedule.delete": [(["name"], "schedule")], "schedule.trigger": [(["name"], "schedule")],
     "secret.set": [(["runner"], "runner"), (["name"], "named")],
     "secret.delete": [(["runner"], "runner"), (["name"], "named")],
+    "webhook.create": [(["name"], "webhook")], "webhook.update": [(["name"], "webhook")],
+    "webhook.delete": [(["name"], "webhook")], "webhook.test": [(["name"], "webhook")],
     "config.apply": [(["name"], "named"), (["dry_run"], "dry_run"), (["prune"], "prune")],
     "token.create": [], "token.revoke": [(["id"], "token")],
     "cluster.join": [(["node"], "node"), (["token_secret"], "token"), (["dry_run"], "dry_run")],

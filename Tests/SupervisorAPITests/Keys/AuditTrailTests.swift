@@ -74,6 +74,9 @@ struct AuditTrailTests {
       _ = try await node.call("key.revoke", ["secret": .string(Key.admin), "name": "k"])
       _ = try await node.error("secret.set", ["secret": .string(Key.admin), "runner": "no", "name": "s", "value": "v"])
       _ = try await node.error("secret.delete", ["secret": .string(Key.admin), "runner": "no", "name": "s"])
+      for verb in ["create", "update", "delete", "test"] {
+        _ = try await node.error("webhook.\(verb)", ["secret": .string(Key.admin), "name": "w"])
+      }
       _ = try await node.error("token.create", ["secret": .string(Key.admin)])
       _ = try await node.error("token.revoke", ["secret": .string(Key.admin), "id": "00"])
       _ = try await node.error("cluster.join", ["token_secret": "abc", "node": "n9", "claim": ""])
@@ -127,6 +130,8 @@ struct AuditTrailTests {
           "admin key 1 store.export: accepted", "admin key 1 store.export: -32003", "admin key 1 store.resume: ok",
           "admin key 1 key.create named=k: ok", "admin key 1 key.revoke named=k: ok",
           "admin key 1 secret.set runner=no named=s: -32002", "admin key 1 secret.delete runner=no named=s: -32002",
+          "admin key 1 webhook.create webhook=w: -32602", "admin key 1 webhook.update webhook=w: -32002",
+          "admin key 1 webhook.delete webhook=w: -32002", "admin key 1 webhook.test webhook=w: -32002",
           "admin key 1 token.create: -32003", "admin key 1 token.revoke token=00: -32002",
           "no key cluster.join node=n9 token=ba7816bf8f01: -32001",
           "register key 1 runner.update runner=r: ok", "register key 1 runner.pause runner=r: ok",

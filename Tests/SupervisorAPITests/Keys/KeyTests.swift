@@ -99,6 +99,8 @@ struct KeyTests {
     ("key.revoke", [], ["name": "nobody"], .nothing),
     ("secret.set", [], ["runner": "nobody", "name": "s", "value": "v"], .nothing), ("secret.list", [], [:], .nothing),
     ("secret.delete", [], ["runner": "nobody", "name": "s"], .nothing),
+    ("webhook.create", [], ["name": "w", "url": ""], .nothing), ("webhook.update", [], ["name": "w"], .nothing),
+    ("webhook.delete", [], ["name": "w"], .nothing), ("webhook.test", [], ["name": "w"], .nothing),
     ("token.create", [], [:], .nothing), ("token.list", [], [:], .nothing),
     ("token.revoke", [], ["id": "00"], .nothing),
   ]

@@ -37,7 +37,7 @@ REPEATABLE = frozenset(
 #: job's ID instead (`JobWait`).
 ONCE = frozenset(
     "job.run job.retry job.delete jobs.retry jobs.delete start_runner start_all cluster.forget key.create key.revoke "
-    "secret.delete "
+    "secret.delete webhook.create webhook.update webhook.delete webhook.test "
     "store.confirm_clock runner.update runner.pause runner.resume schedule.create schedule.update schedule.pause "
     "schedule.resume schedule.delete schedule.trigger store.resume token.create".split()
 )

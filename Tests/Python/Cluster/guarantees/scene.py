@@ -21,7 +21,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             status = 204 if self.server.takes_alerts else 500
             self.server.alerts.append((self.headers["webhook-id"], status))
         else:
-            status = 204 if self.server.is_up else 500
+            status = 204 if self.server.is_up or self.path == "/stored" else 500
             self.server.requests.append((message["data"]["job"], status))
         self.send_response_only(status)
         self.end_headers()

@@ -38,6 +38,22 @@ class Secrets(Feature):
         assert self.call("job.result", job_id=self.id("use")) == {"success": "*** 5000\n"}
 
 
+class StoredWebhooks(Feature):
+    title = "Stored webhooks"
+
+    def arrange(self):
+        url = f"http://127.0.0.1:{self.scene.receiver.server_port}/stored"
+        fields = {"url": url, "allow_private": True, "runner": self.runner, "events": ["job.completed"]}
+        for name in ("kept", "deleted"):
+            self.scene.owner.call("webhook.create", name=name, **fields)
+        self.scene.owner.call("webhook.delete", name="deleted")
+
+    def check(self):
+        assert {hook["name"] for hook in self.call("webhook.list") if hook["source"] == "stored"} == {"kept"}
+        self.complete("job")
+        wait_for("the delivery", lambda: (self.id("job"), 204) in self.scene.receiver.requests)
+
+
 class Logins(Feature):
     title = "Dashboard logins and logouts"
 

@@ -551,11 +551,17 @@ class AsyncClient:
         *,
         runners: Iterable[Mapping[str, Any]] = (),
         schedules: Iterable[Mapping[str, Any]] = (),
+        webhooks: Optional[Iterable[Mapping[str, Any]]] = None,
         dry_run: bool = False,
         prune: bool = False,
     ) -> dict[str, Any]:
-        """Sets runners and schedules as `hero-supervisor apply` does. Returns the `changes` and `warnings`."""
+        """Sets definitions as `hero-supervisor apply` does. Returns the `changes` and `warnings`.
+
+        Webhooks are pruned only if `webhooks` is given.
+        """
         lists = {"runners": [dict(item) for item in runners], "schedules": [dict(item) for item in schedules]}
+        if webhooks is not None:
+            lists["webhooks"] = [dict(item) for item in webhooks]
         return dict(await self.call("config.apply", {"name": name, **lists, "dry_run": dry_run, "prune": prune}))
 
     # The cluster
@@ -582,6 +588,23 @@ class AsyncClient:
     async def webhooks(self) -> list[dict[str, Any]]:
         """Returns each node's webhooks and their delivery status."""
         return [dict(webhook) for webhook in await self.call("webhook.list")]
+
+    async def create_webhook(self, name: str, url: str, **fields: Any) -> dict[str, Any]:
+        """Stores a webhook for all nodes. `fields` are those of `webhook.create`, with `from_` for `from`."""
+        given = {key.rstrip("_"): value for key, value in fields.items()}
+        return dict(await self.call("webhook.create", {"name": name, "url": url, **given}))
+
+    async def update_webhook(self, name: str, **fields: Any) -> dict[str, Any]:
+        """Changes the given fields of a stored webhook; `None` resets one."""
+        given = {key.rstrip("_"): value for key, value in fields.items()}
+        return dict(await self.call("webhook.update", {"name": name, **given}))
+
+    async def delete_webhook(self, name: str) -> None:
+        await self.call("webhook.delete", {"name": name})
+
+    async def test_webhook(self, name: str) -> dict[str, Any]:
+        """Sends a test message. Returns whether it was `delivered`, and otherwise the `problem`."""
+        return dict(await self.call("webhook.test", {"name": name}))
 
     async def drain_node(self, node: str, *, undo: bool = False) -> None:
         """Moves the runners of a node to its peers, as before maintenance; `undo` lets it take runners again."""

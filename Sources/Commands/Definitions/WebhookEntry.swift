@@ -1,0 +1,45 @@
+import Configuration
+import JSONRPC
+import Terminal
+
+/// Turns a webhook as users write it into API parameters. Files and variables are read here, never by a node.
+enum WebhookEntry {
+  private static let booleans = ["true": true, "yes": true, "on": true, "false": false, "no": false, "off": false]
+
+  /// - Parameter directory: what paths are relative to.
+  static func resolve(
+    _ entry: JSONObject, in directory: String, problem: (_ field: String, _ reason: String) -> CommandFailure
+  ) throws(CommandFailure) -> JSONObject {
+    var params = JSONObject()
+    for (field, value) in entry.members {
+      switch (field, value.stringValue) {
+      case ("url", let text?), ("signing_secret", let text?):
+        do throws(SecretReference.Failure) { params[field] = .string(try read(text, in: directory)) } catch {
+          throw problem(field, error.reason)
+        }
+      case ("ca_file", let path?):
+        guard !entry.keys.contains("ca") else { throw problem(field, "conflicts with ca") }
+        do throws(CommandFailure) {
+          params["ca"] = .string(try InputText(path.hasPrefix("/") ? path : "\(directory)/\(path)").text)
+        } catch {
+          throw problem(field, error.message)
+        }
+      case ("allow_private", let text?): params[field] = booleans[text.lowercased()].map(JSON.bool) ?? value
+      case ("events", _?), ("to", _?): params[field] = .array([value])
+      default: params[field] = value
+      }
+    }
+    if let secret = params["signing_secret"]?.stringValue, !secret.hasPrefix("whsec_") {
+      StandardStreams.error("warning: Standard Webhooks libraries expect a signing secret of whsec_ and base64\n")
+    }
+    return params
+  }
+
+  private static func read(_ text: String, in directory: String) throws(SecretReference.Failure) -> String {
+    let reference = SecretReference(text)
+    if case .literal = reference { return text }
+    let found = try reference.resolve(relativeTo: directory, environment: processEnvironment())
+    if let warning = found.warning { StandardStreams.error("warning: \(warning)\n") }
+    return found.secrets.map { $0.reveal() }.joined(separator: "\n")
+  }
+}

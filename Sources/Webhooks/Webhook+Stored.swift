@@ -1,0 +1,24 @@
+import Supervisor
+
+extension Webhook {
+  /// - Parameter revision: differs after each change.
+  package init(_ stored: StoredWebhook, revision: Int) {
+    self.init(name: stored.name, url: stored.url ?? stored.server)
+    self.revision = revision
+    if stored.url == nil { obstacle = "this node cannot decrypt the URL; add its key to secrets.keys" }
+    let events = stored.events
+    let kinds = Set([JobEvent.Kind.completed, .failed, .timeout].filter { events.contains("job.\($0.rawValue)") })
+    if events.contains(StoredWebhook.failedRuns) {
+      scheduledOnly = Set<JobEvent.Kind>([.failed, .timeout]).subtracting(kinds)
+    }
+    filter.kinds = kinds.union(scheduledOnly)
+    filter.runners = stored.runner.map { [$0] }
+    filter.callerID = stored.callerID
+    alerts = Set(events.compactMap(Alert.Kind.init(rawValue:)))
+    format = stored.format.flatMap(WebhookFormat.init(rawValue:)) ?? .standard
+    secrets = stored.signingSecrets
+    allowsPrivate = stored.allowsPrivate
+    authorityText = stored.authorities
+    mail = stored.sender.map { MailEnvelope(sender: $0, recipients: stored.recipients) }
+  }
+}
