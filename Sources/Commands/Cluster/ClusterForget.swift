@@ -30,7 +30,7 @@ struct ClusterForget: AsyncParsableCommand {
       guard status["state"] != "alive", status["state"] != "suspect" else {
         throw CommandFailure(
           message: "node \(node) is a live member",
-          hints: ["`hero-supervisor cluster decommission \(node)` removes it"],
+          hints: ["`hero-supervisor cluster decommission \(shellWord(node))` removes it"],
           status: .refused)
       }
       return StandardStreams.out(
@@ -53,7 +53,7 @@ struct ClusterForget: AsyncParsableCommand {
     return """
       forgetting \(node) loses \(loss)
         their output, history and events are lost too, and jobs that depend on them cannot start
-        to keep the jobs, start \(node) and run `hero-supervisor cluster decommission \(node)`
+        to keep the jobs, start \(node) and run `hero-supervisor cluster decommission \(shellWord(node))`
 
       """
   }

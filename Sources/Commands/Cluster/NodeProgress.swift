@@ -59,7 +59,8 @@ final class NodeProgress {
   private var timedOut: CommandFailure {
     CommandFailure(
       message: "timed out waiting for \(node)\(rest.isEmpty ? "" : ", which still has \(rest)")",
-      hints: ["repeat the command to continue, or run `hero-supervisor cluster drain \(node) --undo`"], status: .timeout
+      hints: ["repeat the command to continue, or run `hero-supervisor cluster drain \(shellWord(node)) --undo`"],
+      status: .timeout
     )
   }
 

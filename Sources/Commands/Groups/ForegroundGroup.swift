@@ -35,7 +35,7 @@ final class ForegroundGroup: Sendable {
   }
 
   private func command(_ verb: String) -> String {
-    "`hero-supervisor job \(verb) \(group.run.context == group.run.prefix ? "" : "--context ")\(group.run.context)`"
+    "`hero-supervisor job \(verb) \(group.run.context == group.run.prefix ? "" : "--context ")\(shellWord(group.run.context))`"
   }
 
   private func follow() async throws(CommandFailure) {

@@ -43,7 +43,7 @@ struct JobGroup: Sendable {
       if isChanged { failure.hints = ["--id \(run.prefix) was used for other jobs; choose a new one"] }
       if accepted > 0 {
         failure.hints.append(
-          "\(accepted) of \(members.count) jobs were submitted; `hero-supervisor job stop --context \(run.context)` stops them"
+          "\(accepted) of \(members.count) jobs were submitted; `hero-supervisor job stop --context \(shellWord(run.context))` stops them"
         )
         if !isChanged { failure.hints.append("to submit the rest, repeat the command with --id \(run.prefix)") }
       }
@@ -117,7 +117,7 @@ extension NodeConnection {
   {
     do { return try await command() } catch var failure as CommandFailure where failure.code == ErrorCode.notFound {
       if await isGroup([id], after: failure) {
-        let advice = hint ?? "`hero-supervisor job list --context \(id)` shows its jobs"
+        let advice = hint ?? "`hero-supervisor job list --context \(shellWord(id))` shows its jobs"
         failure.hints = ["it is an array or a pipeline; \(advice)"]
       }
       throw failure

@@ -122,7 +122,7 @@ struct ForegroundJob {
   private func withResumeHint(_ failure: CommandFailure) -> CommandFailure {
     var failure = failure
     if !failure.isUnsent {
-      failure.hints.append("resume waiting with `hero-supervisor job result \(id)`")
+      failure.hints.append("resume waiting with `hero-supervisor job result \(shellWord(id))`")
     }
     return failure
   }
@@ -176,7 +176,7 @@ private final class Interrupt: Sendable {
 
   private func interrupted(_ signal: Int32) {
     guard isWaiting.load(ordering: .relaxed) else {
-      let hint = "download its artifacts with `hero-supervisor job artifacts \(job.id)`"
+      let hint = "download its artifacts with `hero-supervisor job artifacts \(shellWord(job.id))`"
       job.console.notice(
         CommandFailure(message: "interrupted after the job had ended", hints: [hint], status: .interrupted).rendered)
       exit(128 + signal)
@@ -187,9 +187,9 @@ private final class Interrupt: Sendable {
         CommandFailure(
           message: "stopped waiting; the job continues",
           hints: [
-            "check it with `hero-supervisor job status \(job.id)`",
-            "wait for it with `hero-supervisor job result \(job.id)`",
-            "stop it with `hero-supervisor job stop \(job.id)`",
+            "check it with `hero-supervisor job status \(shellWord(job.id))`",
+            "wait for it with `hero-supervisor job result \(shellWord(job.id))`",
+            "stop it with `hero-supervisor job stop \(shellWord(job.id))`",
           ], status: .interrupted
         ).rendered)
       exit(128 + signal)

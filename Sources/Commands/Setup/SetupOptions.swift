@@ -101,8 +101,6 @@ struct SetupOptions: ParsableArguments {
       return "Start it (without systemd, run `hero-supervisor node`):\n  systemctl enable --now hero-supervisor\n"
     }
     guard let dataDir else { return "Start it:\n  hero-supervisor node\n" }
-    let isPlain = dataDir.utf8.allSatisfy { isPortableNameByte($0) || $0 == UInt8(ascii: "/") }
-    let word = isPlain ? dataDir : "'\(dataDir.replacing("'", with: #"'\''"#))'"
-    return "Start it:\n  hero-supervisor node --data-dir \(word)\n"
+    return "Start it:\n  hero-supervisor node --data-dir \(shellWord(dataDir))\n"
   }
 }
