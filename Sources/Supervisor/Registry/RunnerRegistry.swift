@@ -12,6 +12,7 @@ public actor RunnerRegistry {
   nonisolated let context: RunnerContext
   nonisolated let started = Timestamp.now
   nonisolated let view: ClusterView
+  nonisolated let leaseholders = LeaseholderCache()
   /// Wakes the placement loop.
   nonisolated let reconciliation: ReconciliationSchedule
   /// The long polls for events, shared among the callers that wait for the same ones.

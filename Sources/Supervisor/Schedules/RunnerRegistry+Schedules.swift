@@ -25,7 +25,10 @@ extension RunnerRegistry {
     let name = schedule.job.runner
     guard let owner = view.claim(of: name)?.owner else { return "runner \"\(name)\" does not exist" }
     guard owner == node.member else {
-      guard view.isPresent(owner) else { return "node \"\(owner.rawValue)\", which owns runner \"\(name)\", is down" }
+      // An owner that has lost only its peers keeps its lease, and continues to fire.
+      if !view.isPresent(owner), await !leaseholders.contains(NodeName(trusted: owner.rawValue), in: store) {
+        return "node \"\(owner.rawValue)\", which owns runner \"\(name)\", is down"
+      }
       return schedules.notes(of: schedule.name).problem.flatMap { $0.author == owner ? $0.reason : nil }
     }
     if case .cron(_, let zone) = schedule.timing, !Schedule.isKnown(zone: zone) {
