@@ -29,6 +29,7 @@ package struct ClusterFeature: Hashable, Sendable, CustomStringConvertible {
 
   // Release 0.3.0.
   package static let leaseHandover = Self(7, "a handover of running jobs")
+  package static let activityReports = Self(7, "a report of what a node executes")
   package static let countedMasks = Self(7, "a count of masked secrets")
   package static let fileMetadata = Self(7, "a file's time or link")
   package static let health = Self(7, "a report of a node's health")

@@ -278,6 +278,9 @@ private func callClusterWork(_ node: NodeSupervisor, _ peer: PeerCallTests.Recor
   try await peer.returning(true) { try await node.stopWork(lease) }
   try await peer.returning(run) { try await node.currentRun() }
   try await peer.returning(usage) { try await node.slotUsage() }
+  let activity = NodeActivity(slots: usage, uncappedJobs: 1, uptimeMilliseconds: 5)
+  try await peer.returning(activity) { try await node.activity() }
+  try await peer.returning(["n", nil] as [String?]) { try await node.executionSites(of: [lease.job, lease.job]) }
   let problem = Problem(.queueUnserved, subject: "r", runner: RunnerName(trusted: "r"), cause: "c", remedy: "x")
   try await peer.returning([OpenProblem(problem: problem, since: Timestamp(milliseconds: 1), reporters: [usage.node])])
   { try await node.openProblems() }

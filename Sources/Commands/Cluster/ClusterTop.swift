@@ -8,10 +8,10 @@ struct ClusterTop: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "top", abstract: "Show a live view of the nodes, sorted by load.",
     discussion: """
-      LOAD is the share of busy slots, QUEUED the backlog, and FAILED the jobs that
-      failed or timed out in the last minute. Nodes that are not alive come first,
-      then the busiest. Ctrl-C exits. If standard output is not a terminal, it prints
-      once.
+      LOAD is the share of busy slots, QUEUED the backlog of the node's queues, and
+      FAILED their jobs that failed or timed out in the last minute, wherever they
+      ran. Nodes that are not alive come first, then the busiest. Ctrl-C exits. If
+      standard output is not a terminal, it prints once.
 
       EXAMPLES
         hero-supervisor cluster top
@@ -115,7 +115,7 @@ struct NodeLoad: Equatable {
       nodes[name] = node
     }
     for usage in slots.elements where usage["capped"] == .bool(true) {
-      nodes[usage[cell: "node"]]?.slots = Int(usage["total"]?.intValue ?? 0)
+      nodes[usage[cell: "node"]]?.slots = Int((usage["limit"] ?? usage["total"])?.intValue ?? 0)
       nodes[usage[cell: "node"]]?.running = Int(usage["used"]?.intValue ?? 0)
     }
     for (name, count) in failures { nodes[name]?.failures = count }

@@ -8,7 +8,8 @@ struct EventsCommand: AsyncParsableCommand {
     commandName: "events", abstract: "Show or follow job events.",
     discussion: """
       Fails over to another node when one is lost. The events of an unreachable node
-      arrive when it returns; a line on standard error names it.
+      arrive when it returns; a line on standard error names it. The second
+      column is the executing node for job.started, and otherwise the queue's owner.
 
       EXAMPLES
         hero-supervisor events

@@ -39,7 +39,9 @@ export const describe = event => event.job ? describeJob(event) : h("li", {class
   ago(event.at), ` ${clusterWords[event.event]?.(event) ?? event.event}`, event.reason && ` ${firstLine(event.reason)}`);
 
 const describeJob = event => h("li", {class: event.event.replace(".", " ")},
-  ago(event.at), " ", jobLink(event.job), ` ${words[event.event] ?? event.event} on ${event.node}`,
+  ago(event.at), " ", jobLink(event.job), ` ${words[event.event] ?? event.event}`,
+  // Other events name the owner of the queue, which may not have executed the job.
+  event.event === "job.started" && ` on ${event.node}`, event.event === "job.moved" && ` to ${event.node}`,
   event.reason && h("span", {class: "reason", title: event.reason}, ` ${firstLine(event.reason)}`));
 
 export function show(main, {query}, signal) {

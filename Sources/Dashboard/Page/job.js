@@ -58,7 +58,7 @@ export function show(main, {name: id}, signal, report) {
       h("p", {class: "actions"}, actions(id, state, refresh)));
     showList(details, [job], () => "details", () => h("div", {}, describe(job, runner)));
     showList(attempts.tBodies[0], job.attempts, attempt => attempt.attempt, attemptRow);
-    showList(timeline, history, step => JSON.stringify(step), stepItem);
+    showList(timeline, history.map(step => ({...step, place: placeOf(step, job.attempts)})), step => JSON.stringify(step), stepItem);
     const endedAt = ENDED.includes(job.status) && job.completed_at;
     if (endedAt !== collectedAt) artifacts.replaceChildren(...await describeArtifacts(job, Boolean(endedAt)));
     collectedAt = endedAt;
@@ -83,7 +83,7 @@ function summarize(job) {
     running: [`for ${took(job.started_at)} on ${place}.`],
   }[job.status] ?? [
     "Ended ", ago(job.completed_at), job.started_at ? ` after ${took(job.started_at, job.completed_at)}` : "",
-    ` on ${place}.`,
+    job.attempts.length ? ` on ${place}.` : ".",
   ];
   return [...when, job.attempt > 1 ? ` Attempt ${job.attempt}.` : ""];
 }
@@ -144,5 +144,14 @@ const attemptRow = attempt => h("tr", {},
   cell("CPU", attempt.cpu_seconds !== undefined && preciseSpan(attempt.cpu_seconds)),
   cell("memory", attempt.peak_memory_bytes !== undefined && size(attempt.peak_memory_bytes)));
 
+/** Where a step happened. The `node` of an attempt's end is the queue's owner, which only recorded it. */
+function placeOf(step, attempts) {
+  if (step.event === "job.moved") return ` to ${step.node}`;
+  const isStart = step.event === "job.started";
+  const attempt = attempts.find(({attempt: number, started_at: start, ended_at: end}) =>
+    number === step.attempt && (isStart ? start : end) === step.at);
+  return attempt || isStart ? ` on ${executedBy(attempt ?? step)}` : "";
+}
+
 const stepItem = step => h("li", {class: step.event.replace(".", " ")},
-  ago(step.at), ` ${step.event.slice(4)} on ${step.node}`, step.by && ` by ${step.by}`, step.reason && h("span", {class: "reason"}, ` ${plainReason(step.reason)}`));
+  ago(step.at), ` ${step.event.slice(4)}${step.place}`, step.by && ` by ${step.by}`, step.reason && h("span", {class: "reason"}, ` ${plainReason(step.reason)}`));

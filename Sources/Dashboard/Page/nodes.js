@@ -26,7 +26,9 @@ export class Nodes {
     showList(this.slots, sorted.map(member => ({...usage.get(member.name), node: member.name, condition: conditionOf(member)})),
       entry => entry.node, card);
     const page = pageOf(sorted, "overview", query);
-    const items = page.items.map(member => ({...member, ...load(runners.filter(runner => runner.node === member.name))}));
+    const items = page.items.map(member => ({
+      ...member, running: usage.get(member.name)?.used ?? 0, queued: backlog(runners.filter(runner => runner.node === member.name)),
+    }));
     showList(this.#table.tBodies[0], items, member => member.name, member => row(member, refresh));
     showLinks(this.#pages, page.links);
   }
@@ -34,17 +36,16 @@ export class Nodes {
 
 const conditionOf = member => member.draining && member.state === "alive" ? "draining" : member.state;
 
-const card = ({node, condition, used, total}) => h("li", {class: condition},
+/** A node of 0.2.0 reports no `limit`. */
+const card = ({node, condition, used, total, limit = total}) => h("li", {class: condition},
   h("a", {class: "line", href: address("runners", {node}), title: node}, node),
-  total !== undefined && h("small", {}, `${used}/${total}`, h("span", {}, " slots")),
-  condition !== "alive" ? state(condition) : total === undefined ? h("small", {}, "slots unknown")
-    : h("progress", {value: used, max: total || 1, "aria-label": `Used slots of ${node}`}));
+  limit !== undefined && h("small", {}, `${used}/${limit}`, h("span", {}, " slots")),
+  condition !== "alive" ? state(condition) : limit === undefined ? h("small", {}, "slots unknown")
+    : h("progress", {value: used, max: limit || 1, "aria-label": `Used slots of ${node}`}));
 
-/** Sums job counts. Runners that share a queue each report its backlog, which must count only once. */
-const load = runners => ({
-  running: runners.reduce((sum, runner) => sum + runner.running, 0),
-  queued: [...new Map(runners.map(runner => [runner.queue, runner.queued])).values()].reduce((sum, size) => sum + size, 0),
-});
+/** Runners that share a queue each report its backlog, which must count only once. */
+const backlog = runners =>
+  [...new Map(runners.map(runner => [runner.queue, runner.queued])).values()].reduce((sum, size) => sum + size, 0);
 
 const row = (member, refresh) => h("tr", {},
   h("th", {scope: "row"}, member.name), cell("", state(conditionOf(member))),

@@ -18,6 +18,7 @@ export class Output {
   #text = h("pre", {role: "group", tabindex: "0", "aria-label": "Output", class: "output wrap"});
   #state = h("span", {class: "none"});
   #cut = h("p", {class: "warning", hidden: true}, "Only the end of this output is shown and searched. Download it to see the rest.");
+  #order = h("small", {hidden: true}, "stdout and stderr are stored separately, so the order between them is lost.");
   #shown = 0;
   #jobID;
   #signal;
@@ -53,7 +54,7 @@ export class Output {
             type: "button", title: "Without colours and other control characters",
             onclick: () => this.#download(choice.value, plain),
           }, "Download as text"))),
-      this.#cut, this.#text);
+      this.#cut, this.#text, this.#order);
     this.#begin();
   }
 
@@ -198,6 +199,7 @@ export class Output {
 
   #tell() {
     const isEmpty = STREAMS.every(name => !this.#streams.get(name).offset);
+    this.#order.hidden = STREAMS.some(name => !this.#streams.get(name).offset);
     const changes = [
       this.#dropped && `Truncated: ${this.#dropped} bytes dropped (jobs.max_output_bytes)`,
       this.#masked && `Secrets replaced by ***: ${this.#masked} (artifacts are not masked)`,

@@ -2,7 +2,7 @@
 
 import {connection} from "./connection.js";
 import {h, shape} from "./dom.js";
-import {count, span} from "./format.js";
+import {count, someOf, span} from "./format.js";
 import {keepFresh} from "./refresh.js";
 
 const MINUTES = 60;
@@ -19,15 +19,22 @@ export function showPlots(signal, report) {
   let shown = "";
   keepFresh(async () => {
     const history = await connection.call("node.history");
-    const text = JSON.stringify(history);
+    const gaps = describeGaps(history);
+    // The time of a start varies slightly between polls.
+    const text = JSON.stringify({...history, partial_before: gaps});
     if (text === shown || signal.aborted) return;
     shown = text;
     element.hidden = ![...history.completed, ...history.failed, ...history.wait_seconds].some(Boolean);
-    jobs.replaceChildren(...plotJobs(history));
-    times.replaceChildren(...plotTimes(history));
+    jobs.replaceChildren(...plotJobs(history), h("small", {}, gaps));
+    times.replaceChildren(...plotTimes(history), h("small", {}, gaps));
   }, signal, report, {shortest: PAUSE_MS});
   return element;
 }
+
+const describeGaps = ({partial_before: start, unreachable}) => [
+  start && `Partial before ${clock(start, 0)}, when a node started.`,
+  unreachable && `Partial: no data from ${someOf(unreachable)}.`,
+].filter(Boolean).join(" ");
 
 function plotJobs({since, completed, failed}) {
   const most = Math.max(1, ...completed.map((number, index) => number + failed[index]));

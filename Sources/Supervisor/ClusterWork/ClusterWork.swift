@@ -55,6 +55,9 @@ final class ClusterWork: Sendable {
   func stop(_ lease: WorkLease) async -> Bool { await execution.work.stop(lease) }
 
   /// Call it on the loop.
+  var uncappedJobs: Int { execution.slots.used - execution.slots.capped }
+
+  /// Call it on the loop.
   var slotUsage: SlotUsage {
     let (slots, settings) = (execution.slots, local.assumeIsolated { $0.runners.values.map(\.settings) })
     return SlotUsage(

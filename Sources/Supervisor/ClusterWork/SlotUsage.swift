@@ -1,5 +1,4 @@
 import Cluster
-import Distributed
 
 /// How many jobs a node executes, and how many it could.
 package struct SlotUsage: Sendable {
@@ -33,10 +32,4 @@ extension SlotUsage: WireValue {
 extension RunnerRegistry {
   /// This node's slots.
   package var slotUsage: SlotUsage { clusterWork.slotUsage }
-
-  /// Returns the slots of the live members, sorted by name.
-  package func slotUsages() async -> (nodes: [SlotUsage], unreachable: [NodeName]) {
-    let answers = await router.askAll(view.ownership.peers + [node], within: .seconds(1)) { try await $0.slotUsage() }
-    return (answers.values.sorted { $0.node < $1.node }, answers.unreachable)
-  }
 }

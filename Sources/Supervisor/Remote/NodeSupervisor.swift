@@ -19,6 +19,7 @@ public distributed actor NodeSupervisor {
   private let faultReports: FaultReports
   private let clusterWork: ClusterWork
   private let maintenance: NodeMaintenance
+  private let startedAt = ContinuousClock.now
   /// Only one of these is set: `transfers` with an embedded store, `leases` with a shared one. Calls that need the
   /// other get an empty response.
   private let transfers: GossipOwnership?
@@ -353,6 +354,14 @@ public distributed actor NodeSupervisor {
   distributed func jobIsolation() async -> NodeIsolation { clusterWork.isolation }
 
   distributed func slotUsage() async -> SlotUsage { clusterWork.slotUsage }
+
+  distributed func activity() async -> NodeActivity {
+    NodeActivity(
+      slots: clusterWork.slotUsage, uncappedJobs: clusterWork.uncappedJobs,
+      uptimeMilliseconds: Int(startedAt.duration(to: .now) / .milliseconds(1)))
+  }
+
+  distributed func executionSites(of ids: [JobID]) async -> [String?] { await jobs.executionSites(of: ids) }
 
   // MARK: Space
 

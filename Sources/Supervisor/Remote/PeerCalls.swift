@@ -178,6 +178,8 @@ enum PeerCalls {
     query("jobIsolation()", "node.isolation") { node, _ in try await node.jobIsolation() },
     query("openProblems()", "node.problems") { node, _ in try await node.openProblems() },
     query("slotUsage()", "node.slots") { node, _ in try await node.slotUsage() },
+    query("activity()", "node.activity") { node, _ in try await node.activity() },
+    query("executionSites(of:)", "jobs.sites") { try await $0.executionSites(of: $1.value()) },
     query("countJobs(_:)", "jobs.count") { try await $0.countJobs($1.value()) },
     query("diskSpace()", "node.space") { node, _ in try await node.diskSpace() },
     query("neededJobs(among:)", "jobs.needed") { try await $0.neededJobs(among: $1.value()) },

@@ -25,14 +25,16 @@ extension SupervisorAPI {
       },
       "cluster.slots": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         try authenticator.admit(.reading, params, call).requireAllRunners()
-        let (nodes, unreachable) = await registry.slotUsages()
+        let (nodes, unreachable) = await registry.activities()
         call.add(unreachable: unreachable)
-        let hasClusterRunner = nodes.contains(where: \.ownsClusterRunner)
+        let hasClusterRunner = nodes.contains(where: \.slots.ownsClusterRunner)
         return .array(
-          nodes.map { usage -> JSON in
-            [
+          nodes.map { activity -> JSON in
+            let usage = activity.slots
+            return [
               "node": .string(usage.node.rawValue), "used": .int(Int64(usage.used)), "total": .int(Int64(usage.total)),
               "capped": .bool(usage.isCapConfigured || hasClusterRunner),
+              "limit": .int(Int64(activity.limit(hasClusterRunner: hasClusterRunner))),
             ]
           })
       },
@@ -42,7 +44,9 @@ extension SupervisorAPI {
         let (minutes, unreachable) = try await mapErrors { () async throws(SupervisorError) in
           try await registry.history(of: node)
         }
-        return call.marking(.history(minutes), lacking: unreachable)
+        var history = JSON.history(minutes).objectValue ?? [:]
+        if let start = await registry.recentStart(of: node) { history["partial_before"] = JSON.time(start) }
+        return call.marking(.object(history), lacking: unreachable)
       },
       "node.drain": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.require([.admin], params, call, fields: ["secret", "node", "undo"])

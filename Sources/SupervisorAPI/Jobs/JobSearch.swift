@@ -2,21 +2,26 @@ import Glibc
 import JSONRPC
 import Supervisor
 
-/// A search for a literal in the ids, payloads and errors of jobs. It filters one ordinary page, which bounds its work.
+/// A search for a literal in the ids, payloads and errors of jobs, and for the node that executed them. It filters one
+/// ordinary page, which bounds its work.
 struct JobSearch: Sendable {
   private let needle: [UInt8]
+  private let site: String?
 
   /// The most jobs, and roughly the most bytes, that one call examines.
   private static let pageJobs = 1000
   static let pageBytes = 2 << 20
 
-  /// Parses the parameter `search`; returns `nil` without it.
+  /// Parses the parameters `search` and `ran_on`; returns `nil` without both.
   init?(_ params: Params) throws(JSONRPCError) {
-    guard let text = try params.optionalString("search") else { return nil }
-    guard (1...1024).contains(text.utf8.count) else {
+    let text = try params.optionalString("search")
+    let name: WorkerName? = try params.optionalName("ran_on")
+    if text == nil, name == nil { return nil }
+    if let text, !(1...1024).contains(text.utf8.count) {
       throw params.invalid("search", expected: "1 to 1024 bytes of text")
     }
-    needle = Array(text.utf8)
+    needle = Array((text ?? "").utf8)
+    site = name?.rawValue
   }
 
   /// Returns the next matches. The page may be empty although more follow.
@@ -24,13 +29,17 @@ struct JobSearch: Sendable {
     var wide = query
     // No index serves `minimumAttempts`, so the store could read any number of jobs to apply it.
     (wide.limit, wide.minimumAttempts) = (Self.pageJobs, nil)
-    wide.parts.formUnion([.payload, .error])
-    return try await registry.query(wide).keeping(query.limit) {
-      $0.attempt >= query.minimumAttempts ?? 0 && matches($0)
-    }
+    if !needle.isEmpty { wide.parts.formUnion([.payload, .error]) }
+    let page = try await registry.query(wide)
+    let attempts = query.minimumAttempts ?? 0
+    guard let site else { return page.keeping(query.limit) { $0.attempt >= attempts && matches($0) } }
+    let started = page.jobs.filter { $0.attempt >= max(attempts, 1) && matches($0) }
+    let found = try await registry.jobs(among: started.map(\.job.id), executedBy: site, in: page.nodes)
+    return page.keeping(query.limit) { found.contains($0.job.id) }
   }
 
   private func matches(_ record: JobRecord) -> Bool {
+    if needle.isEmpty { return true }
     if case .error(let text)? = record.result, occurs(in: text) { return true }
     return occurs(in: record.job.id.rawValue) || occurs(in: record.job.payload)
   }

@@ -125,12 +125,13 @@ extension SupervisorAPI {
 extension Params {
   fileprivate func jobQuery(_ grant: Grant, maximumBytes: Int) throws(JSONRPCError) -> (JobQuery, JobView) {
     // A filter with a misspelled name would match everything.
-    try refuseOthers(than: Self.jobFilters + ["secret", "cursor", "limit", "view", "fields", "search"])
+    try refuseOthers(than: Self.jobFilters + ["secret", "cursor", "limit", "view", "fields", "search", "ran_on"])
     let view = try jobView()
     let limit = Int(try int("limit", in: 1...1000, default: 100))
     // Memory is reserved before reading. Most jobs are under 4 KiB; a page with payloads or outputs ends when it fills
     // its reservation.
-    let least = optional("search") != nil ? JobSearch.pageBytes : view.parts.isEmpty ? 0 : JobListing.pageBytes
+    let isSearch = optional("search") != nil || optional("ran_on") != nil
+    let least = isSearch ? JobSearch.pageBytes : view.parts.isEmpty ? 0 : JobListing.pageBytes
     let reservation = max(limit * 4096, least)
     var query = try jobFilter(grant)
     (query.limit, query.maximumBytes, query.parts) = (limit, min(maximumBytes, reservation), view.parts)

@@ -212,11 +212,13 @@ class AsyncClient:
         created_before: Union[datetime, str, None] = None,
         fields: Optional[Sequence[str]] = None,
         search: Optional[str] = None,
+        ran_on: Optional[str] = None,
     ) -> AsyncIterator[JobDetails]:
         """Iterates over the jobs that match all filters, newest first, fetching pages on demand.
 
         :param fields: the fields to return. Defaults to all but payload, variables and result.
         :param search: a case-sensitive literal in the id, the payload or the error.
+        :param ran_on: the node or remote worker that executed the latest attempt.
         """
         cursor = None
         while True:
@@ -229,6 +231,7 @@ class AsyncClient:
                 created_before=created_before,
                 fields=fields,
                 search=search,
+                ran_on=ran_on,
                 view="summary" if fields is None else None,
                 cursor=cursor,
             )
@@ -252,6 +255,7 @@ class AsyncClient:
         cursor: Optional[str] = None,
         limit: Optional[int] = None,
         search: Optional[str] = None,
+        ran_on: Optional[str] = None,
     ) -> JobPage:
         """One page of `jobs`.
 
@@ -271,6 +275,7 @@ class AsyncClient:
             "fields": None if fields is None else _names(fields),
             "view": view,
             "search": search,
+            "ran_on": ran_on,
             "cursor": cursor,
             "limit": limit,
         }
