@@ -35,7 +35,7 @@ struct GroupOptions: ParsableArguments {
       throw ValidationError("only one argument can read standard input")
     }
     if pipeline != nil, fields.files.stdin == "-" { throw ValidationError("with --pipeline, --stdin needs a file") }
-    guard pipeline != nil else { return try fields.requireRunnerAndPayload() }
+    guard pipeline != nil else { return try fields.requirePayload() }
     if fields.payload != nil || fields.flags.file != nil { throw ValidationError("--pipeline takes no payload") }
   }
 
@@ -48,6 +48,7 @@ struct GroupOptions: ParsableArguments {
     let run = JobGraph.Run(prefix: prefix, context: fields.flags.contextID)
     let node = try NodeConnection.open(client)
     var template = try fields.job()
+    if steps == nil { try await node.completeRunner(of: &template.fields) }
     let sample = steps?.firstStep(without: template.offsets.map(\.field)) ?? items?.first.map { "\($0.0)" }
     if fields.id != nil, let sample, let notice = await template.adoptTimes(of: run.id(of: sample), on: node) {
       StandardStreams.error(notice)

@@ -30,8 +30,10 @@ struct Pipeline {
     // An upload is valid for one runner.
     var defaults: [JSON: JSONObject] = [:]
     var complete: [PipelineStep] = []
+    var common = template.fields["runner"] ?? file.fields["runner"]
+    if common == nil, steps.contains(where: { $0.fields["runner"] == nil }) { common = try await node.defaultRunner() }
     for var step in steps {
-      guard let runner = step.fields["runner"] ?? template.fields["runner"] ?? file.fields["runner"] else {
+      guard let runner = step.fields["runner"] ?? common else {
         throw file.problem("steps.\(step.name)", "no runner; set runner in the file, or pass --runner")
       }
       if defaults[runner] == nil {

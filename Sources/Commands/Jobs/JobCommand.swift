@@ -33,11 +33,12 @@ struct JobCreate: AsyncParsableCommand {
   @OptionGroup var client: ClientOptions
   @OptionGroup var fields: JobFields
 
-  func validate() throws { try fields.requireRunnerAndPayload() }
+  func validate() throws { try fields.requirePayload() }
 
   func run() async throws {
     var job = try fields.job()
     let node = try NodeConnection.open(client)
+    try await node.completeRunner(of: &job.fields)
     try await fields.upload(into: &job, on: node)
     try await job.create(on: node)
     client.print(id: .string(job.id))

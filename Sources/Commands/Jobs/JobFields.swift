@@ -9,7 +9,7 @@ import Terminal
 /// The options that make a job; `job run` and `job create` take the same.
 struct JobFields: ParsableArguments {
   @Option(
-    name: .shortAndLong, help: "The runner that executes the job; required unless a pipeline names it.",
+    name: .shortAndLong, help: "The runner that executes the job. (default: default)",
     completion: .runnerName)
   var runner: String?
 
@@ -23,11 +23,8 @@ struct JobFields: ParsableArguments {
   @Argument(help: "The script or data for the executor; - reads it from standard input.")
   var payload: String?
 
-  /// Only a pipeline can do without them.
-  func requireRunnerAndPayload() throws {
-    if runner == nil { throw ValidationError("Missing expected argument '--runner <runner>'") }
-    try flags.check(payload: payload, isRequired: true)
-  }
+  /// Only a pipeline can do without one.
+  func requirePayload() throws { try flags.check(payload: payload, isRequired: true) }
 
   func validate() throws {
     if payload == "-", files.stdin == "-" { throw ValidationError("the payload and --stdin cannot both be -") }

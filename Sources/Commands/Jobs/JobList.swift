@@ -1,5 +1,6 @@
 import ArgumentParser
 import JSONRPC
+import Supervisor
 import Terminal
 
 /// `hero-supervisor job list`: the newest jobs first, by `jobs.query`, a page at a time.
@@ -10,6 +11,7 @@ struct JobList: AsyncParsableCommand {
       EXAMPLES
         hero-supervisor job list
         hero-supervisor job list --status failed --runner nightly --limit 10
+        hero-supervisor job list --status failed --since 12h --node n3
         hero-supervisor job list --status created -o name
         hero-supervisor job list --search 'connection refused'
         hero-supervisor job list --runner nightly --watch
@@ -20,6 +22,15 @@ struct JobList: AsyncParsableCommand {
   @OptionGroup var filter: JobFilter
   @Option(help: ArgumentHelp("Only jobs whose id, payload or error contains this (case-sensitive).", valueName: "text"))
   var search: String?
+  @Option(
+    help: ArgumentHelp(
+      "Only jobs created since this time or this recently, such as 12h or \"2027-01-05 09:00\".", valueName: "time"))
+  var since: String?
+  @Option(
+    name: .customLong("node"),
+    help: ArgumentHelp("Only jobs whose latest attempt ran on this node or worker.", valueName: "name"),
+    completion: .nodeName)
+  var site: String?
   @Option(name: .shortAndLong, help: ArgumentHelp("The maximum number of jobs. (default: 50)", valueName: "jobs"))
   var limit: Int?
   @Flag(help: "List all matching jobs.") var all = false
@@ -41,16 +52,17 @@ struct JobList: AsyncParsableCommand {
   }
 
   func run() async throws {
+    let start = try earliestCreation()
     let node = try NodeConnection.open(client)
     let limit = all ? Int.max : self.limit ?? 50
     if redraw.watch {
       return try await Watch(node: node, runner: filter.runner).run { (_) throws(CommandFailure) in
         // Leave two rows for the time and the table header.
-        let found = try await list(node.silent, limit: min(limit, max(1, Screen.size.rows - 2)))
+        let found = try await list(node.silent, from: start, limit: min(limit, max(1, Screen.size.rows - 2)))
         return (found.missing.text() ?? "") + table(found.jobs)
       }
     }
-    let found = try await list(node, limit: limit)
+    let found = try await list(node, from: start, limit: limit)
     found.missing.warn()
     if !lists.print(.array(found.jobs), client, name: { $0["id"] }) { StandardStreams.out(table: table(found.jobs)) }
     for job in found.jobs where lists.isJSON(client) {
@@ -62,9 +74,24 @@ struct JobList: AsyncParsableCommand {
     }
   }
 
-  private func list(_ node: NodeConnection, limit: Int) async throws(CommandFailure) -> JobQueryResults {
+  private func earliestCreation() throws(CommandFailure) -> Timestamp? {
+    guard let since else { return nil }
+    if let age = TimeSpan(argument: since)?.milliseconds, !since.hasPrefix("+") {
+      return Timestamp(milliseconds: Timestamp.now.milliseconds - age)
+    }
+    guard (try? TimeText(since, localOffset: { _ in 0 })) != nil else {
+      throw .usage("--since: expected a duration such as 12h or a time such as 2027-01-05T09:00Z, got \(quoted(since))")
+    }
+    return try FlagValue.time("--since", since).time
+  }
+
+  private func list(_ node: NodeConnection, from start: Timestamp?, limit: Int) async throws(CommandFailure)
+    -> JobQueryResults
+  {
     var query = filter.query()
     if let search { query["search"] = .string(search) }
+    if let start { query["created_from"] = .string("\(start)") }
+    if let site { query["ran_on"] = .string(site) }
     if !lists.isJSON(client), !lists.isNamesOnly {
       var (found, columns) = (JobQueryResults(), query)
       columns["fields"] = [

@@ -56,6 +56,7 @@ struct JobRun: AsyncParsableCommand {
     if detach { return try await fields.submit(client) }
     var job = try fields.job()
     let node = try NodeConnection.open(client)
+    try await node.completeRunner(of: &job.fields)
     try await fields.upload(into: &job, on: node)
     // If the command is a repeat, its relative times must become those of the existing job.
     if fields.id != nil, !job.offsets.isEmpty { try await job.create(on: node) }
@@ -100,6 +101,7 @@ extension JobFields {
   fileprivate func submit(_ client: ClientOptions) async throws {
     let node = try NodeConnection.open(client)
     var job = try self.job()
+    try await node.completeRunner(of: &job.fields)
     try await upload(into: &job, on: node)
     let id = job.id
     try await job.create(on: node)

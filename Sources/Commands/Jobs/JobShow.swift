@@ -19,10 +19,17 @@ struct JobShow: AsyncParsableCommand {
     let node = try NodeConnection.open(client)
     let job = try await node.expectingJob(id) { try await node.details(ofJob: id) }
     if client.json { return StandardStreams.out(json: job) }
-    StandardStreams.out(table: Self.text(job))
+    let timeout = job["timeout"] == nil ? "-" : await node.timeoutText(of: job)
+    StandardStreams.out(table: Self.text(job, timeout: timeout))
   }
 
-  static func text(_ job: JSON) -> String {
+  /// The node or worker that executed the latest attempt of a job from `job.get`.
+  static func site(of job: JSON) -> String? {
+    guard let attempt = job["attempts"]?.elements.last else { return nil }
+    return attempt["worker"].map { "worker \($0.cell)" } ?? attempt[cell: "node"]
+  }
+
+  private static func text(_ job: JSON, timeout: String) -> String {
     var rows: [(String, String)] = [("job", job[cell: "id"]), ("status", job[cell: "status"])]
     if let reason = job["waiting"]?.stringValue { rows.append(("waiting", reason)) }
     let dependents = job["dependents"]?.elements.map(\.cell) ?? []
@@ -30,14 +37,24 @@ struct JobShow: AsyncParsableCommand {
     if let nodes = job["unreachable"]?.elements.map(\.cell) {
       rows.append(("unreachable", "\(nodes.joined(separator: ", ")) (dependent jobs there are not listed)"))
     }
-    for name in ["runner", "node", "executor", "caller_id", "context_id", "created_at", "started_at", "completed_at"] {
+    let place = Self.site(of: job)
+    rows += [("runner", job[cell: "runner"]), ("node", place ?? "-")]
+    if place != job[cell: "node"] { rows.append(("owner", job[cell: "node"])) }
+    rows += [("executor", job[cell: "executor"]), ("timeout", timeout)]
+    for name in ["caller_id", "context_id", "created_at", "started_at", "completed_at"] {
       rows.append((name.replacing("_", with: " "), job[cell: name]))
     }
     if let payload = job["payload"]?.stringValue { rows.append(("payload", summary(payload))) }
     for name in ["args", "artifacts", "input_from", "secret_env"] {
       if let value = job[name] { rows.append((name.replacing("_", with: " "), summary(value.text))) }
     }
-    if let error = job["result"]?["error"]?.stringValue { rows.append(("error", summary(error))) }
+    if let error = job["result"]?["error"]?.stringValue {
+      rows.append(("error", summary(error)))
+      let lines = error.split(whereSeparator: \.isNewline)
+      if let last = lines.last, lines.count > 1 || last.count > maximumWidth {
+        rows.append(("error ends", String(last.suffix(maximumWidth))))
+      }
+    }
     if let output = job["result"]?["success"]?.stringValue { rows.append(("output", summary(output))) }
     let omitted = job["omitted"]?.elements.map(\.cell) ?? []
     if !omitted.isEmpty { rows.append(("omitted", "\(omitted.joined(separator: ", ")) (too large to show)")) }
@@ -53,7 +70,7 @@ struct JobShow: AsyncParsableCommand {
     let attempts = job["attempts"]?.elements ?? []
     guard !attempts.isEmpty else { return table.rendered }
     let history = attempts.map { attempt in
-      let outcome = [attempt["outcome"]?.cell ?? "running", attempt["reason"]?.stringValue.map(summary)]
+      let outcome = [attempt["outcome"]?.cell ?? "running", attempt["reason"]?.stringValue]
       let site = attempt[cell: "node"] + (attempt["worker"].map { " (worker \($0.cell))" } ?? "")
       return [attempt[cell: "attempt"], site, attempt[cell: "started_at"], attempt[cell: "ended_at"]]
         + usage(of: attempt) + [outcome.compactMap(\.self).joined(separator: ": ")]

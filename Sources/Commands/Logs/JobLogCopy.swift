@@ -92,6 +92,9 @@ struct JobLogCopy: Sendable {
   /// Prints one of the program's own messages to standard error.
   func notice(_ text: String) { output.notice(text) }
 
+  /// Call it after the last output.
+  func finish() { output.noteMixedStreams() }
+
   /// Tracks the latest attempt seen on any of a job's streams.
   private final class Attempts: Sendable {
     private let seen = Mutex<Int64>(0)

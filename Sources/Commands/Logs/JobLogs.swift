@@ -12,6 +12,7 @@ struct JobLogs: AsyncParsableCommand {
       error goes to standard error. Exits with 1 if some of the job's requested
       output was dropped because it exceeded jobs.max_output_bytes.
 
+      The two streams are stored separately, so the order between them is lost.
       Nodes do not timestamp lines. --timestamps shows when this command received a
       line, and a dash for earlier output.
 
@@ -49,11 +50,15 @@ struct JobLogs: AsyncParsableCommand {
       valueName: "duration"))
   var since: String?
 
-  func validate() throws {
+  static func check(tail: Int?, stream: String?) throws {
     if let tail, !(0...1_000_000).contains(tail) { throw ValidationError("--tail must be 0-1000000, got \(tail)") }
     if let stream, stream != "stdout", stream != "stderr" {
       throw ValidationError("--stream must be stdout or stderr, got \(quoted(stream))")
     }
+  }
+
+  func validate() throws {
+    try Self.check(tail: tail, stream: stream)
     if (id == nil) == (runner == nil) { throw ValidationError("pass either a job id or --runner") }
     if runner != nil, !follow, since != nil || stream != nil {
       throw ValidationError("with --runner, --since and --stream require --follow")
@@ -74,6 +79,7 @@ struct JobLogs: AsyncParsableCommand {
     let copy = JobLogCopy(
       node: node, streams: ["stdout", "stderr"].filter { stream == nil || $0 == stream }, follows: follow,
       showsTimes: timestamps, printsJSON: client.json)
+    defer { copy.finish() }
     guard let id else {
       let since = since.flatMap(TimeSpan.init(argument:)).map { Duration.seconds($0.seconds) }
       let logs = RunnerLogs(runner: runner ?? "", copy: copy, tail: tail, since: since)

@@ -1,3 +1,4 @@
+import Glibc
 import JSONRPC
 import Supervisor
 import Synchronization
@@ -91,10 +92,25 @@ struct LineAssembly {
 
 /// Serializes writes from concurrent streams so that they do not interleave.
 final class LogOutput: Sendable {
-  private let lock = Mutex(())
+  private let lock = Mutex((hasOutput: false, hasErrors: false, endsLine: true))
 
   func write(_ bytes: [UInt8], toError: Bool) {
-    lock.withLock { _ in toError ? StandardStreams.error(bytes) : StandardStreams.out(bytes) }
+    lock.withLock { written in
+      if toError { StandardStreams.error(bytes) } else { StandardStreams.out(bytes) }
+      if toError { written.hasErrors = true } else { written.hasOutput = true }
+      written.endsLine = bytes.last == UInt8(ascii: "\n")
+    }
+  }
+
+  /// Warns about the order if both streams went to one terminal or file. Separate copies stay exact.
+  func noteMixedStreams() {
+    let written = lock.withLock { $0 }
+    var (output, errors) = (stat(), stat())
+    guard written.hasOutput, written.hasErrors, fstat(STDOUT_FILENO, &output) == 0, fstat(STDERR_FILENO, &errors) == 0,
+      output.st_dev == errors.st_dev, output.st_ino == errors.st_ino
+    else { return }
+    if !written.endsLine { notice("\n") }
+    notice("note: stdout and stderr are stored separately, so the order between them is lost\n")
   }
 
   /// Prints one of the program's own messages to standard error.

@@ -8,12 +8,13 @@ struct ScheduleCommand: ParsableCommand {
     commandName: "schedule", abstract: "Manage recurring jobs.",
     discussion: """
       EXAMPLES
-        hero-supervisor schedule create nightly --cron @daily -r demo /opt/backup
+        hero-supervisor schedule create nightly --cron @daily /opt/backup
         hero-supervisor schedule list
         hero-supervisor schedule trigger nightly
       """,
     subcommands: [
-      ScheduleCreate.self, ScheduleUpdate.self, ScheduleList.self, ScheduleShow.self, SchedulePause.self,
+      ScheduleCreate.self, ScheduleUpdate.self, ScheduleList.self, ScheduleShow.self, ScheduleLogs.self,
+      SchedulePause.self,
       ScheduleResume.self, ScheduleTrigger.self, ScheduleDelete.self, ScheduleImportCrontab.self,
     ])
 
@@ -28,7 +29,7 @@ struct ScheduleCommand: ParsableCommand {
 struct ScheduleCreate: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "create", abstract: "Create a schedule.",
-    usage: "hero-supervisor schedule create <name> -r <runner> [<options>] <payload>",
+    usage: "hero-supervisor schedule create <name> [<options>] <payload>",
     discussion: """
       Each firing creates a job with the id NAME@TIME.
       A cron expression has five fields (minute, hour, day, month, day of the week),
@@ -36,14 +37,15 @@ struct ScheduleCreate: AsyncParsableCommand {
 
       EXAMPLES
         hero-supervisor schedule create nightly --cron '30 2 * * *' \\
-          --time-zone Europe/Berlin -r demo /opt/backup.sh
-        hero-supervisor schedule create pulse --every 5m -r demo /opt/check
+          --time-zone Europe/Berlin /opt/backup.sh
+        hero-supervisor schedule create pulse --every 5m -r default /opt/check
       """)
 
   @OptionGroup var client: ClientOptions
   @Argument(help: "The schedule's name.") var name: String
   @Argument(help: "The payload, or - to read it from stdin.") var payload: String?
-  @Option(name: .shortAndLong, help: "The runner that executes the job.", completion: .runnerName) var runner: String
+  @Option(name: .shortAndLong, help: "The runner that executes the job. (default: default)", completion: .runnerName)
+  var runner: String?
   @OptionGroup var options: ScheduleOptions
   @OptionGroup var flags: JobFlags
 
@@ -55,20 +57,16 @@ struct ScheduleCreate: AsyncParsableCommand {
   }
 
   func run() async throws {
-    var job: JSONObject = ["runner": .string(runner)]
+    var job = JSONObject()
+    if let runner { job["runner"] = .string(runner) }
     try flags.apply(to: &job, payload: payload)
-    let schedule = try await options.send("schedule.create", name: name, job: job, client)
-    if !client.json { StandardStreams.error("job timeout: \(await timeout(of: schedule))\n") }
-    await SchedulePlacement.report(runners: [runner], client)
-  }
-
-  private func timeout(of schedule: JSON) async -> String {
-    func text(_ seconds: Double) -> String { Int(exactly: seconds).map { "\($0) s" } ?? "\(seconds) s" }
-    if let own = schedule["job"]?["timeout"]?.doubleValue, own > 0 { return text(own) }
-    // The schedule exists by now, so a failed lookup must not fail the command.
-    let settings = try? await client.call("runner.get", ["name": .string(runner)])
-    guard let seconds = settings?["default_timeout_seconds"]?.doubleValue else { return "runner default" }
-    return "\(seconds > 0 ? text(seconds) : "none") (runner default; change it with --timeout)"
+    let node = try NodeConnection.open(client).silent
+    try await node.completeRunner(of: &job)
+    try await options.send("schedule.create", name: name, job: job, client)
+    guard !client.json else { return }
+    let timeout = await node.timeoutText(of: .object(job), advice: "; change it with --timeout")
+    StandardStreams.error("job timeout: \(timeout)\n")
+    await SchedulePlacement.report(runners: [JSON.object(job)[cell: "runner"]], client)
   }
 }
 

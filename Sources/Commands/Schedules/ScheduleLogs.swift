@@ -1,0 +1,73 @@
+import ArgumentParser
+import JSONRPC
+import Supervisor
+import Terminal
+
+/// `hero-supervisor schedule logs`: the output of a schedule's last run.
+struct ScheduleLogs: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "logs", abstract: "Print the output of a schedule's last run.",
+    discussion: """
+      Prints the latest run that has started, and names it on standard error.
+
+      EXAMPLES
+        hero-supervisor schedule logs nightly
+        hero-supervisor schedule logs nightly --follow --tail 20
+      """)
+
+  @OptionGroup var client: ClientOptions
+  @Argument(help: "The schedule.", completion: .scheduleName) var name: String
+  @Flag(name: .shortAndLong, help: "Follow the output until the run ends.") var follow = false
+  @Option(help: "Only stdout or only stderr.", completion: .list(["stdout", "stderr"])) var stream: String?
+  @Option(help: ArgumentHelp("Start with this many trailing lines. (default: all)", valueName: "lines")) var tail: Int?
+
+  func validate() throws { try JobLogs.check(tail: tail, stream: stream) }
+
+  func run() async throws {
+    let node = try NodeConnection.open(client)
+    let id = try await lastJob(on: node)
+    let copy = JobLogCopy(
+      node: node, streams: ["stdout", "stderr"].filter { stream == nil || $0 == stream }, follows: follow,
+      showsTimes: false, printsJSON: client.json)
+    let missing = try await copy.run(id, tail: tail).missing
+    copy.finish()
+    if missing > 0 { throw CommandFailure.truncated(id, missing: missing) }
+  }
+
+  /// Finds the latest run that has started, and reports it and any later firing.
+  private func lastJob(on node: NodeConnection) async throws(CommandFailure) -> String {
+    let schedule = try await node.call("schedule.get", ["name": .string(name), "runs": 20])
+    if let nodes = schedule["unreachable"]?.elements.map(\.cell).joined(separator: ", ") {
+      StandardStreams.error("warning: \(nodes) cannot be reached; there may be a later run\n")
+    }
+    let runs = schedule["runs"]?.elements ?? []
+    for run in runs {
+      let (time, outcome) = (run[cell: "at"], run[cell: "outcome"])
+      var reason: String?
+      if let id = run["job_id"]?.stringValue {
+        let job = try await node.details(ofJob: id)
+        if job["attempt"] != .int(0) { return announced(job) }
+        reason = job["waiting"]?.stringValue ?? job["result"]?["error"]?.stringValue
+      } else if JobStatus(rawValue: outcome) != nil {
+        throw .failed("the job of the run at \(time) (\(outcome)) was deleted or cannot be reached")
+      }
+      if run == runs.first { StandardStreams.error("the run at \(time) has not started: \(reason ?? outcome)\n") }
+    }
+    // More firings than a schedule remembers may have been queued or skipped behind one long run.
+    var query: JSONObject = ["search": .string("\(name)@"), "min_attempts": 1, "fields": ["status"]]
+    query["runner"] = schedule["job"]?["runner"]
+    query["caller_id"] = schedule["job"]?["caller_id"]
+    var older = JobQueryResults()
+    if !runs.isEmpty { try await older.fetch(query, from: node, limit: 100) }
+    if let job = older.jobs.first(where: { $0[cell: "id"].hasPrefix("\(name)@") }) { return announced(job) }
+    throw .failed(
+      "no run of schedule \(name) has started",
+      hints: runs.isEmpty ? ["`hero-supervisor schedule trigger \(shellWord(name))` runs it now"] : [])
+  }
+
+  private func announced(_ job: JSON) -> String {
+    let site = JobShow.site(of: job).map { " on \($0)" } ?? ""
+    StandardStreams.error("job \(job[cell: "id"]): \(job[cell: "status"])\(site)\n")
+    return job[cell: "id"]
+  }
+}
