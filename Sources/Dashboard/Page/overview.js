@@ -7,7 +7,7 @@ import {follow, watchCluster} from "./feed.js";
 import {ago, count} from "./format.js";
 import {Nodes} from "./nodes.js";
 import {showPlots} from "./plots.js";
-import {describeProblem, findProblems} from "./problems.js";
+import {describeProblem, findProblems, problemsOfSchedule} from "./problems.js";
 import {keepFresh, PROMPTLY, REGULARLY} from "./refresh.js";
 import {session} from "./session.js";
 import {Totals} from "./totals.js";
@@ -35,17 +35,25 @@ export function show(main, {query}, signal, report) {
     keepFresh(async () => totals.show(await connection.call("jobs.overview")), signal, report, PROMPTLY);
     follow({kinds: TURNS}, 50, signal, events => news.add(events));
   }
-  let reported = [];
+  let [reported, schedules] = [[], []];
+  const watchSchedules = onChange => keepFresh(async () => {
+    if (!session.may("schedule.list")) return "final";
+    schedules = await connection.call("schedule.list");
+    onChange();
+  }, signal, report, {shortest: SCHEDULES_PAUSE_MS});
   const watchProblems = onChange => keepFresh(async () => {
     if (!session.may("cluster.problems")) return "final";
     reported = (await connection.call("cluster.problems")).problems;
     onChange();
   }, signal, report, REGULARLY);
   if (!session.may("cluster.members")) {
-    watchProblems(() => {
-      problems.show(reported.map(describeProblem));
-      open.hidden = !reported.length;
-    });
+    const drawOwn = () => {
+      const found = [...reported.map(describeProblem), ...schedules.flatMap(problemsOfSchedule)];
+      problems.show(found);
+      open.hidden = !found.length;
+    };
+    watchProblems(drawOwn);
+    watchSchedules(drawOwn);
     summary.textContent = "Your key does not have access to cluster status.";
     return;
   }
@@ -54,17 +62,13 @@ export function show(main, {query}, signal, report) {
 
   // Polled separately from the nodes: a long runner list is fetched less often, and unresponsive nodes delay the
   // webhook list.
-  let [runners, schedules, slots] = [[], [], []];
+  let [runners, slots] = [[], []];
   watchProblems(draw);
   keepFresh(async () => {
     slots = await connection.call("cluster.slots");
     draw();
   }, signal, report, PROMPTLY);
-  const refreshSchedules = keepFresh(async () => {
-    if (!session.may("schedule.list")) return "final";
-    schedules = await connection.call("schedule.list");
-    draw();
-  }, signal, report, {shortest: SCHEDULES_PAUSE_MS});
+  const refreshSchedules = watchSchedules(draw);
   keepFresh(async () => {
     hooks.show(await connection.call("webhook.list"));
   }, signal, report, REGULARLY);
@@ -107,8 +111,8 @@ function summarize(members, {node, runners}, hasProblems) {
   return `${nodes}, with ${count(runners.total, "runner")}.${hasProblems ? "" : " No problems detected."}`;
 }
 
-const problemItem = ({text, detail, at, href, isSevere}) => h("li", {class: isSevere && "severe", title: detail},
-  h("div", {}, h("strong", {}, href ? h("a", {href}, text) : text), " ", ago(at), " ", detail));
+const problemItem = ({text, detail, at, href, isSevere}) => h("li", {class: isSevere && "severe"},
+  h("strong", {}, href ? h("a", {href}, text) : text), " ", ago(at), h("div", {}, detail));
 
 /** How a member came to be in its state, as an event. */
 const changeOf = ({name, state, since}) =>
@@ -118,7 +122,8 @@ const changeOf = ({name, state, since}) =>
 class News {
   #list = h("ol", {class: "events"});
   #latest = new Map();
-  element = h("div", {}, h("h2", {}, "Recent activity"), this.#list,
+  #none = h("small", {}, " none");
+  element = h("div", {}, h("h2", {}, "Recent activity", this.#none), this.#list,
     h("p", {}, h("a", {href: "#/events"}, "All job events")));
 
   add(events) {
@@ -129,6 +134,7 @@ class News {
     }
     const sorted = [...this.#latest].sort(([, a], [, b]) => b.at.localeCompare(a.at)).slice(0, SHOWN);
     this.#latest = new Map(sorted);
+    this.#none.hidden = sorted.length > 0;
     showList(this.#list, sorted, ([key]) => key, ([, event]) => describe(event));
   }
 }

@@ -22,7 +22,9 @@ export function findProblems(members, status, runners, reported, schedules) {
     ...schedules.flatMap(problemsOfSchedule),
   ];
   if (!status.ready) found.push({text: `${status.node} is not ready`, detail: status.reason, isSevere: true});
-  if (status.alone) found.push({text: `${status.node} has no peers`, detail: status.alone});
+  if (status.alone && !reported.some(({kind}) => kind === "node_alone")) {
+    found.push({text: `${status.node} has no peers`, detail: status.alone});
+  }
   if (status.handover.jobs) {
     found.push({text: `${count(status.handover.jobs, "job")} awaiting transfer`, detail: `from ${status.node}`});
   }
@@ -32,11 +34,14 @@ export function findProblems(members, status, runners, reported, schedules) {
 /** Turns a problem of `cluster.problems` into one of the page. */
 export function describeProblem({kind, subject, since, cause, remedy, reported_by: nodes}) {
   const known = {
+    address_shared: {text: `${subject} shares its address with another node`, isSevere: true},
     certificate_expiring: {text: `A certificate of ${subject} needs renewal`},
     disk_low: {text: `Disk space is low on ${subject}`},
+    node_alone: {text: `${subject} has no peers`},
     node_fails_jobs: {text: `${subject} fails jobs that succeed elsewhere`},
     node_unhealthy: {text: `${subject} is unhealthy`, isSevere: true},
     queue_unserved: {text: `Nothing can run the jobs of ${subject}`, isSevere: true, href: "#/runners"},
+    records_set_aside: {text: `${subject} has set outdated definitions aside`},
     schedule_failing: {text: `Schedule ${subject} is failing`, isSevere: true, href: "#/schedules"},
     webhook_failing: {text: `Webhook ${subject} is failing on ${someOf(nodes)}`},
   };
@@ -54,7 +59,8 @@ function problemsOf({name, state, since, draining, problems = []}, isStoreShared
   return found;
 }
 
-function problemsOfSchedule({name, state, last_run: run}) {
+/** Reports a bad last run, which `cluster.problems` does not list. */
+export function problemsOfSchedule({name, state, last_run: run}) {
   if (state === "failing" || state === "paused" || !BAD_RUNS[run?.outcome]) return [];
   const href = run.job_id ? jobAddress(run.job_id) : "#/schedules";
   return [{text: `The last run of ${name} ${BAD_RUNS[run.outcome]}`, at: run.at, href}];
