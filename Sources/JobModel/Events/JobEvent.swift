@@ -88,20 +88,8 @@ public struct JobEvent: Hashable, Sendable {
     self.who = Self.singleLine(who)
   }
 
-  /// Truncates text, removes its colours, and replaces its other control characters with spaces.
   private static func singleLine(_ text: String) -> String {
-    if text.isEmpty { return text }
-    let short = text.shortened(toBytes: maximumReasonBytes)
-    if short.allBytesSatisfy({ $0 >= 0x20 && $0 != 0x7F }) { return short }
-    let pieces = Array(short.utf8).split(separator: 0x1B, omittingEmptySubsequences: false)
-    var plain = Array(pieces[0])
-    for piece in pieces.dropFirst() {
-      let rest = piece.dropFirst().drop { (UInt8(ascii: "0")...UInt8(ascii: ";")).contains($0) }
-      let isColour = piece.first == UInt8(ascii: "[") && rest.first == UInt8(ascii: "m")
-      if !isColour { plain.append(0x20) }
-      plain += isColour ? rest.dropFirst() : piece
-    }
-    return String(decoding: plain.map { $0 < 0x20 || $0 == 0x7F ? 0x20 : $0 }, as: UTF8.self)
+    text.isEmpty ? text : ErrorSummary.line(text, maximumBytes: maximumReasonBytes)
   }
 
   public static func == (a: JobEvent, b: JobEvent) -> Bool {
