@@ -10,7 +10,9 @@ groups:
           summary: Prometheus cannot scrape the node
           runbook: docs/operations/troubleshooting.md#a-node-is-down
       - alert: HeroMemberFailed
-        expr: max by (job) (hero_cluster_members{state="failed"}) > 0
+        expr: >-
+          max by (job) (hero_cluster_members{state="failed"} > 0
+            unless hero_cluster_members{state="failed"} <= ignoring (state) group_left hero_cluster_replaced_members)
         for: 2m
         labels: {severity: critical}
         annotations:

@@ -130,12 +130,15 @@ public actor RecordKeeper {
     return try await change(subjects, in: database, decide)
   }
 
-  /// Like `change`, but works while the database is down: the record is uploaded in the background.
-  package func changeOnDisk<Refusal: Error>(
-    _ subject: Record.Subject,
-    _ decide: @Sendable (Record?, RecordMap) throws(Refusal) -> Change?
-  ) async throws(RecordsUnwritable) -> Result<Record?, Refusal> {
-    try await changeOnDisk(each: [subject]) { (_, known, all) throws(Refusal) in try decide(known, all) }.map(\.first)
+  /// Replaces a record unless it has changed meanwhile; `nil` stands for none or a tombstone.
+  ///
+  /// This takes effect even if the disk is full or the database is down. Both then catch up in the background.
+  package func replace(_ expected: Record?, of subject: Record.Subject, with body: [UInt8]?) async {
+    let known = map[subject]
+    let record = nextVersion(subject, body ?? [], isRemoved: body == nil)
+    guard (known?.isRemoved == true ? nil : known) == expected, merge(record) else { return }
+    do throws(RecordsUnwritable) { try await write() } catch { scheduleWrite() }
+    await announce([record])
   }
 
   private func changeOnDisk<Refusal: Error>(

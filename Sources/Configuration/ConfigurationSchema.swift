@@ -123,6 +123,7 @@ struct ConfigurationSchema {
     api.server.maxUnauthenticatedBytes = min(share, api.server.maxBufferedBytes / 2)
     section.fill(&api.maxBatch, "max_batch", .int(1...1_000_000))
     section.fill(&api.server.maxConnections, "max_connections", .int(1...1_000_000))
+    api.dashboardURL = section.optional("dashboard_url", .webAddress)
     api.tls = section.section("tls", readTLS)
     return api
   }

@@ -101,6 +101,8 @@ package struct APIConfiguration: Sendable {
   package var maxResponseBytes = DispatcherDefaults.maximumResponseBytes
   /// The maximum number of calls in one JSON-RPC batch.
   package var maxBatch = DispatcherDefaults.maximumBatch
+  /// Where people open the dashboard, for the links in alerts.
+  package var dashboardURL: String?
   /// If set, the API accepts only HTTPS.
   package var tls: TLSFiles?
 }

@@ -33,6 +33,7 @@ package struct ClusterFeature: Hashable, Sendable, CustomStringConvertible {
   package static let countedMasks = Self(7, "a count of masked secrets")
   package static let fileMetadata = Self(7, "a file's time or link")
   package static let health = Self(7, "a report of a node's health")
+  package static let lateRuns = Self(7, "late_after_seconds")
   package static let oldRemovals = Self(7, "an exchange of old removals")
   package static let isolationReports = Self(7, "a report of job isolation")
   package static let problemList = Self(7, "the list of problems")

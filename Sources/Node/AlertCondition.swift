@@ -71,18 +71,21 @@ struct AlertCondition: Sendable {
     return hook.filter.runners?.contains(job.runner) != false && hook.filter.callerID?.isExactly(job.callerID) != false
   }
 
+  func recordName(for hook: Webhook) -> ExactText { Self.hash([hook.name, kind.rawValue, subject]) }
+
   /// An FNV-1a hash, because the names together can exceed the length of a record's name.
-  func recordName(for hook: Webhook) -> ExactText {
-    let bytes = "\(hook.name)\n\(kind.rawValue)\n\(subject)".utf8
+  static func hash(_ names: [String]) -> ExactText {
+    let bytes = names.joined(separator: "\n").utf8
     let hash = bytes.reduce(0xCBF2_9CE4_8422_2325 as UInt64) { ($0 ^ UInt64($1)) &* 0x100_0000_01B3 }
     return ExactText(String(hash, radix: 16))
   }
 
-  func alert(from node: NodeName, at now: Timestamp) -> Alert {
+  func alert(from node: NodeName, at now: Timestamp, dashboard: String) -> Alert {
     var data = fields
     data["event"] = .string(kind.rawValue)
     data["at"] = .string("\(now)")
     data["reported_by"] = .string(node.rawValue)
+    data["url"] = .string("\(dashboard)/#/\(job == nil ? "overview" : "schedules")")
     let prefix = kind.rawValue.split(separator: ".").joined(separator: "_")
     return Alert(id: "\(prefix):\(subject):\(stamp ?? String(now.milliseconds))", data: .object(data))
   }

@@ -25,12 +25,19 @@ final class AlertDirectory: Sendable {
 
   static let kind = RecordKind.alert
   private let state = Mutex<[ExactText: (entry: Entry, record: Record)]>([:])
+  private let noticeState = Mutex<[ExactText: (notice: ProblemNotice, record: Record)]>([:])
+
+  /// The notices of problems by record name.
+  var notices: [ExactText: (notice: ProblemNotice, record: Record)] { noticeState.withLock { $0 } }
 
   /// The entries by record name.
   var all: [ExactText: (entry: Entry, record: Record)] { state.withLock { $0 } }
 
   /// Applies an alert's record. Ignores records of other kinds.
   func learn(_ record: Record) {
+    if record.kind == .problemNotice {
+      noticeState.withLock { notices in notices[record.name] = ProblemNotice(record).map { ($0, record) } }
+    }
     guard record.kind == Self.kind else { return }
     guard !record.isRemoved, let json = try? JSON.parse(record.body), let webhook = json["webhook"]?.stringValue,
       let occurrence = json["occurrence"]?.integerValue

@@ -27,7 +27,7 @@ struct AlertDuty {
     let sender: MemberName?
   }
 
-  private static let roundsPerRank = 3
+  static let roundsPerRank = 3
   /// A condition that returns within this many rounds has not ended.
   private static let roundsToClear = 10
 

@@ -5,60 +5,72 @@ import Gossip
 import Supervisor
 import Webhooks
 
-/// Turns failed nodes and missed or failing schedules into webhook messages, one for the whole cluster.
+/// Turns problems, failed nodes and missed or failing schedules into webhook messages, one for the whole cluster.
 ///
 /// A message is first written to a replicated record; `AlertDuty` decides by which node.
 actor AlertMonitor {
   private nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
-  private let hooks: [Webhook]
+  private var hooks: [Webhook] = []
   private let webhooks: Webhooks
   private let records: NodeRecords
   private let cluster: ClusterNode?
   private let node: NodeName
   private var duty: AlertDuty
-  private var task: Task<Void, Never>?
+  private let registry: RunnerRegistry
+  private let dashboard: String
+  private var tasks: [Task<Void, Never>] = []
 
-  private static let round = Duration.seconds(1)
+  static let round = Duration.seconds(1)
   /// A schedule fails briefly whenever its runner is between two owners.
   private static let roundsToFail = 5
 
-  /// Returns `nil` if no webhook asks for alerts.
   init?(
-    _ hooks: [Webhook], _ webhooks: Webhooks?, _ records: NodeRecords, cluster: ClusterNode?, node: NodeName,
-    on loop: EventLoop
+    _ webhooks: Webhooks?, _ registry: RunnerRegistry, _ records: NodeRecords, cluster: ClusterNode?, node: NodeName,
+    dashboard: String, on loop: EventLoop
   ) {
-    guard let webhooks, hooks.contains(where: { !$0.alerts.isEmpty }) else { return nil }
-    self.hooks = hooks.filter { !$0.alerts.isEmpty }
+    guard let webhooks else { return nil }
     self.webhooks = webhooks
+    self.registry = registry
     self.records = records
     self.cluster = cluster
     self.node = node
+    self.dashboard = dashboard
     self.loop = loop
     duty = AlertDuty(node: node.member)
   }
 
-  /// Members that have failed already are not reported. Misses are: the node may have stopped just after one.
+  /// Members that have failed already are reported only in place of `problem.opened`. Misses are reported: the node may
+  /// have stopped just after one.
   func start() async {
+    hooks = await webhooks.hooks.filter { !$0.alerts.isEmpty && !$0.alerts.contains(.problemOpened) }
     let failed = await conditions(await cluster?.members ?? []).filter { $0.value.condition.kind == .nodeFailed }
     duty = AlertDuty(node: node.member, ignoring: failed.mapValues { $0.condition.occurrence })
-    task = Task(executorPreference: loop) {
-      while (try? await self.loop.sleep(for: Self.round)) != nil {
-        await self.updateRecords()
-        await self.deliver()
-      }
-    }
+    let problems = ProblemAlerts(registry, records, cluster: cluster, node: node.member, dashboard: dashboard, on: loop)
+    tasks.append(Task(executorPreference: loop) { await problems.run(for: self.webhooks) })
+    tasks.append(Task(executorPreference: loop) { await self.run() })
   }
 
   func stop() async {
-    guard let task else { return }
-    task.cancel()
-    await task.value
+    guard !tasks.isEmpty else { return }
+    for task in tasks { task.cancel() }
+    for task in tasks { await task.value }
     await deliver()
   }
 
+  private func run() async {
+    while (try? await loop.sleep(for: Self.round)) != nil {
+      hooks = await webhooks.hooks
+      await updateRecords()
+      await deliver()
+    }
+  }
+
   private func conditions(_ members: [Member]) async -> [ExactText: (condition: AlertCondition, webhook: String)] {
-    var all = AlertCondition.all(in: members) + AlertCondition.all(in: records.schedules)
+    if hooks.allSatisfy({ $0.alerts.isEmpty }) { return [:] }
+    let replaced = await registry.replacedMembers()
+    var all =
+      AlertCondition.all(in: members.filter { !replaced.contains($0.name) }) + AlertCondition.all(in: records.schedules)
     for schedule in records.schedules.all.map(\.schedule) {
       guard let record = await records.keeper.record(.scheduleRuns, schedule.name.rawValue), !record.isRemoved,
         let runs = try? [ScheduleRun](wireBytes: record.body), let miss = AlertCondition.miss(of: schedule, in: runs)
@@ -80,12 +92,19 @@ actor AlertMonitor {
     var stored = records.alerts.all
     for (name, (entry, record)) in stored where !hooks.contains(where: { $0.name == entry.webhook }) {
       stored[name] = nil
-      if record.author == node.member { await write(.remove(body: []), to: name, replacing: record) }
+      if await records.hasWebhook(entry.webhook) { continue }
+      if record.author == node.member { await write(nil, to: name, replacing: record) }
+    }
+    // An event that stands for `problem.opened` is not repeated while that problem is open.
+    let lasting = Set(
+      records.alerts.notices.values.compactMap { $0.notice.isResolved ? nil : $0.notice.twinRecordName })
+    var delayed: [ExactText: AlertDuty.Condition] = [:]
+    for (name, (condition, _)) in current {
+      let isDoubtful = condition.kind == .scheduleFailing && !lasting.contains(name)
+      delayed[name] = .init(occurrence: condition.occurrence, delay: isDoubtful ? Self.roundsToFail : 0)
     }
     let steps = duty.round(
-      current: current.mapValues { condition, _ in
-        .init(occurrence: condition.occurrence, delay: condition.kind == .scheduleFailing ? Self.roundsToFail : 0)
-      },
+      current: delayed,
       stored: stored.mapValues { entry, record in
         .init(occurrence: entry.occurrence, sender: entry.pending == nil ? nil : record.author)
       }, present: Set(members.filter(\.isPresent).map(\.name)))
@@ -95,10 +114,11 @@ actor AlertMonitor {
       case .raise:
         guard let (condition, webhook) = current[name] else { continue }
         let entry = AlertDirectory.Entry(
-          webhook: webhook, occurrence: condition.occurrence, pending: condition.alert(from: node, at: .now))
-        await write(.set(body: entry.body), to: name, replacing: record)
-      case .adopt: if let record { await write(.set(body: record.body), to: name, replacing: record) }
-      case .clear: await write(.remove(body: []), to: name, replacing: record)
+          webhook: webhook, occurrence: condition.occurrence,
+          pending: condition.alert(from: node, at: .now, dashboard: dashboard))
+        await write(entry.body, to: name, replacing: record)
+      case .adopt: if let record { await write(record.body, to: name, replacing: record) }
+      case .clear: if !lasting.contains(name) { await write(nil, to: name, replacing: record) }
       }
     }
   }
@@ -108,20 +128,30 @@ actor AlertMonitor {
     for hook in hooks {
       let stored = records.alerts.all.values.filter { $0.entry.webhook == hook.name }
       let own = stored.filter { $0.record.author == node.member }
-      let finished = await webhooks.setAlerts(own.compactMap { $0.entry.pending }, of: hook.name)
+      let notices = records.alerts.notices.values.filter { $0.notice.webhook == hook.name && $0.notice.isPending }
+      var alerts: [Alert] = own.compactMap { $0.entry.pending }
+      for (notice, record) in notices where record.author == node.member {
+        // A resolution must not overtake the event that announced its problem.
+        let twin = notice.twinRecordName
+        if stored.contains(where: { $0.record.name == twin && $0.entry.pending != nil }) { continue }
+        alerts.append(notice.alert)
+      }
+      let finished = await webhooks.setAlerts(alerts, of: hook.name)
+      for (notice, record) in notices where finished.contains(notice.alert.id) {
+        var done = notice
+        done.isPending = false
+        await records.keeper.replace(record, of: record.subject, with: done.isResolved ? nil : done.body)
+      }
       for (entry, record) in stored {
         guard let alert = entry.pending, finished.contains(alert.id) else { continue }
         let done = AlertDirectory.Entry(webhook: entry.webhook, occurrence: entry.occurrence)
-        await write(.set(body: done.body), to: record.name, replacing: record)
+        await write(done.body, to: record.name, replacing: record)
       }
     }
   }
 
-  /// Does nothing if the record has changed meanwhile. The next round repeats a failed write.
-  private func write(_ change: RecordKeeper.Change, to name: ExactText, replacing expected: Record?) async {
-    let subject = Record.Subject(kind: AlertDirectory.kind, name: name)
-    _ = try? await records.keeper.changeOnDisk(subject) { (known, _) throws(Never) in
-      (known?.isRemoved == true ? nil : known) == expected ? change : nil
-    }
+  /// Does nothing if the record has changed meanwhile. Without a body, removes it.
+  private func write(_ body: [UInt8]?, to name: ExactText, replacing expected: Record?) async {
+    await records.keeper.replace(expected, of: Record.Subject(kind: AlertDirectory.kind, name: name), with: body)
   }
 }

@@ -67,7 +67,7 @@ extension Node {
     let samples = schedules.all.map { entry -> Metrics.Sample in
       ([("schedule", entry.schedule.name.rawValue)], problems[entry.schedule.name] == nil ? 0 : 1)
     }
-    return .init("hero_schedule_failing", "gauge", "1 while a schedule cannot create jobs.", samples)
+    return .init("hero_schedule_failing", "gauge", "1 while a schedule cannot create or start jobs.", samples)
   }
 
   private func budgetFamilies(_ budgets: [(of: String, ByteBudget)]) -> [Metrics.Family] {
@@ -157,6 +157,8 @@ extension NodeCluster {
     let status = await registry.clusterStatus()
     let gossip = await cluster.statistics
     let faults = await cluster.pathFaults
+    let isLast = await registry.isLastMember()
+    let replaced = await registry.replacedMembers().count
     let verdicts = await cluster.verdicts
     return linkCertificateFamilies + [
       .init(
@@ -166,6 +168,7 @@ extension NodeCluster {
         "hero_cluster_call_seconds",
         "Duration of calls to peers, except waits for a job or an event.",
         registry.peerCalls),
+      .gauge("hero_cluster_replaced_members", "Failed members whose place a new node has taken.", replaced),
       .gauge("hero_cluster_links", "Peers with a link to this node.", await cluster.linked.count),
       .init(
         "hero_cluster_path_faults", "gauge", "Broken network paths between this node and live members.",
@@ -177,7 +180,7 @@ extension NodeCluster {
         (await cluster.isolation ?? .zero).components.seconds),
       .init(
         "hero_cluster_alone", "gauge", "1 while this node cannot join any known peer.",
-        status.joinFailure == nil ? 0 : 1),
+        status.joinFailure == nil || isLast ? 0 : 1),
       .gauge("hero_cluster_health_score", "Lifeguard local health score; 0 is healthy.", status.health),
       .counter(
         "hero_cluster_suspicions_total", "Members that this node suspected of having failed.", verdicts.suspicions),

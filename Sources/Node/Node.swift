@@ -26,6 +26,7 @@ package actor Node {
   /// Suspends `serve` until the node has to stop.
   private let stopWaiters: Waiters
   private(set) var server: HTTPServer?
+  private var apiPort: UInt16?
   /// Measures the event loop's lag while the API listens.
   private(set) var lag: LoopLag?
   /// Records API calls and refused keys.
@@ -149,6 +150,7 @@ package actor Node {
       let renewal = CertificateRenewal(configuration, on: loop, logger: logger)
       await renewal?.renewIfDue()
       let (server, address) = try await listen(registry, store, records.keeper, auth)
+      apiPort = address.port
       try watchSignals()
       if let cluster, let system {
         // A node that issues its own certificate advertises a host that the certificate names.
@@ -160,8 +162,8 @@ package actor Node {
       }
       let scheduler = Scheduler(registry, records.schedules, records.keeper, logger: logger)
       let alerts = AlertMonitor(
-        configuration.webhooks.map(\.options), webhooks, records, cluster: await cluster?.node,
-        node: configuration.nodeName, on: loop)
+        webhooks, registry, records, cluster: await cluster?.node, node: configuration.nodeName,
+        dashboard: dashboardURL, on: loop)
       if failure == nil {
         await alerts?.start()
         await webhooks?.deliverForOtherNodes()
@@ -172,13 +174,14 @@ package actor Node {
         await store.nodeBecameReady()
       }
       let renewing = Task(executorPreference: loop) { await self.keepRenewing(renewal) }
+      let absences = Task(executorPreference: loop) { await registry.watchAbsences() }
       let checking = Task(executorPreference: loop) {
         while (try? await self.loop.sleep(for: .seconds(1))) != nil {
           await registry.checkProblems(besides: await self.findProblems(store, registry, records))
         }
       }
       await stopWaiters.wait(while: { stopRequests == 0 && failure == nil })
-      for task in [renewing, checking] {
+      for task in [renewing, absences, checking] {
         task.cancel()
         await task.value
       }
@@ -370,6 +373,13 @@ package actor Node {
     } catch {
       throw .usage("cannot open log.audit_file \(error.path): \(error.reason)")
     }
+  }
+
+  /// The start of the links in alerts, without a final slash.
+  private var dashboardURL: String {
+    if let url = configuration.api.dashboardURL { return url.hasSuffix("/") ? String(url.dropLast()) : url }
+    let address = configuration.apiAddress(port: apiPort ?? configuration.api.listen.port)
+    return "\(configuration.api.tls == nil ? "http" : "https")://\(address)"
   }
 
   private func announceReady(_ api: SocketAddress) {

@@ -62,6 +62,9 @@ struct NodeRecords {
     }
   }
 
+  /// Whether a stored webhook exists. This node may still be unable to use it, as during an update or with wrong keys.
+  func hasWebhook(_ name: String) async -> Bool { await keeper.record(.webhook, name)?.isRemoved == false }
+
   /// Publishes a node's labels, for runner placement to match against.
   func publishLabels(of node: NodeName, _ cluster: ClusterConfiguration) async throws(CommandFailure) {
     let zone = cluster.options.zone.isEmpty ? [] : ["zone=\(cluster.options.zone)"]

@@ -6,29 +6,22 @@ package enum WebhookFormat: String, Sendable, CaseIterable {
 
   /// Returns the body for a job event or an alert.
   func body(of data: JSON) -> [UInt8] {
-    let body: JSON =
-      switch self {
-      case .standard: ["type": data["event"] ?? .null, "timestamp": data["at"] ?? .null, "data": data]
-      case .slack:
-        [
-          "text": .string(Self.escaped(Self.summary(of: data))), "mrkdwn": false, "parse": "none",
-          "unfurl_links": false, "unfurl_media": false,
-        ]
-      }
+    let wording = MessageWording(data)
+    if self == .slack { return Self.slackBody(text: wording.text, link: wording.link) }
+    let body: JSON = ["type": data["event"] ?? .null, "timestamp": data["at"] ?? .null, "data": data]
     return Array(body.text.utf8)
   }
 
-  private static func summary(of data: JSON) -> String {
-    func field(_ key: String) -> String { data[key]?.stringValue ?? "" }
-    let ending = field("status") == "timeout" ? "timed out" : field("status")
-    let headline =
-      switch Alert.Kind(rawValue: field("event")) {
-      case .scheduleMissed: "Schedule \(field("schedule")) missed its run at \(field("scheduled_at"))"
-      case .scheduleFailing: "Schedule \(field("schedule")) cannot create jobs"
-      case .nodeFailed: "Node \(field("node")) failed (reported by \(field("reported_by")))"
-      case nil: "Job \(field("job")) \(ending) (runner \(field("runner")), node \(field("node")))"
-      }
-    return field("reason").isEmpty ? headline : "\(headline): \(field("reason"))"
+  /// - Parameter link: gets an attachment, because Slack is told not to turn any of the text into links.
+  static func slackBody(text: String, link: String? = nil) -> [UInt8] {
+    var body: JSONObject = [
+      "text": .string(escaped(text)), "mrkdwn": false, "parse": "none", "unfurl_links": false, "unfurl_media": false,
+    ]
+    if let link {
+      let attachment: JSON = ["title": "Open the dashboard", "title_link": .string(link), "fallback": .string(link)]
+      body["attachments"] = .array([attachment])
+    }
+    return Array(JSON.object(body).text.utf8)
   }
 
   /// Escapes Slack's links and mentions. A zero-width space breaks up `@name` and `[label](url)`, which compatible

@@ -26,6 +26,9 @@ extension RecordKind {
   package static let alert = RecordKind(rawValue: 34)
   package static let login = RecordKind(rawValue: 35)
   package static let health = RecordKind(rawValue: 40)
+  package static let problemNotice = RecordKind(rawValue: 41)
+  package static let replacedMember = RecordKind(rawValue: 42)
+  package static let lastMember = RecordKind(rawValue: 43)
   package static let webhook = RecordKind(rawValue: 45)
   package static let webhookOwner = RecordKind(rawValue: 46)
 
@@ -45,6 +48,8 @@ extension RecordKind {
     .isolatedMember: (.members, nil),
     .labels: (.members, .standard),
     .health: (.members, RecordRule(droppedAt: { $0.version + 4 * 86_400_000 })),
+    .replacedMember: (.members, RecordRule(droppedAt: { $0.version + 30 * 86_400_000 })),
+    .lastMember: (.members, .standard),
     .departure: (.members, RecordRule(droppedAt: { $0.version + 30 * 86_400_000 })),
 
     .joinToken: (.store, nil),
@@ -52,6 +57,7 @@ extension RecordKind {
     .nameReservation: (.store, nil),
     .login: (.store, nil),
     .scheduleProblem: (.store, .standard),
+    .problemNotice: (.store, .standard),
     .runnerRemoval: (.store, .standard),
     .restoreHold: (.store, RecordRule()),
 

@@ -44,6 +44,7 @@ public struct Schedule: Hashable, Sendable {
   public static let intervals: ClosedRange<Int64> = 1...31_536_000
   /// The valid values of `jitterSeconds`: up to a day.
   public static let jitters: ClosedRange<Int64> = 0...86_400
+  package static let defaultLateAfterSeconds: Int64 = 900
   /// From 1970 to the year 9999, in seconds. A record with another time is invalid: arithmetic with it could overflow.
   package static let dates: ClosedRange<Int64> = 0...253_402_300_799
 
@@ -59,6 +60,8 @@ public struct Schedule: Hashable, Sendable {
   package var hasDefaultOverlap = false
   /// The policy for missed firings.
   public var catchUp = CatchUp.one
+  /// How long a run may wait for its start before the schedule counts as failing.
+  package var lateAfterSeconds = Schedule.defaultLateAfterSeconds
   /// Whether firing is suspended.
   public var isPaused = false
   /// The creation time, in seconds since 1970 UTC.
@@ -92,6 +95,9 @@ public struct Schedule: Hashable, Sendable {
   /// Whether its jobs must run one at a time.
   var isSerial: Bool { overlap == .queue || overlap == .skip }
 
+  /// The limit key that keeps its jobs from overlapping.
+  package var limitKey: ExactText { ExactText("schedule:\(name)") }
+
   /// Creates an active schedule with the default policies. `createdAt` is in seconds since 1970 UTC.
   public init(name: ScheduleName, timing: Timing, createdAt: Int64, job: Job) {
     self.name = name
@@ -122,7 +128,7 @@ public struct Schedule: Hashable, Sendable {
     let instant = Timestamp(milliseconds: time * 1000)
     var options = job.options ?? JobOptions()
     if isSerial, options.limit == nil {
-      options.limit = ConcurrencyLimit(key: ExactText("schedule:\(name)"), concurrency: 1)
+      options.limit = ConcurrencyLimit(key: limitKey, concurrency: 1)
     }
     if jitterSeconds > 0 {
       // An FNV-1a hash spreads the delays and gives the same result on every node.
@@ -184,7 +190,13 @@ extension Schedule {
     // Version 0.1.0 says "queue" for `allow`, and ignores what follows the job: here, whether the jobs wait. Its default
     // stays without that byte.
     let isFormerDefault = hasDefaultOverlap && overlap == .allow
-    if overlap == .queue || overlap == .allow, !isFormerDefault { writer.add(overlap == .queue) }
+    if lateAfterSeconds != Self.defaultLateAfterSeconds {
+      writer.add(overlap == .queue)
+      writer.add(isFormerDefault)
+      writer.addInteger(lateAfterSeconds)
+    } else if overlap == .queue || overlap == .allow, !isFormerDefault {
+      writer.add(overlap == .queue)
+    }
     return writer.bytes
   }
 
@@ -211,6 +223,11 @@ extension Schedule {
       hasDefaultOverlap = overlap == .queue && reader.remaining == 0
       let waits: Bool = reader.remaining == 0 ? false : try reader.value()
       if overlap == .queue, !waits { self.overlap = .allow }
+      if reader.remaining > MemoryLayout<Int64>.size {
+        hasDefaultOverlap = try reader.value()
+        lateAfterSeconds = try reader.integer()
+        guard Self.intervals.contains(lateAfterSeconds) else { return nil }
+      }
       self.name = name
     } catch {
       return nil

@@ -19,6 +19,7 @@ public final class ScheduleDirectory: Sendable {
     var firings: [ScheduleName: (firing: Firing, author: MemberName)] = [:]
     var notes: [ScheduleName: ScheduleNotes] = [:]
     var firingErrors: [ScheduleName: String] = [:]
+    var lateness: [ScheduleName: String] = [:]
     var problems: [ScheduleName: String] = [:]
     var observer: (@Sendable (ScheduleName) -> Void)?
   }
@@ -57,6 +58,11 @@ public final class ScheduleDirectory: Sendable {
   package func setFiringError(_ reason: String?, of name: ScheduleName) {
     state.withLock { $0.firingErrors[name] = reason }
   }
+
+  /// Why the jobs of a schedule do not start, if this node owns its runner.
+  package func lateness(of name: ScheduleName) -> String? { state.withLock { $0.lateness[name] } }
+
+  package func setLateness(_ reason: String?, of name: ScheduleName) { state.withLock { $0.lateness[name] = reason } }
 
   private static func entry(_ schedule: Schedule, _ state: State) -> Entry {
     let last = state.firings[schedule.name]

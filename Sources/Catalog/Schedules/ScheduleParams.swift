@@ -17,7 +17,9 @@ extension Schedule {
   }
 
   /// The fields that a call may set besides `name` and `job`.
-  package static let fields = ["cron", "every_seconds", "time_zone", "jitter_seconds", "overlap", "catch_up"]
+  package static let fields = [
+    "cron", "every_seconds", "time_zone", "jitter_seconds", "overlap", "catch_up", "late_after_seconds",
+  ]
 
   /// - Throws: -32602 (invalid params) if the schedule and its job do not fit in a record.
   func checkedBody() throws(JSONRPCError) -> [UInt8] {
@@ -52,6 +54,8 @@ extension Params {
     schedule.overlap = overlap ?? present?.overlap ?? .queue
     schedule.hasDefaultOverlap = overlap == nil && present?.hasDefaultOverlap != false
     schedule.catchUp = try choice("catch_up") ?? present?.catchUp ?? .one
+    schedule.lateAfterSeconds =
+      try duration("late_after_seconds", in: Schedule.intervals) ?? (present ?? schedule).lateAfterSeconds
     return schedule
   }
 
@@ -143,6 +147,7 @@ extension Schedule: Definition {
     object["jitter_seconds"] = .int(Int64(jitterSeconds))
     object["overlap"] = .string(overlap.rawValue)
     object["catch_up"] = .string(catchUp.rawValue)
+    if lateAfterSeconds != Self.defaultLateAfterSeconds { object["late_after_seconds"] = .int(lateAfterSeconds) }
     return object
   }
 

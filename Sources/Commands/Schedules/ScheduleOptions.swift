@@ -12,9 +12,12 @@ struct ScheduleOptions: ParsableArguments {
   @Option(help: "If the previous job is still running: queue, skip, replace, allow. (default: queue)") var overlap:
     String?
   @Option(help: "How many missed firings to run: none, one, all. (default: one)") var catchUp: String?
+  @Option(
+    help: ArgumentHelp("Report the schedule as failing if a run waits this long. (default: 15m)", valueName: "time"))
+  var lateAfter: TimeSpan?
 
   func validate() throws {
-    for (flag, span) in [("--every", every), ("--jitter", jitter)] {
+    for (flag, span) in [("--every", every), ("--jitter", jitter), ("--late-after", lateAfter)] {
       // Allows for binary rounding, as in 1.1h.
       guard let seconds = span?.seconds, abs(seconds - seconds.rounded()) > 1e-6 else { continue }
       throw ValidationError("\(flag): must be a whole number of seconds, got \(seconds) s")
@@ -31,6 +34,7 @@ struct ScheduleOptions: ParsableArguments {
     if let every { params["every_seconds"] = .int(Int64(every.seconds.rounded())) }
     if let timeZone { params["time_zone"] = .string(timeZone) }
     if let jitter { params["jitter_seconds"] = .int(Int64(jitter.seconds.rounded())) }
+    if let lateAfter { params["late_after_seconds"] = .int(Int64(lateAfter.seconds.rounded())) }
     if let overlap { params["overlap"] = .string(overlap) }
     if let catchUp { params["catch_up"] = .string(catchUp) }
     let schedule = try await client.call(method, .object(params))

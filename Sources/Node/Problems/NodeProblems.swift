@@ -14,7 +14,7 @@ extension Node {
 
     problems += await failingWebhooks()
     problems += await registry.spaceProblems()
-    problems += await cluster?.node?.addressProblems() ?? []
+    if await !registry.isLastMember() { problems += await cluster?.node?.addressProblems() ?? [] }
     problems += await records.setAside.update(from: records.keeper)
 
     return problems

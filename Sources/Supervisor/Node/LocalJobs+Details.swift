@@ -1,4 +1,5 @@
 import EventLoop
+import ExactText
 
 // Queries about the history of jobs and about why a job is waiting.
 
@@ -23,7 +24,8 @@ extension LocalJobs {
       record: record, history: history, node: services.node, waiting: await reasonForWaiting(record))
   }
 
-  private func reasonForWaiting(_ record: JobRecord) async -> String? {
+  /// - Parameter ignored: a limit key that does not count as a reason.
+  func reasonForWaiting(_ record: JobRecord, besides ignored: ExactText? = nil) async -> String? {
     let name = record.job.runner
     switch record.status {
     case .created: return "not started (call job.start)"
@@ -58,6 +60,7 @@ extension LocalJobs {
     if let reason = await missingNode(for: needs, runner) { return reason }
     switch await runner.queue.blockingKey(of: record) {
     case .named(let key):
+      if key == ignored { break }
       let limit = record.job.options?.limit
       let rateText = limit?.rate.map { ", \($0.starts) starts in \($0.seconds) s" } ?? ""
       // A rate without a concurrency implies the maximum, which the caller never chose.

@@ -86,8 +86,10 @@ actor JobSurvey: NodeActor {
   }
 
   /// Returns the latest stored jobs of each schedule.
-  func jobs(of schedules: [ScheduleName], limit: Int) async throws(JobStoreError) -> [JobSummary] {
-    let latest = ScheduleRun.latestTime(at: services.store.time.now.milliseconds / 1000)
+  func jobs(of schedules: [ScheduleName], until time: Int64? = nil, limit: Int) async throws(JobStoreError)
+    -> [JobSummary]
+  {
+    let latest = time ?? ScheduleRun.latestTime(at: services.store.time.now.milliseconds / 1000)
     return try await store().datedJobs(
       prefixes: schedules.map { "\($0)@" }, times: (Schedule.idSuffix(at: 0), Schedule.idSuffix(at: latest)),
       limit: min(max(limit, 1), ScheduleRun.maximumKept))

@@ -15,15 +15,27 @@ extension RunnerRegistry {
     return (OpenProblem.merge(answers.values.joined()), answers.unreachable)
   }
 
+  /// Returns the nodes that can tell when a problem has ended.
+  package nonisolated func witnesses(of open: OpenProblem) -> [MemberName] {
+    if open.problem.kind == .nodeDown { return [MemberName(open.problem.subject)] }
+    let reporters = open.reporters.map(\.member)
+    // Other nodes only repeat what a runner's owner has told them.
+    guard let runner = open.problem.runner, let owner = view.claim(of: runner)?.owner, reporters.contains(owner) else {
+      return reporters
+    }
+    return [owner]
+  }
+
   /// Checks members, queues and schedules, and updates this node's problems. Call it every second.
   /// - Parameter others: the current findings of the node's other parts.
   package func checkProblems(besides others: [Problem]) async {
-    let findings = await others + localJobs.unservedQueues() + failedMembers + failingSchedules
+    let failed = failedMembers(except: await replacedMembers())
+    let findings = await others + localJobs.unservedQueues() + failed + failingSchedules
     local.problemList.withLock { $0.update(findings, of: node, at: .now) }
   }
 
-  private var failedMembers: [Problem] {
-    view.ownership.members.values.filter { $0.state == .failed }.map { member in
+  private func failedMembers(except replaced: Set<MemberName>) -> [Problem] {
+    view.ownership.members.values.filter { $0.state == .failed && !replaced.contains($0.name) }.map { member in
       Problem(
         .nodeDown, subject: member.name.rawValue, cause: "it does not respond at \(member.profile.address)",
         remedy: "start it, or remove it with `cluster forget`")

@@ -26,7 +26,7 @@ extension LocalJobs {
     return problems
   }
 
-  private func obstacle(to needs: Backlog.Needs, at runner: Runner) async -> (cause: String, remedy: String)? {
+  func obstacle(to needs: Backlog.Needs, at runner: Runner) async -> (cause: String, remedy: String)? {
     if let reason = await local.gate.reason(of: runner.queue.name) {
       return ("its queue is on hold: \(reason)", "repair node \(node), or move the runner")
     }

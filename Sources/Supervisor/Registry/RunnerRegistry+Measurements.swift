@@ -6,9 +6,13 @@ extension RunnerRegistry {
   public nonisolated var pausedRunners: Int { context.overrides.all.values.count(where: \.isPaused) }
 
   /// Returns the earliest creation time among the head jobs of this node's queues; `nil` if no job waits.
+  /// Paused queues do not count.
   public func oldestQueuedJob() async -> Timestamp? {
     var oldest: Timestamp?
-    for queue in await Array(local.queues.values) {
+    if context.overrides.isHeld { return nil }
+    let runners = await Array(local.runners.values)
+    let active = Set(runners.filter { !context.overrides[$0.name].isPaused }.map(\.queue.name))
+    for queue in await Array(local.queues.values) where active.contains(queue.name) {
       guard let time = await queue.waitingSince() else { continue }
       oldest = min(oldest ?? time, time)
     }

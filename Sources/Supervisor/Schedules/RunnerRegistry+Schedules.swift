@@ -12,6 +12,7 @@ extension RunnerRegistry {
   /// Throws if a member could not read a schedule. Otherwise no such member can join from now on.
   package func requireSupport(for schedule: Schedule) async throws(SupervisorError) {
     for feature in schedule.job.clusterFeatures { try await require(feature) }
+    if schedule.lateAfterSeconds != Schedule.defaultLateAfterSeconds { try await require(.lateRuns) }
     if schedule.body.count > Record.maximumBodyBytes {
       try await require(.largeRecords, for: "a schedule of more than \(Record.maximumBodyBytes) bytes")
     }
@@ -19,7 +20,7 @@ extension RunnerRegistry {
     try await require(.extendedCron, for: "the cron expression \"\(cron.text)\"")
   }
 
-  /// Why a schedule cannot create jobs; `nil` if it can, or is paused.
+  /// Why a schedule cannot create or start jobs; `nil` if it can, or is paused.
   package func problem(of schedule: Schedule) async -> String? {
     guard !schedule.isPaused else { return nil }
     let name = schedule.job.runner
@@ -37,7 +38,7 @@ extension RunnerRegistry {
     if let runner = await local.runners[name] {
       do throws(SupervisorError) { _ = try await runner.check(schedule.job) } catch { return "\(error)" }
     }
-    return schedules.firingError(of: schedule)
+    return schedules.firingError(of: schedule) ?? schedules.lateness(of: schedule.name)
   }
 
   /// Checks a schedule that was just changed against this node's executors, because another owner reports its problem

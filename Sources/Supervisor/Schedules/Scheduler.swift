@@ -48,6 +48,7 @@ public actor Scheduler {
     tasks.append(Task(executorPreference: loop) { await self.run() })
     tasks.append(Task(executorPreference: loop) { await monitor.run() })
     tasks.append(Task(executorPreference: loop) { await self.history.run() })
+    tasks.append(Task(executorPreference: loop) { await LateRuns(self.registry).run() })
     tasks.append(Task(executorPreference: loop) { await ReplacedRuns(registry: self.registry).run() })
   }
 

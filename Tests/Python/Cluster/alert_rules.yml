@@ -20,8 +20,13 @@ tests:
         values: 0x10 1x30
       - series: hero_cluster_members{job="hero-supervisor",instance="n2",state="failed"}
         values: 0x10 1x30
+      - series: hero_cluster_replaced_members{job="hero-supervisor",instance="n1"}
+        values: 0x32 1x8
+      - series: hero_cluster_replaced_members{job="hero-supervisor",instance="n2"}
+        values: 0x32 1x8
     alert_rule_test:
       - {alertname: HeroMemberFailed, eval_time: 10m, exp_alerts: []}
+      - {alertname: HeroMemberFailed, eval_time: 38m, exp_alerts: []}
       - alertname: HeroMemberFailed
         eval_time: 30m
         exp_alerts:

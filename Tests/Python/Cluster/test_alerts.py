@@ -32,6 +32,11 @@ def inbox():
             self.send_response(500 if is_down else 204)
             self.end_headers()
 
+        def do_GET(self):
+            server.accepted[self.path[1:]].append({})
+            self.send_response(204)
+            self.end_headers()
+
         def log_message(self, *_):
             pass
 
@@ -77,10 +82,10 @@ def test_one_node_sends_each_alert_and_a_peer_takes_over(sandbox, new_store, inb
     assert [message["data"]["node"] for message in other] == ["n1"]
     assert [message["type"] for message in default] == ["job.failed"]
     # n1 may have died between a delivery and its record.
-    failed, node, failing, missed = sorted({message["id"]: message["text"] for message in chat}.values())
+    failed, node, failing, missed = sorted({each["id"]: each["text"].split("\n")[0] for each in chat}.values())
     assert "&lt;!channel&gt; &amp; @\u200bhere [a]\u200b(b)" in failed
     assert node.startswith("Node n1 failed")
-    assert failing == 'Schedule orphan cannot create jobs: runner "gone" does not exist'
+    assert failing == 'Schedule orphan is failing: runner "gone" does not exist'
     assert re.fullmatch(r"Schedule slow missed its run at \S+Z: the previous run had not ended", missed)
     assert all(message["mrkdwn"] is False for message in chat)
 

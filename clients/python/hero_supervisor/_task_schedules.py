@@ -7,7 +7,7 @@ from typing import Any
 
 from .types import Job
 
-_API_NAMES = {"every": "every_seconds", "jitter": "jitter_seconds"}
+_API_NAMES = {"every": "every_seconds", "jitter": "jitter_seconds", "late_after": "late_after_seconds"}
 #: The fields that only make sense for a single job.
 _SINGLE = {"id", "run_at", "start_before", "after", "on_failure", "traceparent", "stdin", "inputs", "input_from"}
 

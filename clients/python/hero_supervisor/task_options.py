@@ -68,6 +68,7 @@ class DefinitionOptions(TaskOptions, total=False):
     jitter: Duration
     overlap: str
     catch_up: str
+    late_after: Duration
 
 
 def _instance(what: str, *kinds: type) -> _Check:
@@ -221,6 +222,7 @@ TIMING: dict[str, _Check] = {
     "jitter": _whole_seconds(0, 86400),
     "overlap": _choice("queue", "skip", "replace", "allow"),
     "catch_up": _choice("none", "one", "all"),
+    "late_after": _whole_seconds(1, _YEAR),
 }
 
 #: Each returns the options in their normal form, or raises `TypeError` or `ValueError`.

@@ -519,7 +519,8 @@ class AsyncClient:
         """Creates a schedule for a recurring job.
 
         :param job: `runner`, `payload` and any other job fields except the ID and times.
-        :param timing: `cron` with a `time_zone`, or `every_seconds`; `jitter_seconds`, `overlap`, `catch_up`.
+        :param timing: `cron` with a `time_zone`, or `every_seconds`; `jitter_seconds`, `overlap`, `catch_up`,
+            `late_after_seconds`.
         """
         await self._submissions.confirm(self.call, job)
         return dict(await self.call("schedule.create", {"name": name, "job": dict(job), **timing}))

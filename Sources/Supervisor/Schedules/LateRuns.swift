@@ -1,0 +1,134 @@
+import EventLoop
+import ExactText
+
+/// Finds the schedules of this node's runners whose jobs are created but do not start.
+actor LateRuns {
+  private nonisolated let registry: RunnerRegistry
+  nonisolated var unownedExecutor: UnownedSerialExecutor { registry.unownedExecutor }
+  private var watches: [ScheduleName: Watch] = [:]
+
+  private struct Watch {
+    /// The times of the schedule's latest jobs.
+    var times: [Int64] = []
+    /// For how many checks all of its jobs had ended.
+    var idleChecks = 0
+    /// When a pause or a running job last explained the wait, in seconds since 1970.
+    var excusedAt: Int64 = 0
+    /// The first explanation of a long wait. Later ones differ in their counts, and each would be logged.
+    var lateness: String?
+    var finding: String?
+  }
+
+  /// How often the jobs of an idle schedule are read, which finds those that were retried or transferred.
+  private static var checksPerRefresh: Int { 300 }
+
+  init(_ registry: RunnerRegistry) { self.registry = registry }
+
+  /// Runs until it is cancelled.
+  func run() async {
+    var pause = Duration.zero
+    repeat {
+      let owned = registry.schedules.all.filter { registry.isOwner(of: $0.schedule.job.runner) }
+      for name in Set(watches.keys).subtracting(owned.map(\.schedule.name)) {
+        watches[name] = nil
+        report(nil, of: name)
+      }
+      for entry in owned where entry.last?.isDone != false && !Task.isCancelled { await check(entry) }
+      while watches.isEmpty, registry.schedules.definitions.isEmpty {
+        guard await registry.view.change(within: .seconds(3600)) else { return }
+      }
+      let busy: Int = watches.values.count(where: { $0.idleChecks == 0 })
+      pause = .milliseconds(1000 + 5 * busy)
+    } while (try? await registry.loop.sleep(for: pause)) != nil
+  }
+
+  private func check(_ entry: ScheduleDirectory.Entry) async {
+    let name = entry.schedule.name
+    var watch = watches[name] ?? Watch()
+    defer { watches[name] = watch }
+    let times = [entry.last?.jobTime ?? Firing.noJob] + registry.schedules.notes(of: name).triggers
+    if times != watch.times { (watch.times, watch.idleChecks) = (times, 0) }
+    // A trigger is noted before its job exists, and a moved runner arrives before its jobs.
+    let isDue = watch.idleChecks.nonzeroBitCount <= 1 || watch.idleChecks.isMultiple(of: Self.checksPerRefresh)
+    guard isDue, times != [Firing.noJob] || watch.finding != nil else {
+      watch.idleChecks += 1
+      return
+    }
+    let former = watch.finding
+    do { watch.finding = try await find(entry.schedule, &watch) } catch { return }
+    if watch.finding == nil { watch.lateness = nil }
+    // A worker also seems absent between two of its calls, so one finding is not enough.
+    report(former == nil ? nil : watch.finding, of: name)
+  }
+
+  private func report(_ reason: String?, of name: ScheduleName) {
+    guard registry.schedules.lateness(of: name) != reason else { return }
+    registry.schedules.setLateness(reason, of: name)
+    registry.view.changed(schedule: name)
+  }
+
+  private func find(_ schedule: Schedule, _ watch: inout Watch) async throws -> String? {
+    let (jobs, now) = (registry.localJobs, registry.scheduleTime)
+    guard let runner = await registry.local.runners[schedule.job.runner] else { return nil }
+    if await isExcused(schedule, runner) {
+      watch.excusedAt = now
+      return nil
+    }
+    let runs = try await self.runs(of: schedule, limit: ScheduleRun.maximumKept)
+    watch.idleChecks = runs.allSatisfy({ $0.status.isFinal }) ? watch.idleChecks + 1 : 0
+    guard let (record, start) = try await longestWait(among: runs, of: schedule, at: now) else { return nil }
+    let since = max(start, watch.excusedAt)
+    let isLate = now - since > schedule.lateAfterSeconds
+    guard isLate || (schedule.next(after: since) ?? .max) <= now else { return nil }
+    let needs = Backlog.Needs(executor: record.job.executor, features: record.job.features)
+    if let obstacle = await jobs.obstacle(to: needs, at: runner) { return "a run cannot start: \(obstacle.cause)" }
+    guard isLate else { return nil }
+    if watch.lateness == nil { watch.lateness = await jobs.reasonForWaiting(record, besides: schedule.limitKey) }
+    return watch.lateness.map { "a run has waited for over \(schedule.lateAfterSeconds) s: \($0)" }
+  }
+
+  /// Whether the schedule's jobs wait because of a pause or for one of its runs.
+  private func isExcused(_ schedule: Schedule, _ runner: Runner) async -> Bool {
+    if schedule.isPaused || registry.overrides.isHeld || registry.overrides[runner.name].isPaused { return true }
+    guard await runner.state == .running else { return true }
+    var running: [JobID] = await Array(runner.queue.elsewhere.values.joined())
+    for other in await Array(registry.local.runners.values) where other.queue === runner.queue {
+      running += await Array(other.running.keys)
+    }
+    let prefix = "\(schedule.name)@".utf8
+    return running.contains { $0.rawValue.utf8.starts(with: prefix) }
+  }
+
+  /// Returns the oldest run that is due, and since when the schedule has been waiting for a start.
+  private func longestWait(among runs: [JobSummary], of schedule: Schedule, at now: Int64) async throws
+    -> (JobRecord, Int64)?
+  {
+    // With `replace`, each firing ends the waiting job, and its successor continues the wait.
+    func neverStarted(_ run: JobSummary) -> Bool {
+      run.startedAt == nil && (run.status == .queued || schedule.overlap == .replace)
+    }
+    for (index, run) in runs.enumerated().reversed() where run.status == .queued {
+      let record = try await registry.localJobs.record(run.id)
+      let times: [Timestamp?] = [
+        record.notBefore, record.job.options?.runAt, record.attempt > 0 ? record.updatedAt : nil,
+      ]
+      let due = max(record.createdAt, times.compactMap { $0 }.max() ?? record.createdAt).milliseconds / 1000
+      if due > now { continue }
+      let jitter = Int64(schedule.jitterSeconds)
+      var earlier = Array(runs[(index + 1)...].prefix(while: neverStarted))
+      if index + 1 + earlier.count == ScheduleRun.maximumKept {
+        let time = max(0, now - schedule.lateAfterSeconds - jitter - 2)
+        earlier += try await self.runs(of: schedule, until: time, limit: 1).filter(neverStarted)
+      }
+      guard record.attempt == 0, let first = earlier.map(\.createdAt).min() else { return (record, due) }
+      return (record, min(due, first.milliseconds / 1000 + jitter))
+    }
+    return nil
+  }
+
+  /// Newest first.
+  private func runs(of schedule: Schedule, until time: Int64? = nil, limit: Int) async throws -> [JobSummary] {
+    let found = try await registry.localJobs.survey.jobs(of: [schedule.name], until: time, limit: limit)
+    return found.filter { $0.runner == schedule.job.runner }.sorted { $0.id > $1.id }
+  }
+}

@@ -1,0 +1,57 @@
+import JSONRPC
+import Supervisor
+
+/// Words a job event or an alert for people.
+struct MessageWording {
+  private let data: JSON
+
+  init(_ data: JSON) { self.data = data }
+
+  var link: String? { data["url"]?.stringValue }
+
+  /// The whole message, which begins with `line`.
+  var text: String {
+    var lines = [line]
+    let error = data["error_lines"]?.arrayValue?.compactMap(\.stringValue) ?? []
+    if error.count > 1 { lines += error.map { "  \($0)" } }
+    if kind == .problemOpened { lines.append("Remedy: \(field("remedy"))") }
+    if let link { lines.append(link) }
+    return lines.joined(separator: "\n")
+  }
+
+  /// What happened and why, in one line.
+  var line: String {
+    let reason = field(kind == .problemOpened ? "cause" : "reason")
+    return reason.isEmpty || reason == field("cause") && kind == nil ? headline : "\(headline): \(reason)"
+  }
+
+  var headline: String {
+    switch kind {
+    case .scheduleMissed: "Schedule \(field("schedule")) missed its run at \(field("scheduled_at"))"
+    case .scheduleFailing: "Schedule \(field("schedule")) is failing"
+    case .nodeFailed: "Node \(field("node")) failed (reported by \(field("reported_by")))"
+    case .problemOpened: "Problem with \(field("subject")) (\(problem), reported by \(field("reported_by")))"
+    case .problemResolved: "Resolved: problem with \(field("subject")) (\(problem), since \(field("since")))"
+    case nil: "Job \(field("job")) \(ending) (runner \(field("runner"))\(place))"
+    }
+  }
+
+  private var kind: Alert.Kind? { Alert.Kind(rawValue: field("event")) }
+  private var problem: String { field("kind").split(separator: "_").joined(separator: " ") }
+
+  private var ending: String {
+    switch EndCause(rawValue: field("cause")) {
+    case .stopped?: field("by").isEmpty ? "was stopped" : "was stopped by \(field("by"))"
+    case .timeout?: "timed out"
+    default: field("status")
+    }
+  }
+
+  /// The event's `node` owns the queue, and may not have run the job.
+  private var place: String {
+    if !field("worker").isEmpty { return ", worker \(field("worker"))" }
+    return field("executed_on").isEmpty ? "" : ", node \(field("executed_on"))"
+  }
+
+  private func field(_ key: String) -> String { data[key]?.stringValue ?? "" }
+}
