@@ -131,7 +131,8 @@ extension Params {
 
 extension Schedule: Definition {
   var key: ExactText { ExactText(name.rawValue) }
-  var runners: [RunnerName] { [job.runner] }
+  var runner: RunnerName { job.runner }
+  var runners: [RunnerName] { [runner] }
 
   /// The fields of `schedule.create`, except the name.
   var definition: JSON { .object(JSONObject(members: timingMembers.members + [("job", jobJSON)])) }
