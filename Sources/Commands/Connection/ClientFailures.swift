@@ -53,6 +53,8 @@ extension CommandFailure {
       hints.append("`hero-supervisor job list` shows the existing jobs")
     case ErrorCode.notFound where data?["schedule"] != nil:
       hints.append("`hero-supervisor schedule list` shows the existing schedules")
+    case ErrorCode.notFound where data?["webhook"] != nil:
+      hints.append("`hero-supervisor webhook list` shows the webhooks of each node")
     case ErrorCode.notFound where data?["node"] != nil, ErrorCode.unreachable: hints.append(Self.seeMembers)
     case ErrorCode.notFound: hints.append("`hero-supervisor runner list` shows the existing runners")
     default: break

@@ -7,7 +7,7 @@ struct WebhookCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "webhook", abstract: "Send alerts and job outcomes to HTTP, chat or mail.",
     discussion: """
-      A stored webhook applies to all nodes. All commands but list need an admin key.
+      A stored webhook applies to all nodes. Changing one needs an admin key.
 
       EXAMPLES
         hero-supervisor webhook create ops --url env:SLACK_URL --format slack
@@ -20,8 +20,8 @@ struct WebhookCreate: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "create", abstract: "Store a webhook for the whole cluster.",
     discussion: """
-      By default it gets problems, and scheduled runs that fail or are missed. The URL
-      and signing secret are stored encrypted. Mail needs --from and --to.
+      By default it gets problems, and scheduled runs that fail or are missed. The
+      URL and signing secret are stored encrypted. Mail needs --from and --to.
 
       EXAMPLES
         hero-supervisor webhook create ops --url env:SLACK_URL --format slack

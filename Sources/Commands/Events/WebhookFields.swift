@@ -35,6 +35,13 @@ struct WebhookFields: ParsableArguments {
   /// - Parameter unset: the fields to reset.
   func send(_ method: String, name: String, unset: [String] = [], _ client: ClientOptions) async throws -> JSON {
     func flag(_ field: String) -> String { Self.flags[field] ?? "--\(field)" }
+    for kind in event where !StoredWebhook.eventNames.contains(kind) {
+      throw CommandFailure.usage(
+        "--event: expected one of \(StoredWebhook.eventNames.joined(separator: ", ")), got \(quoted(kind))")
+    }
+    if let list = to.first(where: { $0.contains(",") }) {
+      throw CommandFailure.usage("--to: expected one address, got \(quoted(list))", hints: ["repeat --to for each"])
+    }
     var params = try WebhookEntry.resolve(entry, in: DataDirectory.workingDirectory) { .usage("\(flag($0)): \($1)") }
     params["name"] = .string(name)
     for field in unset {
