@@ -19,7 +19,7 @@ actor LateRuns {
     var finding: String?
   }
 
-  /// How often the jobs of an idle schedule are read, which finds those that were retried or transferred.
+  /// How often the jobs of an idle schedule are read, which finds those that were retried.
   private static var checksPerRefresh: Int { 300 }
 
   init(_ registry: RunnerRegistry) { self.registry = registry }
@@ -48,8 +48,7 @@ actor LateRuns {
     defer { watches[name] = watch }
     let times = [entry.last?.jobTime ?? Firing.noJob] + registry.schedules.notes(of: name).triggers
     if times != watch.times { (watch.times, watch.idleChecks) = (times, 0) }
-    // A trigger is noted before its job exists, and a moved runner arrives before its jobs.
-    let isDue = watch.idleChecks.nonzeroBitCount <= 1 || watch.idleChecks.isMultiple(of: Self.checksPerRefresh)
+    let isDue = watch.idleChecks.isMultiple(of: Self.checksPerRefresh)
     guard isDue, times != [Firing.noJob] || watch.finding != nil else {
       watch.idleChecks += 1
       return
@@ -75,7 +74,12 @@ actor LateRuns {
       return nil
     }
     let runs = try await self.runs(of: schedule, limit: ScheduleRun.maximumKept)
-    watch.idleChecks = runs.allSatisfy({ $0.status.isFinal }) ? watch.idleChecks + 1 : 0
+    // A trigger is noted before its job exists, and a job may be stored on a former owner that is down.
+    let latest = watch.times.max() ?? Firing.noJob
+    let isAccountedFor =
+      runs.first?.id == Schedule.id(of: schedule.name, at: latest)
+      || registry.schedules.notes(of: schedule.name).runs.contains { $0.time == latest }
+    watch.idleChecks = isAccountedFor && runs.allSatisfy({ $0.status.isFinal }) ? watch.idleChecks + 1 : 0
     guard let (record, start) = try await longestWait(among: runs, of: schedule, at: now) else { return nil }
     let since = max(start, watch.excusedAt)
     let isLate = now - since > schedule.lateAfterSeconds
