@@ -176,6 +176,17 @@ static int allow(int ruleset, int file, uint64_t rights) {
   return syscall(SYS_landlock_add_rule, ruleset, LANDLOCK_RULE_PATH_BENEATH, &rule, 0) == 0 || errno == EBADFD ? 0 : -1;
 }
 
+/* Whether `cluster init` or `join` has set up another node of this user in an entry. That node may hold the same keys.
+   The answer is not kept, because filling a directory changes no ancestor. */
+static int is_data_directory(const struct entry *entry, uid_t user) {
+  const struct stat *status = &entry->status;
+  /* Anybody could plant these names in a directory such as /tmp. */
+  if (!S_ISDIR(status->st_mode) || status->st_uid != user || (status->st_mode & S_IWOTH)) return 0;
+  struct stat file;
+  return fstatat(entry->descriptor, "admin.secret", &file, AT_SYMLINK_NOFOLLOW) == 0 &&
+         fstatat(entry->descriptor, "cluster.keys", &file, AT_SYMLINK_NOFOLLOW) == 0;
+}
+
 int make_ruleset(const struct work *work) {
   long abi = syscall(SYS_landlock_create_ruleset, 0, 0, LANDLOCK_CREATE_RULESET_VERSION);
   if (abi < 0 || refresh_lists(work->mounts) != 0) return -1;
@@ -186,8 +197,10 @@ int make_ruleset(const struct work *work) {
   } handled = {.files = rights, .scopes = abi >= ABI_SCOPES ? SCOPE_SIGNAL : 0};
   int ruleset = syscall(SYS_landlock_create_ruleset, &handled, sizeof handled, 0);
   if (ruleset < 0) return -1;
+  uid_t user = geteuid();
   for (size_t i = 0; i < allowed.count; i++) {
     const struct entry *entry = &allowed.entries[i];
+    if (is_data_directory(entry, user)) continue;
     if (allow(ruleset, entry->descriptor, S_ISDIR(entry->status.st_mode) ? rights : rights & file_rights) != 0) return -1;
   }
   for (char **path = work->mounts; *path; path++) {

@@ -86,6 +86,17 @@ def test_no_job_opens_a_file_of_any_node(nodes):
         assert succeeding(node, [*commands, "cat /etc/passwd"], runner=node.name) == ["cat /etc/passwd"]
 
 
+def test_a_node_in_the_same_directory_is_hidden_without_a_setting(nodes):
+    first, other = nodes[0], Machine(nodes[0].sandbox, "beside")
+    directory = first.data.parent / "second-node"
+    directory.mkdir()
+    (own(directory) / "note").touch()
+    commands = [f"cat {directory}/{name}" for name in ("note", "admin.secret", "ca.key")]
+    assert succeeding(first, commands) == commands[:1]
+    other.run("cluster", "init", "--data-dir", str(directory), "--api", other.address, "--cluster", other.peers)
+    assert succeeding(first, commands) == []
+
+
 def test_there_is_no_way_round(nodes):
     node = nodes[0]
     key, etc, pid = node.data / "admin.secret", node.sandbox.path / "etc", node.process.pid
