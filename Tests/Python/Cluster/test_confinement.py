@@ -179,7 +179,8 @@ def test_without_landlock(sandbox):
     call = "landlock_create_ruleset"
     old = script(sandbox.path / "old", f"strace -fo/dev/null -etrace={call} -einject={call}:error=ENOSYS {BINARY}")
     node = Machine(sandbox, "n1")
-    done = node.cli("cluster", "init", "--confine", "--json", "--api", node.address, "--cluster", node.peers, binary=old)
+    flags = ["--confine", "--json", "--api", node.address, "--cluster", node.peers]
+    done = node.cli("cluster", "init", *flags, binary=old)
     assert "will not be confined" in done.stderr and json.loads(done.stdout)["confine"] is False
     configure(node, jobs={"confine": True})
     assert node.run("config", "check") == "ok\n"
