@@ -109,6 +109,7 @@ def test_a_clone_is_refused_until_the_original_is_dead(sandbox, new_store, gates
     clone.launch()
     assert clone.process.wait(PATIENCE) == 1
     assert "is a copy of that of node n1" in (sandbox.path / "clone.log").read_text()
+    assert "check store.postgres.url" not in (sandbox.path / "clone.log").read_text()
     gates.open("j")
     assert (result(n1, "j"), gates.starts()) == ({"success": "j\n"}, ["j"])
     # This is also how a node looks after a power cut.
