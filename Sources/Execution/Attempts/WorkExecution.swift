@@ -209,6 +209,16 @@ public actor WorkExecution {
     // An upload in flight could overwrite the last piece. A store of this process writes them in order.
     if attempt.lease != nil { await spooling?.value }
     if case .notStarted(let error) = ending { throw error }
+    if !executor.configuration.wrapper.isEmpty, ending == .exited(126) || ending == .exited(127) {
+      // The launcher behind a wrapper can only print its failure. So can a job, hence the check.
+      let message = await process.errorEnd
+      let error = UVError(errno: ending == .exited(127) ? ENOENT : ENOEXEC, operation: "run it behind the wrapper")
+      if message.contains("hero-launcher: cannot run "),
+        await health.confirmFault(of: executor, executor.describeLaunchFailure(error))
+      {
+        throw error
+      }
+    }
     return await process.report(ending, timeoutSeconds: seconds)
   }
 

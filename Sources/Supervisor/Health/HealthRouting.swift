@@ -115,7 +115,17 @@ actor HealthRouting: NodeActor, SiteDirectory {
       if !isFull, await !isStalled(runner) { continue }
       let worst = health.grade == .failsSomeStarts ? NodeHealth.Grade.healthy : .failsSomeStarts
       let better = fittingPeers(of: runner).filter { view.ownership.health(of: $0.member).grade <= worst }
-      move(runner.queue.name, toOneOf: better)
+      move(runner.queue.name, toOneOf: better.filter { hasExecutors($0, forJobsOf: runner) })
+    }
+  }
+
+  /// An owner fails the jobs of a local runner whose executor it lacks, so those had better wait here.
+  private nonisolated func hasExecutors(_ peer: NodeName, forJobsOf runner: Runner) -> Bool {
+    guard runner.workers == .local else { return true }
+    let needs = runner.queue.assumeIsolated { $0.waitingNeeds }
+    return needs.allSatisfy { need in
+      let work = WorkKind(runner: runner.name, executor: need.executor)
+      return !runner.executors.contains(need.executor) || hasExecutor(peer, for: work) == true
     }
   }
 

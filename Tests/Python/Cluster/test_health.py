@@ -163,6 +163,38 @@ def test_runners_avoid_a_full_disk_and_a_node_without_slots(sandbox, store):
     assert sites(n1, ids) == {"n1"}
 
 
+def test_a_program_that_is_missing_behind_a_wrapper(sandbox):
+    cluster = Cluster(sandbox, SQLITE, 0)
+    for name in ("n1", "n2"):
+        config = tool(sandbox, name)
+        config["executors"]["tool"]["wrapper"] = ["nice"]
+        cluster.add(config=config)
+    n1, n2 = cluster.nodes
+    cluster.start(n1, n2)
+    cluster.runner("r", n1)
+    [own] = submit(n1, "own", 1, payload="echo hero-launcher: cannot run $HERO_NODE >&2; exit 127", executor="tool")
+    assert "127: hero-launcher: cannot run n1" in settled(n1, "job.result", job_id=own)["error"]
+    (sandbox.path / "n1.tool").unlink()
+    assert sites(n1, submit(n1, "a", 2, executor="tool", max_attempts=1)) == {"n2"}
+
+
+def test_jobs_stay_on_a_full_disk_if_no_peer_has_their_executor(sandbox):
+    cluster = Cluster(sandbox, SQLITE, 0)
+    n1, n2 = cluster.add(config=tool(sandbox, "n1")), cluster.add()
+    volume = Volume(sandbox, n1.data, 64)
+    cluster.start(n1, n2)
+    for name in ("r", "portable"):
+        cluster.runner(name, n1)
+    n1.call("runner.pause", name="r")
+    ids = submit(n1, "a", 2, executor="tool")
+    volume.fill()
+    wait_for("the move", lambda: owned(n2)["n2"] > 0)
+    settled(n2, "runner.resume", name="r")
+    assert sites(n2, submit(n2, "b", 1, "portable", "sleep 0.5; echo $HERO_NODE")) == {"n2"}
+    volume.free()
+    assert sites(n2, ids) == {"n1"}
+
+
 def test_the_work_directory_is_restored(sandbox):
     node = Node(sandbox, BINARY, "n1", {"runners": [{"name": "r"}]}).start()
     work = node.data / "work"
