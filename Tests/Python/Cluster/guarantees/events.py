@@ -68,9 +68,11 @@ def full_restart(scene):
 
 
 def full_disk(scene):
+    scene.cluster.runner("spare", scene.owner)
     scene.volume.fill()
     wait_for("the problem", lambda: "n1" in low_disks(scene.node))
     wait_for("the refusal", lambda: scene.is_shared or disk(scene.owner)["full"])
+    assert scene.call("job.run", job=job("spare", "spare", "echo $HERO_NODE"))["success"] != "n1\n"
     scene.volume.free()
     wait_for("the recovery", scene.owner.is_ready)
 
