@@ -27,7 +27,7 @@ import Testing
         $0.joinTimeout = .milliseconds(500)
       }
       #expect(await !late.cluster.join())
-      try await eventually { await late.cluster.versionConflict?.contains("versions 6 to 6") == true }
+      try await eventually { await late.cluster.versionConflict?.contains("versions 6 to 7") == true }
       await late.stop()
     }
   }

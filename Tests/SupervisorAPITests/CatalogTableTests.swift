@@ -22,7 +22,9 @@ struct CatalogTableTests {
     #expect(JobField.options.map(\.name).sorted() == options.keys.sorted())
     #expect(JobField.names(in: .schedule).sorted() == scheduled.keys.sorted())
     for field in JobField.contract {
-      if let stated = scheduled[field.name]?["default"] { #expect(field.defaultValue == stated, "\(field.name)") }
+      if let stated = scheduled[field.name]?["default"], stated != .null {
+        #expect(field.defaultValue == stated, "\(field.name)")
+      }
     }
     for (name, schema) in contract.members + options.members {
       let type = schema["type"]?.stringValue

@@ -31,7 +31,9 @@ import Testing
       record(.failed),
     ]
     #expect(
-      losers.map { DuplicateRule.isRedundant($0, beside: record(.completed), artifacts: (nil, nil)) } == [true, true, false, false, false])
+      losers.map { DuplicateRule.isRedundant($0, beside: record(.completed), artifacts: (nil, nil)) } == [
+        true, true, false, false, false,
+      ])
   }
 
   @Test func `a derived id is stable and valid, and differs for different jobs`() throws {
