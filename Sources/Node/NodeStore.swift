@@ -41,10 +41,9 @@ enum NodeStore: Sendable {
         return .postgres(try await PostgresJobStore.open(options, loop: loop, logger: logger), instance)
       } catch {
         instance.release()
-        // The refusal of a clone names its own remedy.
-        let isClone = "\(error)".contains("the data directory is a copy")
+        let remedy = (error as? PostgresJobStoreError)?.remedy ?? "check store.postgres.url and the database log"
         throw CommandFailure.failed(
-          "cannot open the store: \(error)", hints: isClone ? [] : ["check store.postgres.url and the database log"])
+          "cannot open the store: \(error)", hints: [remedy])
       }
     }
   }

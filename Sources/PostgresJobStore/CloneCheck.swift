@@ -12,7 +12,7 @@ struct CloneCheck {
   let logger: Logger
 
   /// Returns once every such lease has run out, and throws if one is renewed.
-  func run() async throws(PostgresError) {
+  func run() async throws {
     var seen: [Int64: (beat: Int64, end: ContinuousClock.Instant)] = [:]
     while true {
       let asked = ContinuousClock.now
@@ -23,9 +23,9 @@ struct CloneCheck {
         let first = seen[session] ?? (beat: beat, end: ContinuousClock.now + .seconds(row.double(2)!))
         guard beat == first.beat else {
           let address = row.text(4).map { " at \($0)" } ?? ""
-          throw .notConnected(
-            "the data directory is a copy of that of node \(row.text(3)!), which is running\(address); "
-              + "join the cluster with an empty data directory and another name")
+          throw PostgresJobStoreError(
+            description: "the data directory is a copy of that of node \(row.text(3)!), which is running\(address)",
+            remedy: "join the cluster with an empty data directory and another name")
         }
         // An older release names no site. Waiting for its lease would delay an upgrade after a crash.
         if first.end <= asked || !DirectorySite.isNamed(by: session) && row.int(5) == 0 { continue }
@@ -36,7 +36,7 @@ struct CloneCheck {
       }
       guard isHeld else { return }
       guard (try? await connection.loop.sleep(for: .milliseconds(100))) != nil else {
-        throw .notConnected("the start was cancelled")
+        throw PostgresError.notConnected("the start was cancelled")
       }
     }
   }

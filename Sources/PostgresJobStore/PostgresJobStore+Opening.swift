@@ -6,6 +6,8 @@ import Logging
 /// Why a store cannot be opened.
 public struct PostgresJobStoreError: Error, CustomStringConvertible {
   public let description: String
+  /// What to do, if the connection is not at fault.
+  package var remedy: String?
 }
 
 extension PostgresJobStore {
@@ -16,7 +18,7 @@ extension PostgresJobStore {
   /// - Throws: `PostgresJobStoreError`.
   public static func open(_ options: Options, loop: EventLoop, logger: Logger) async throws -> PostgresJobStore {
     let schema = try await Task(executorPreference: loop) {
-      do throws(PostgresError) { return try await prepare(options, on: loop, logger: logger) } catch {
+      do { return try await prepare(options, on: loop, logger: logger) } catch let error as PostgresError {
         throw PostgresJobStoreError(description: "\(error)")
       }
     }.value
@@ -39,12 +41,13 @@ extension PostgresJobStore {
   /// Checks the database's encoding and pooler, then migrates the schema.
   private static func prepare(
     _ options: Options, on loop: EventLoop, logger: Logger
-  ) async throws(PostgresError) -> Schema.State {
+  ) async throws -> Schema.State {
     let connection = try await connect(options, on: loop, logger: logger)
     defer { connection.close() }
     let encoding = connection.parameter("server_encoding") ?? "UTF8"
     guard encoding == "UTF8" || encoding == "SQL_ASCII" else {
-      throw .notConnected("the database encoding must be UTF8, got \(encoding) (CREATE DATABASE … ENCODING 'UTF8')")
+      throw PostgresError.notConnected(
+        "the database encoding must be UTF8, got \(encoding) (CREATE DATABASE … ENCODING 'UTF8')")
     }
     await SessionSettings.migration.apply(to: connection)
     try await Pooler.requireSessionMode(behind: connection) { () async throws(PostgresError) in
