@@ -9,6 +9,7 @@ package struct CatalogWriters: Sendable {
   package let runners: RunnerWriter
   package let schedules: ScheduleWriter
   package let secrets: SecretWriter
+  package let services: ServiceWriter
   package let webhooks: WebhookWriter
 
   package init(host: any CatalogHost, records: RecordWriter, vault: SecretVault) {
@@ -16,6 +17,7 @@ package struct CatalogWriters: Sendable {
     secrets = SecretWriter(host: host, records: records, vault: vault)
     runners = RunnerWriter(host: host, records: records, secrets: secrets)
     schedules = ScheduleWriter(host: host, records: records)
+    services = ServiceWriter(host: host, records: records)
     webhooks = WebhookWriter(host: host, records: records, vault: vault)
   }
 
@@ -53,4 +55,5 @@ package protocol CatalogAccess: Sendable {
   func require(_ runner: RunnerName) throws(JSONRPCError)
   func require(_ queue: QueueName) throws(JSONRPCError)
   func require(_ job: Job) throws(JSONRPCError)
+  func requireAllCallers() throws(JSONRPCError)
 }

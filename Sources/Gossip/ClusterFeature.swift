@@ -37,6 +37,7 @@ package struct ClusterFeature: Hashable, Sendable, CustomStringConvertible {
   package static let oldRemovals = Self(7, "an exchange of old removals")
   package static let isolationReports = Self(7, "a report of job isolation")
   package static let problemList = Self(7, "the list of problems")
+  package static let services = Self(7, "a service")
   package static let storedWebhooks = Self(7, "a stored webhook")
   package static let keyedLinks = Self(7, "proof of the cluster key beside a certificate")
   package static let storeSizes = Self(7, "a report of disk space")

@@ -84,6 +84,9 @@ enum SafeCalls {
     "secret.set": .idempotent, "secret.delete": .notIdempotent, "secret.list": .reads,
     "webhook.create": .notIdempotent, "webhook.update": .notIdempotent, "webhook.delete": .notIdempotent,
     "webhook.test": .notIdempotent,
+    "service.get": .reads, "service.list": .reads, "service.logs": .reads, "service.create": .idempotent,
+    "service.update": .notIdempotent, "service.scale": .notIdempotent, "service.restart": .notIdempotent,
+    "service.stop": .notIdempotent, "service.start": .notIdempotent, "service.delete": .notIdempotent,
     "token.create": .notIdempotent, "token.list": .reads, "token.revoke": .idempotent,
     "cluster.join": .idempotent,  // The same `claim` gets its name again.
     // Subscriptions need a WebSocket. Over plain HTTP requests, which this client sends, a node refuses them.
@@ -104,6 +107,6 @@ enum SafeCalls {
   private static let waiting: Set<String> = [
     "job.run", "job.result", "store.export", "job.stop", "jobs.stop", "stop_runner", "stop_all", "remove_runner",
     "node.drain",
-    "runner.move", "cluster.rebalance", "node.decommission", "webhook.test",
+    "runner.move", "cluster.rebalance", "node.decommission", "webhook.test", "service.stop", "service.delete",
   ]
 }

@@ -10,8 +10,8 @@ package struct DefinitionKind: Sendable {
   let fields: [String]
   /// The record that holds the name under which a definition was applied.
   let ownerRecord: RecordKind
-  /// The scope of the keys that may change it.
-  package let scope: String
+  /// A key needs all of these scopes to change it.
+  package let scopes: [String]
   /// What all members must support before it is changed.
   package let feature: ClusterFeature
   /// Whether an entry needs the scope even if it changes nothing, because that reveals the definition.
@@ -24,18 +24,22 @@ package struct DefinitionKind: Sendable {
   let writer: @Sendable (CatalogWriters) -> any DefinitionWriter
 
   /// A kind follows those that it refers to. They are written in this order, and deleted in reverse.
-  package static let all = [runner, schedule, webhook]
+  package static let all = [runner, schedule, webhook, service]
 
   /// Each registration is a call to the runner's owner, and its settings must follow immediately.
   static let runner = DefinitionKind(
-    noun: "runner", fields: ["queue", "node"] + RunnerOverrides.fields, ownerRecord: .runnerOwner, scope: "register",
+    noun: "runner", fields: ["queue", "node"] + RunnerOverrides.fields, ownerRecord: .runnerOwner, scopes: ["register"],
     feature: .apply, isConfidential: false, isKnownToAllClients: true, batchSize: 1, writer: { $0.runners })
   static let schedule = DefinitionKind(
-    noun: "schedule", fields: ["job"] + Schedule.fields, ownerRecord: .scheduleOwner, scope: "user", feature: .apply,
+    noun: "schedule", fields: ["job"] + Schedule.fields, ownerRecord: .scheduleOwner, scopes: ["user"], feature: .apply,
     isKnownToAllClients: true, limit: ScheduleWriter.maximumSchedules, writer: { $0.schedules })
   static let webhook = DefinitionKind(
-    noun: "webhook", fields: StoredWebhook.fields, ownerRecord: .webhookOwner, scope: "admin", feature: .storedWebhooks,
+    noun: "webhook", fields: StoredWebhook.fields, ownerRecord: .webhookOwner, scopes: ["admin"],
+    feature: .storedWebhooks,
     limit: WebhookWriter.maximumWebhooks, writer: { $0.webhooks })
+  package static let service = DefinitionKind(
+    noun: "service", fields: Service.fields, ownerRecord: .serviceOwner, scopes: ["register", "user"],
+    feature: .services, limit: ServiceWriter.maximumServices, writer: { $0.services })
 
   /// Its key in a file and in `config.apply`.
   package var list: String { noun + "s" }

@@ -31,6 +31,10 @@ extension RecordKind {
   package static let lastMember = RecordKind(rawValue: 43)
   package static let webhook = RecordKind(rawValue: 45)
   package static let webhookOwner = RecordKind(rawValue: 46)
+  package static let service = RecordKind(rawValue: 47)
+  package static let serviceOwner = RecordKind(rawValue: 48)
+  package static let settledRevision = RecordKind(rawValue: 49)
+  package static let haltedRollout = RecordKind(rawValue: 50)
 
   /// How far a record travels beyond the members' disks.
   package enum Reach: Sendable {
@@ -58,6 +62,7 @@ extension RecordKind {
     .login: (.store, nil),
     .scheduleProblem: (.store, .standard),
     .problemNotice: (.store, .standard),
+    .haltedRollout: (.store, .standard),
     .runnerRemoval: (.store, .standard),
     .restoreHold: (.store, RecordRule()),
 
@@ -76,6 +81,9 @@ extension RecordKind {
     .secret: (.export, .keepingTombstones(days: 365)),
     .webhook: (.export, .keepingTombstones(days: 365)),
     .webhookOwner: (.export, .standard),
+    .service: (.export, .keepingTombstones(days: 365)),
+    .serviceOwner: (.export, .standard),
+    .settledRevision: (.export, .standard),
   ]
 
   /// The protocol floor is exported, and so is a kind that only a newer peer knows, since it may be a user's.

@@ -128,6 +128,8 @@ public final class RunnerDirectory: Sendable {
   }
   // Needs a lock: at startup, `RecordKeeper` calls `learn` for the records on disk from outside the event loop.
   private let state = Mutex(State())
+  /// The runners' services.
+  package let services = ServiceDirectory()
 
   /// Creates an empty directory.
   public init() {}
@@ -153,8 +155,9 @@ public final class RunnerDirectory: Sendable {
   /// The overrides of every runner that has any.
   package var all: [RunnerName: RunnerOverrides] { state.withLock { $0.overrides } }
 
-  /// Applies an override record or the `RestoreHold`. Ignores records of other kinds.
+  /// Applies an override record, a service's or the `RestoreHold`. Ignores records of other kinds.
   public func learn(_ record: Record) {
+    services.learn(record)
     if record.subject == RestoreHold.subject {
       let observer = state.withLock { state in
         state.isHeld = !record.isRemoved

@@ -17,7 +17,7 @@ extension SupervisorAPI {
     let grant = try authenticator.require([.user, .register], params, call, fields: fields)
     let (isDryRun, prunes) = (try params.bool("dry_run", default: false), try params.bool("prune", default: false))
     func requireScope(for kind: DefinitionKind) throws(JSONRPCError) {
-      _ = try authenticator.admit([Scope(rawValue: kind.scope) ?? .admin], params, call, isNew: false)
+      try requireScopes(of: kind, params, call)
     }
     let plan = try await mapCatalogErrors {
       let request = try ApplyRequest(params, catalog)
@@ -30,6 +30,13 @@ extension SupervisorAPI {
       try await carryOut(plan, grant, params, call)
     }
     return ["changes": .array(plan.changes.map(\.json)), "warnings": .array(plan.warnings.map { .string($0) })]
+  }
+
+  /// Checks a key that the call is known to have.
+  func requireScopes(of kind: DefinitionKind, _ params: Params, _ call: APICall) throws(JSONRPCError) {
+    for scope in kind.scopes {
+      _ = try authenticator.admit([Scope(rawValue: scope) ?? .admin], params, call, isNew: false)
+    }
   }
 
   private func carryOut(_ plan: ApplyPlan, _ grant: Grant, _ params: Params, _ call: APICall) async throws(JSONRPCError)

@@ -41,6 +41,12 @@ struct Grant: Hashable, CatalogAccess {
     }
   }
 
+  func requireAllCallers() throws(JSONRPCError) {
+    if let caller {
+      throw .unauthorized("the key is limited to the caller_id \"\(caller)\", but a worker's key is not")
+    }
+  }
+
   /// Throws if the key is limited to some runners and the queue is not named after one of them.
   ///
   /// Runners that share a queue move between nodes together, so with any other queue the key could affect runners that

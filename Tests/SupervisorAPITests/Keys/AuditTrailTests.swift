@@ -77,6 +77,9 @@ struct AuditTrailTests {
       for verb in ["create", "update", "delete", "test"] {
         _ = try await node.error("webhook.\(verb)", ["secret": .string(Key.admin), "name": "w"])
       }
+      for verb in ["create", "update", "scale", "restart", "stop", "start", "delete", "get", "logs"] {
+        _ = try await node.error("service.\(verb)", ["secret": .string(Key.admin), "name": "v"])
+      }
       _ = try await node.error("token.create", ["secret": .string(Key.admin)])
       _ = try await node.error("token.revoke", ["secret": .string(Key.admin), "id": "00"])
       _ = try await node.error("cluster.join", ["token_secret": "abc", "node": "n9", "claim": ""])
@@ -105,7 +108,7 @@ struct AuditTrailTests {
         ("job.get", ["e"]), ("job.history", ["e"]), ("events.list", []),
         ("cluster.members", []), ("cluster.status", []), ("cluster.slots", []), ("cluster.problems", []),
         ("node.history", []),
-        ("webhook.list", []),
+        ("webhook.list", []), ("service.list", []),
         ("rpc.discover", []), ("node.status", ["n1"]), ("token.list", ["secret": .string(Key.admin)]),
         ("secret.list", ["secret": .string(Key.admin)]), ("key.list", ["secret": .string(Key.admin)]),
         ("key.current", []), ("node.features", []), ("job.artifacts", ["e"]),
@@ -132,6 +135,10 @@ struct AuditTrailTests {
           "admin key 1 secret.set runner=no named=s: -32002", "admin key 1 secret.delete runner=no named=s: -32002",
           "admin key 1 webhook.create webhook=w: -32602", "admin key 1 webhook.update webhook=w: -32002",
           "admin key 1 webhook.delete webhook=w: -32002", "admin key 1 webhook.test webhook=w: -32002",
+          "admin key 1 service.create service=v: -32602", "admin key 1 service.update service=v: -32002",
+          "admin key 1 service.scale service=v: -32602", "admin key 1 service.restart service=v: -32002",
+          "admin key 1 service.stop service=v: -32002", "admin key 1 service.start service=v: -32002",
+          "admin key 1 service.delete service=v: -32002",
           "admin key 1 token.create: -32003", "admin key 1 token.revoke token=00: -32002",
           "no key cluster.join node=n9 token=ba7816bf8f01: -32001",
           "register key 1 runner.update runner=r: ok", "register key 1 runner.pause runner=r: ok",
@@ -142,7 +149,7 @@ struct AuditTrailTests {
           "user key 1 schedule.create schedule=s: ok",
         ] + ofSchedules.map { "user key 1 \($0) schedule=s: ok" } + ["user key 1 config.apply named=file: ok"])
       // All methods were called, so that a new one that changes something is not forgotten.
-      let called = Set(reading.map(\.0) + ["schedule.get", "files.get"]).union(
+      let called = Set(reading.map(\.0) + ["schedule.get", "files.get", "service.get", "service.logs"]).union(
         lines.compactMap { $0.firstMatch(of: #/ key(?: \d)? ([a-z_.]+)/#)?.1 }.map(String.init))
       let all = SupervisorAPI.openRPCDocument["methods"]?.arrayValue?.compactMap { $0["name"]?.stringValue } ?? []
       // Subscriptions need a WebSocket; workers have a test of their own.

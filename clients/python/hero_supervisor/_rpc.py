@@ -26,6 +26,7 @@ REPEATABLE = frozenset(
     "get_runner_logs job.get job.history job.result events.list cluster.members cluster.status node.history webhook.list "
     "key.list key.current rpc.discover jobs.create job.start jobs.submit jobs.start register_runner runner.get schedule.get schedule.list "
     "token.list token.revoke cluster.join "
+    "service.get service.list service.logs service.create "
     "node.features files.commit files.put files.get job.artifacts work.inputs secret.set secret.list config.apply "
     "node.status node.decommission "
     # A lease can be renewed repeatedly but ended only once. If the response to a fetch is lost, its jobs return to the
@@ -38,12 +39,14 @@ REPEATABLE = frozenset(
 ONCE = frozenset(
     "job.run job.retry job.delete jobs.retry jobs.delete start_runner start_all cluster.forget key.create key.revoke "
     "secret.delete webhook.create webhook.update webhook.delete webhook.test "
+    "service.update service.scale service.restart service.start "
     "store.confirm_clock runner.update runner.pause runner.resume schedule.create schedule.update schedule.pause "
     "schedule.resume schedule.delete schedule.trigger store.resume token.create".split()
 )
 
 #: Methods that are never repeated and have no timeout, because they wait for jobs to end or for other nodes.
 ONCE_AND_WAITING = frozenset(
+    "service.stop service.delete "
     "job.stop jobs.stop stop_runner stop_all remove_runner node.drain runner.move cluster.rebalance store.export".split()
 )
 

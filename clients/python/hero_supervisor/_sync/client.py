@@ -559,17 +559,71 @@ class Client:
         runners: Iterable[Mapping[str, Any]] = (),
         schedules: Iterable[Mapping[str, Any]] = (),
         webhooks: Optional[Iterable[Mapping[str, Any]]] = None,
+        services: Optional[Iterable[Mapping[str, Any]]] = None,
         dry_run: bool = False,
         prune: bool = False,
     ) -> dict[str, Any]:
         """Sets definitions as `hero-supervisor apply` does. Returns the `changes` and `warnings`.
 
-        Webhooks are pruned only if `webhooks` is given.
+        Webhooks and services are pruned only if their list is given. It does not wait for services to start.
         """
         lists = {"runners": [dict(item) for item in runners], "schedules": [dict(item) for item in schedules]}
         if webhooks is not None:
             lists["webhooks"] = [dict(item) for item in webhooks]
+        if services is not None:
+            lists["services"] = [dict(item) for item in services]
         return dict(self.call("config.apply", {"name": name, **lists, "dry_run": dry_run, "prune": prune}))
+
+    # Services
+
+    def create_service(self, name: str, runner: str, payload: str, **fields: Any) -> dict[str, Any]:
+        """Keeps a program running. `fields` are those of `service.create`. It does not wait for the start."""
+        return dict(self.call("service.create", {"name": name, "runner": runner, "payload": payload, **fields}))
+
+    def update_service(self, name: str, **fields: Any) -> dict[str, Any]:
+        """Begins a rolling change of the given fields; `None` resets one."""
+        return dict(self.call("service.update", {"name": name, **fields}))
+
+    def scale_service(self, name: str, count: int) -> dict[str, Any]:
+        """Sets the number of copies on each of the service's nodes."""
+        return dict(self.call("service.scale", {"name": name, "count": count}))
+
+    def restart_service(self, name: str) -> dict[str, Any]:
+        """Begins to replace the copies, one at a time."""
+        return dict(self.call("service.restart", {"name": name}))
+
+    def stop_service(self, name: str) -> dict[str, Any]:
+        """Stops a service and waits for its copies to end."""
+        return dict(self.call("service.stop", {"name": name}))
+
+    def start_service(self, name: str) -> dict[str, Any]:
+        """Starts a stopped service."""
+        return dict(self.call("service.start", {"name": name}))
+
+    def delete_service(self, name: str) -> None:
+        """Stops a service and deletes it with its logs."""
+        self.call("service.delete", {"name": name})
+
+    def service(self, name: str) -> dict[str, Any]:
+        """Returns a service's definition, `state` and `copies`."""
+        return dict(self.call("service.get", {"name": name}))
+
+    def services(self, runner: Optional[str] = None) -> list[dict[str, Any]]:
+        """Returns all services, or those of one runner."""
+        return [dict(service) for service in self.call("service.list", {"runner": runner})]
+
+    def service_logs(
+        self,
+        name: str,
+        *,
+        tail: int = 100,
+        node: Optional[str] = None,
+        replica: Optional[int] = None,
+        cursor: Optional[Mapping[str, int]] = None,
+    ) -> dict[str, Any]:
+        """Returns the last `lines`, or those after the `cursor` of an earlier result."""
+        params = {"name": name, "tail": tail, "node": node, "replica": replica, "cursor": cursor}
+        return dict(self.call("service.logs", params))
 
     # The cluster
 

@@ -1,0 +1,41 @@
+import ExactText
+import Gossip
+import JSONRPC
+
+// A service's record is a JSON object. Readers ignore members that they do not know.
+
+extension Service {
+  package init?(_ record: Record?) {
+    guard let record, !record.isRemoved, let object = (try? JSON.parse(record.body))?.objectValue else { return nil }
+    let name = ServiceName(trusted: record.name.rawValue)
+    guard let revision = ServiceRevision(object["current"], name: name) else { return nil }
+    self.init(name: name, current: revision)
+    do throws(JSONRPCError) { try readScale(Params(object)) } catch { return nil }
+    previous = ServiceRevision(object["previous"], name: name)
+    isStopped = object["stopped"]?.boolValue ?? false
+    runnerStop = RunnerStop(rawValue: object["runner_stop"]?.stringValue ?? "")
+  }
+
+  package var body: [UInt8] {
+    var object: JSONObject = [
+      "nodes": .string(nodes.rawValue), "count": .int(Int64(count)), "current": current.stored,
+      "stopped": .bool(isStopped),
+    ]
+    if let previous { object["previous"] = previous.stored }
+    if let runnerStop { object["runner_stop"] = .string(runnerStop.rawValue) }
+    return JSON.object(object).serialized()
+  }
+}
+
+extension ServiceRevision {
+  fileprivate init?(_ json: JSON?, name: ServiceName) {
+    guard let id = json?["id"]?.intValue, let number = json?["number"]?.intValue,
+      let fields = json?["program"]?.objectValue, let program = try? ServiceProgram(Params(fields), name: name)
+    else { return nil }
+    self.init(id: Int(id), number: Int(number), program: program)
+  }
+
+  fileprivate var stored: JSON {
+    ["id": .int(Int64(id)), "number": .int(Int64(number)), "program": .object(program.members)]
+  }
+}

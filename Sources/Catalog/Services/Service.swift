@@ -1,0 +1,78 @@
+import Cluster
+import ExactText
+import JobModel
+
+/// A service's name: ASCII letters, digits, "_", "." and "-", starting with a letter or digit. It is safe in a path.
+package struct ServiceName: Name, WireValue {
+  package let rawValue: String
+  package init(trusted: String) { rawValue = trusted }
+  package static var maximumBytes: Int { 64 }
+}
+
+/// A program that the cluster keeps running. Only users' calls write its record.
+package struct Service: Hashable, Sendable {
+  package enum Nodes: String, Hashable, Sendable, CaseIterable {
+    case one
+    /// Every node that matches the runner's labels.
+    case all
+  }
+
+  package enum RunnerStop: String, Hashable, Sendable { case graceful, forced }
+
+  package let name: ServiceName
+  package var nodes = Nodes.one
+  /// The number of copies on each of its nodes.
+  package var count = 1
+  package var current: ServiceRevision
+  /// What copies run until the change to `current` reaches them. It has no meaning once `current` is settled.
+  package var previous: ServiceRevision?
+  /// Set by `service.stop`.
+  package var isStopped = false
+  /// Set by `stop_runner`.
+  package var runnerStop: RunnerStop?
+
+  package init(name: ServiceName, current: ServiceRevision) { (self.name, self.current) = (name, current) }
+
+  /// Never changes.
+  package var runner: RunnerName { current.program.job.runner }
+  package var shouldRun: Bool { !isStopped && runnerStop == nil }
+}
+
+/// One version of a service's program. A restart makes a new one; scaling, stopping and starting do not.
+package struct ServiceRevision: Hashable, Sendable {
+  /// Random and positive. Unlike `number`, it differs between concurrent changes and after a deletion.
+  package let id: Int
+  /// Counts from 1, for people.
+  package let number: Int
+  package let program: ServiceProgram
+
+  package init(id: Int = .random(in: 1..<1 << 53), number: Int, program: ServiceProgram) {
+    (self.id, self.number, self.program) = (id, number, program)
+  }
+}
+
+/// All that a copy cannot change while it runs.
+package struct ServiceProgram: Hashable, Sendable {
+  package struct Check: Hashable, Sendable {
+    /// A shell command.
+    package var command: String
+    package var intervalSeconds = 10.0
+    package var timeoutSeconds = 5.0
+    /// Failures do not count for this long after a start, unless the check has already passed.
+    package var startPeriodSeconds = 30.0
+
+    package init(command: String) { self.command = command }
+  }
+
+  /// The runner, executor, payload, variables, arguments and secrets. Its id is the service's name.
+  package var job: Job
+  /// An absolute path.
+  package var directory: String?
+  package var stopSignal: Int32 = 15
+  package var stopGraceSeconds = 10.0
+  package var check: Check?
+  /// Whether copies get an endpoint and a key for the runner's jobs.
+  package var isWorker = false
+
+  package init(job: Job) { self.job = job }
+}

@@ -1,0 +1,132 @@
+import ExactText
+import Glibc
+import JSONRPC
+import JobFiles
+import JobModel
+
+// Parses and prints a service's fields, for the API, `apply` and its record.
+
+extension Service: Definition {
+  /// Those besides `name`.
+  package static let fields =
+    ServiceProgram.jobFields + ["nodes", "count", "directory", "worker", "stop_signal", "stop_grace", "check"]
+  package static let counts = 0...256
+
+  /// - Parameter present: supplies the fields that `changes` omits. A null resets a field.
+  init(_ changes: Params, over present: Service? = nil) throws(JSONRPCError) {
+    let name: ServiceName = try changes.name("name")
+    guard StoredSecret.isName(name.rawValue), name.rawValue.prefix(1).allSatisfy({ $0.isLetter || $0.isNumber }) else {
+      throw changes.invalid(
+        "name", expected: #"ASCII letters, digits, "_", "." or "-", starting with a letter or digit"#)
+    }
+    var merged = present?.members ?? JSONObject()
+    for member in changes.object.members { merged[member.key] = member.value }
+    let params = Params(merged, path: changes.path)
+    let program = try ServiceProgram(params, name: name)
+    try program.validate(params)
+    self.init(name: name, current: ServiceRevision(number: 1, program: program))
+    try readScale(params)
+  }
+
+  mutating func readScale(_ params: Params) throws(JSONRPCError) {
+    if let given: Nodes = try params.choice("nodes") { nodes = given }
+    if let given = try params.optionalInt("count", in: Self.counts) { count = given }
+  }
+
+  var key: ExactText { ExactText(name.rawValue) }
+  var runners: [RunnerName] { [runner] }
+  var definition: JSON { .object(members) }
+
+  /// The fields of `service.create`, except the name.
+  package var members: JSONObject {
+    var object = current.program.members
+    object["nodes"] = .string(nodes.rawValue)
+    object["count"] = .int(Int64(count))
+    return object
+  }
+}
+
+extension ServiceProgram {
+  static let jobFields = ["runner", "executor", "payload", "args", "env_vars", "secret_env"]
+  /// A record holds two programs.
+  private static let maximumBytes = 15_360
+  private static let signals: [(name: String, number: Int32)] = [
+    ("TERM", SIGTERM), ("INT", SIGINT), ("QUIT", SIGQUIT), ("HUP", SIGHUP), ("USR1", SIGUSR1), ("USR2", SIGUSR2),
+    ("WINCH", SIGWINCH), ("KILL", SIGKILL),
+  ]
+
+  init(_ params: Params, name: ServiceName) throws(JSONRPCError) {
+    var given: JSONObject = ["id": .string(name.rawValue)]
+    for field in Self.jobFields { given[field] = params.optional(field) }
+    self.init(job: try Params(given.withJobDefaults(caller: "service:\(name)"), path: params.path).asJob())
+    directory = try params.optionalString("directory")
+    isWorker = try params.bool("worker", default: false)
+    if let seconds = try params.seconds("stop_grace", in: 0...86_400) { stopGraceSeconds = seconds }
+    if let text = try params.optionalString("stop_signal")?.uppercased() {
+      guard let signal = Self.signals.first(where: { text == $0.name || text == "SIG\($0.name)" }) else {
+        throw params.invalid("stop_signal", expected: "one of \(Self.signals.map { $0.name }.joined(separator: ", "))")
+      }
+      stopSignal = signal.number
+    }
+    if let command = params.optional("check")?.stringValue {
+      check = Check(command: command)
+    } else if params.optional("check") != nil {
+      check = try Check(params.params("check"))
+    }
+  }
+
+  /// Applies the rules for new definitions, which must not keep a stored one from loading.
+  fileprivate func validate(_ params: Params) throws(JSONRPCError) {
+    if job.executor == .shell, job.payload.allSatisfy(\.isWhitespace) {
+      throw params.invalid("payload", expected: "a command")
+    }
+    if let directory, directory.utf8.first != UInt8(ascii: "/") || directory.utf8.contains(0) {
+      throw params.invalid("directory", expected: "an absolute path")
+    }
+    if let command = check?.command, command.allSatisfy(\.isWhitespace) || command.utf8.contains(0) {
+      throw params.invalid("check", expected: "a shell command")
+    }
+    if params.optional("check")?.objectValue != nil {
+      try params.params("check").refuseOthers(than: ["command", "interval", "timeout", "start_period"])
+    }
+    for (name, value) in job.environment where value.utf8.contains(0) {
+      throw params.invalid("env_vars.\(name.rawValue)", expected: "a string without NUL")
+    }
+    let size = JSON.object(members).serialized().count
+    guard size <= Self.maximumBytes else {
+      throw .invalidField(
+        params.field("payload"),
+        "and the other fields take \(size) bytes, but the limit is \(Self.maximumBytes); put a long script into a file")
+    }
+  }
+
+  var members: JSONObject {
+    var object: JSONObject = [
+      "runner": .string(job.runner.rawValue), "executor": .string(job.executor.rawValue),
+      "payload": .string(job.payload), "env_vars": JSON.environment(job.environment),
+    ]
+    for member in job.attachments.members { object[member.key] = member.value }
+    if let directory { object["directory"] = .string(directory) }
+    object["worker"] = .bool(isWorker)
+    for signal in Self.signals where signal.number == stopSignal { object["stop_signal"] = .string(signal.name) }
+    object["stop_grace"] = .double(stopGraceSeconds)
+    if let check { object["check"] = check.json }
+    return object
+  }
+}
+
+extension ServiceProgram.Check {
+  fileprivate init(_ params: Params) throws(JSONRPCError) {
+    self.init(command: try params.string("command"))
+    if let seconds = try params.seconds("interval", in: 0.1...86_400) { intervalSeconds = seconds }
+    if let seconds = try params.seconds("timeout", in: 0.1...86_400) { timeoutSeconds = seconds }
+    if let seconds = try params.seconds("start_period", in: 0...86_400) { startPeriodSeconds = seconds }
+  }
+
+  fileprivate var json: JSON {
+    [
+      "command": .string(command), "interval": .double(intervalSeconds), "timeout": .double(timeoutSeconds),
+      "start_period": .double(startPeriodSeconds),
+    ]
+  }
+}

@@ -1,0 +1,177 @@
+import Cluster
+import ExactText
+import Gossip
+import JSONRPC
+import JobModel
+
+/// Makes all changes to services. A service of a runner that the key may not access is reported as not found.
+package struct ServiceWriter: Sendable {
+  let host: any CatalogHost
+  let records: RecordWriter
+
+  static let maximumServices = 500
+
+  private var directory: ServiceDirectory { host.overrides.services }
+
+  package func service(_ name: ServiceName, _ access: any CatalogAccess) throws(JSONRPCError) -> Service {
+    guard let found = directory[name], access.allows(found.runner) else { throw .notFound("service", name.rawValue) }
+    return found
+  }
+
+  /// Repeating the call changes nothing.
+  package func create(_ params: Params, _ access: any CatalogAccess) async throws {
+    let wanted = try Service(params)
+    try authorize(wanted, access)
+    try await requireRunnable(wanted)
+    try await host.require(.services, for: nil)
+    try await records.change(.service, wanted.name.rawValue) { (known, all) throws(JSONRPCError) in
+      if Service(known)?.definition.serialized() == wanted.definition.serialized() { return nil }
+      guard known?.isRemoved != false else {
+        throw DefinitionKind.service.conflict(wanted.key, "already exists with different settings; update or delete it")
+      }
+      guard all.liveCount(of: .service) < Self.maximumServices else {
+        throw .wrongState(
+          "The limit of \(Self.maximumServices) services is reached; delete unused ones",
+          data: ["limit": .int(Int64(Self.maximumServices))])
+      }
+      return .set(body: wanted.body)
+    }
+  }
+
+  /// Changes the fields that a call names.
+  package func update(_ name: ServiceName, _ params: Params, _ access: any CatalogAccess) async throws {
+    let present = try service(name, access)
+    let planned = try redefining(present, as: Service(params, over: present))
+    if planned.current.id != present.current.id { try await requireRunnable(planned) }
+    try await change(name, access) { (latest) throws(JSONRPCError) in
+      latest = try redefining(latest, as: Service(params, over: latest))
+      try authorize(latest, access)
+    }
+  }
+
+  /// Also starts a stopped service.
+  package func restart(_ name: ServiceName, _ access: any CatalogAccess) async throws(JSONRPCError) {
+    try await change(name, access) { (latest) throws(JSONRPCError) in
+      latest = revising(latest, to: latest.current.program)
+      latest.isStopped = false
+      latest.runnerStop = nil
+    }
+  }
+
+  /// Starting also undoes `stop_runner` for this service.
+  package func setStopped(_ isStopped: Bool, _ name: ServiceName, _ access: any CatalogAccess)
+    async throws(JSONRPCError)
+  {
+    try await change(name, access) { (latest) throws(JSONRPCError) in
+      latest.isStopped = isStopped
+      if !isStopped { latest.runnerStop = nil }
+    }
+  }
+
+  package func setRunnerStop(_ stop: Service.RunnerStop?, of runners: [RunnerName]) async throws(JSONRPCError) {
+    let names = directory.all.filter { runners.contains($0.runner) }.map(\.key)
+    try await records.change([.service], each: names) { (_, known, _) throws(JSONRPCError) in
+      guard var latest = Service(known), runners.contains(latest.runner), latest.runnerStop != stop else { return nil }
+      if latest.runnerStop == .forced, stop == .graceful { return nil }
+      latest.runnerStop = stop
+      return .set(body: latest.body)
+    }
+  }
+
+  package func removeAll(of runner: RunnerName) async throws(JSONRPCError) {
+    try await delete(directory.services(of: runner))
+  }
+
+  package func delete(_ services: [Service]) async throws(JSONRPCError) {
+    try await records.remove([.service, .serviceOwner, .settledRevision, .haltedRollout], each: services.map(\.key))
+  }
+
+  private func change(
+    _ name: ServiceName, _ access: any CatalogAccess,
+    _ edit: @escaping @Sendable (inout Service) throws(JSONRPCError) -> Void
+  ) async throws(JSONRPCError) {
+    try await records.change(.service, name.rawValue) { (known, _) throws(JSONRPCError) in
+      guard var latest = Service(known), access.allows(latest.runner) else { throw .notFound("service", name.rawValue) }
+      try edit(&latest)
+      let body = latest.body
+      return known?.body == body ? nil : .set(body: body)
+    }
+  }
+
+  /// Keeps the stops, and the revision unless the program differs.
+  private func redefining(_ present: Service?, as wanted: Service) throws(JSONRPCError) -> Service {
+    guard let present else { return wanted }
+    guard present.runner == wanted.runner else {
+      throw DefinitionKind.service.conflict(
+        present.key, "has the runner \"\(present.runner)\"; delete the service to change that")
+    }
+    let program = wanted.current.program
+    let isSame = JSON.object(program.members).serialized() == JSON.object(present.current.program.members).serialized()
+    var result = isSame ? present : revising(present, to: program)
+    (result.nodes, result.count) = (wanted.nodes, wanted.count)
+    return result
+  }
+
+  /// A revision that never settled does not become `previous`, so the last good one outlasts any number of bad ones.
+  private func revising(_ present: Service, to program: ServiceProgram) -> Service {
+    var result = present
+    if directory.isSettled(present) { result.previous = present.current }
+    if !present.shouldRun || present.count == 0 { result.previous = nil }
+    result.current = ServiceRevision(number: present.current.number + 1, program: program)
+    return result
+  }
+
+  private func requireRunnable(_ value: Service) async throws(JSONRPCError) {
+    guard let queue = host.queue(of: value.runner) else { throw .notFound("runner", value.runner.rawValue) }
+    _ = try await doubt(about: value, queue: queue, overrides: host.overrides[value.runner])
+  }
+
+  /// Throws if no node can run the service. Returns why this one cannot, if another may have other executors.
+  private func doubt(about value: Service, queue: QueueName, overrides: RunnerOverrides) async throws(JSONRPCError)
+    -> String?
+  {
+    let job = value.current.program.job
+    if job.executor.rawValue == "echo" {
+      throw DefinitionKind.service.conflict(value.key, "uses executor \"echo\", which starts no process")
+    }
+    if overrides.executors?.contains(job.executor) == false {
+      throw DefinitionKind.service.conflict(value.key, "uses executor \"\(job.executor)\", which its runner excludes")
+    }
+    // Copies run on nodes even if the runner's jobs go to workers.
+    var local = overrides
+    local.workers = .local
+    guard let problem = await host.problem(of: job, queue: queue, overrides: local) else { return nil }
+    guard host.hasPeers else { throw DefinitionKind.service.conflict(value.key, "cannot run: \(problem)") }
+    return problem
+  }
+}
+
+extension ServiceWriter: DefinitionWriter {
+  func parse(_ entry: Params) throws -> Service { try Service(entry) }
+  func stored() -> [Service] { directory.all }
+  func configured() -> [ExactText] { [] }
+
+  func authorize(_ value: Service, _ access: any CatalogAccess) throws(JSONRPCError) {
+    try access.require(value.runner)
+    // A worker's key may submit as any caller, which a key that is bound to one must not gain.
+    if value.current.program.isWorker { try access.requireAllCallers() }
+  }
+
+  func check(_ value: Service, over present: Service?, in plan: inout ApplyPlan) async throws -> Service {
+    guard let runner: RunnerDefinition = plan.outcome(.runner, ExactText(value.runner.rawValue)) else {
+      throw JSONRPCError.notFound("runner", value.runner.rawValue)
+    }
+    if let problem = try await doubt(about: value, queue: runner.queue, overrides: runner.overrides) {
+      plan.warnings.append("service \(value.name) could not run on this node: \(problem)")
+    }
+    return try redefining(present, as: value)
+  }
+
+  func apply(_ values: [Service], _ access: any CatalogAccess) async throws {
+    let wanted = Dictionary(values.map { ($0.key, $0) }) { $1 }
+    try await records.change([.service], each: values.map(\.key)) { (subject, known, _) throws(JSONRPCError) in
+      let body = try redefining(Service(known), as: wanted[subject.name]!).body
+      return known?.body == body ? nil : .set(body: body)
+    }
+  }
+}

@@ -1,0 +1,38 @@
+import JSONRPC
+import Supervisor
+
+extension SupervisorAPI {
+  /// Returns each service's definition, state and copies.
+  func describe(services: [Service], _ call: APICall) async -> [JSON] {
+    if services.isEmpty { return [] }
+    return await registry.serviceStatuses(services).map { call.marking($0.json, lacking: $0.unreachable) }
+  }
+}
+
+extension ServiceStatus {
+  fileprivate var json: JSON {
+    var object: JSONObject = ["name": .string(service.name.rawValue)]
+    for member in service.members.members { object[member.key] = member.value }
+    object["revision"] = .int(Int64(service.current.number))
+    object["state"] = .string(state.rawValue)
+    object["reason"] = reason.map(JSON.string) ?? JSON.null
+    if !service.shouldRun { object["stopped_by"] = .string(service.isStopped ? "service" : "runner") }
+    object["desired"] = .int(Int64(desired))
+    object["ready"] = .int(Int64(ready))
+    object["copies"] = .array(copies.map { $0.json })
+    return .object(object)
+  }
+}
+
+extension CopyReport {
+  fileprivate var json: JSON {
+    var object: JSONObject = [
+      "node": .string(node.rawValue), "replica": .int(Int64(replica)), "state": .string(state.rawValue),
+      "revision": .int(Int64(revisionNumber)), "restarts": .int(Int64(restarts)),
+    ]
+    object["uptime_seconds"] = uptimeSeconds.map { JSON.double(($0 * 1000).rounded() / 1000) } ?? JSON.null
+    object["memory_bytes"] = memoryBytes.map { JSON.int(Int64($0)) } ?? JSON.null
+    object["last_error"] = lastError.map(JSON.string) ?? JSON.null
+    return .object(object)
+  }
+}
