@@ -53,6 +53,8 @@ extension CommandFailure {
       hints.append("`hero-supervisor job list` shows the existing jobs")
     case ErrorCode.notFound where data?["schedule"] != nil:
       hints.append("`hero-supervisor schedule list` shows the existing schedules")
+    case ErrorCode.notFound where data?["service"] != nil:
+      hints.append("`hero-supervisor service list` shows the existing services")
     case ErrorCode.notFound where data?["webhook"] != nil:
       hints.append("`hero-supervisor webhook list` shows the webhooks of each node")
     case ErrorCode.notFound where data?["node"] != nil, ErrorCode.unreachable: hints.append(Self.seeMembers)
@@ -66,6 +68,7 @@ extension CommandFailure {
   private static func argument(for field: String) -> String {
     let path = field.trimmingPrefix("params.").trimmingPrefix("job.")
     let name = String(path.prefix { $0 != "." && $0 != "[" })
+    if path.hasPrefix("check.") { return "--" + String(path).replacing(".", with: "-").replacing("_", with: "-") }
     if path == "unique.for" { return "--unique-for" }
     if path.hasPrefix("env_vars.") { return "--env \(path.trimmingPrefix("env_vars."))" }
     return irregularArguments[name] ?? "--" + name.replacing("_seconds", with: "").replacing("_", with: "-")

@@ -7,11 +7,11 @@ import Terminal
 /// `hero-supervisor apply`
 struct ApplyCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "apply", abstract: "Set runners, schedules and webhooks from a YAML file.",
+    commandName: "apply", abstract: "Set runners, schedules, services and webhooks from a YAML file.",
     discussion: """
-      The file has a name, and lists of runners, schedules and webhooks. Nothing is
-      changed unless the whole file is valid. Several files with the same name are
-      merged.
+      The file has a name, and lists of runners, schedules, services and webhooks.
+      Nothing is changed unless the whole file is valid. Several files with the same
+      name are merged. The command fails if a service does not become healthy.
 
       EXAMPLES
         hero-supervisor apply -f hero.yaml --dry-run
@@ -23,13 +23,21 @@ struct ApplyCommand: AsyncParsableCommand {
   var file: [String]
   @Flag(name: [.long, .customShort("n")], help: "Print the changes without making them.") var dryRun = false
   @Flag(help: "Delete what was applied under the file's name and is no longer in it.") var prune = false
+  @OptionGroup var progress: ServiceProgress
 
   func run() async throws {
     let definitions = try AppliedFiles(file)
     let result = try await send(definitions)
     for warning in result["warnings"]?.elements ?? [] { StandardStreams.error("warning: \(warning.cell)\n") }
-    if client.json { return StandardStreams.out(json: result) }
     let changes = result["changes"]?.elements ?? []
+    if client.json { StandardStreams.out(json: result) } else { await report(changes) }
+    if dryRun { return }
+    let services = (definitions.fields["services"]?.elements ?? []).map { $0[cell: "name"] }
+    let changed = changes.filter { $0[cell: "kind"] == "service" }.map { $0[cell: "name"] }
+    try await progress.follow(applied: services, changed: Set(changed), client)
+  }
+
+  private func report(_ changes: [JSON]) async {
     for change in changes {
       StandardStreams.out(change.cells("action", "kind", "name").joined(separator: " ") + "\n")
       Self.printDifference(change["before"], change["after"], path: [])

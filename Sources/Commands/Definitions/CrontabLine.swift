@@ -38,7 +38,9 @@ enum CrontabLine {
 
   /// Returns the expression that fires when cron would.
   static func expression(_ fields: [String]) throws(Unconvertible) -> CronExpression {
-    if fields == ["@reboot"] { throw Unconvertible(reason: "schedules have no @reboot; use a systemd unit") }
+    if fields == ["@reboot"] {
+      throw Unconvertible(reason: "schedules have no @reboot; keep a program running with `service create`")
+    }
     let fields = fields.map { $0 == "*/1" ? "*" : $0 }
     let expression: CronExpression
     do throws(CronExpression.Invalid) { expression = try CronExpression(fields.joined(separator: " ")) } catch {

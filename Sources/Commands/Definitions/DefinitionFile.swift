@@ -11,7 +11,11 @@ struct DefinitionFile {
   private let definedNames: Set<String>
 
   /// The numeric fields, besides those that end in `seconds`.
-  private static let numbers = JobField.names(of: .number).union(["concurrency", "starts", "factor", "jitter", "for"])
+  private static let numbers = JobField.names(of: .number).union([
+    "concurrency", "starts", "factor", "jitter", "for", "count",
+  ])
+  private static let switches = ["allow_private", "worker"]
+  private static let booleans = ["true": true, "yes": true, "on": true, "false": false, "no": false, "off": false]
   /// The fields whose keys are the user's names.
   private static let namings = JobField.names(of: .names).union(["steps"])
 
@@ -77,6 +81,7 @@ struct DefinitionFile {
   private func json(_ value: YAMLValue, field: String) -> JSON {
     switch value {
     case .scalar(let text, _):
+      if Self.switches.contains(field), let isOn = Self.booleans[text.lowercased()] { return .bool(isOn) }
       guard Self.numbers.contains(field) || field.hasSuffix("seconds") else { return .string(text) }
       if let whole = Int64(text) { return .int(whole) }
       if let number = Double(text), number.isFinite { return .double(number) }

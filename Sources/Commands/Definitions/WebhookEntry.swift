@@ -4,8 +4,6 @@ import Terminal
 
 /// Turns a webhook as users write it into API parameters. Files and variables are read here, never by a node.
 enum WebhookEntry {
-  private static let booleans = ["true": true, "yes": true, "on": true, "false": false, "no": false, "off": false]
-
   /// - Parameter directory: what paths are relative to.
   static func resolve(
     _ entry: JSONObject, in directory: String, problem: (_ field: String, _ reason: String) -> CommandFailure
@@ -24,7 +22,6 @@ enum WebhookEntry {
         } catch {
           throw problem(field, error.message)
         }
-      case ("allow_private", let text?): params[field] = booleans[text.lowercased()].map(JSON.bool) ?? value
       case ("events", _?), ("to", _?): params[field] = .array([value])
       default: params[field] = value
       }

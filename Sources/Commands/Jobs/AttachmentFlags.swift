@@ -60,8 +60,7 @@ extension JobFields {
 }
 
 extension JSONObject {
-  fileprivate mutating func add(_ pairs: [String], to field: String, flag: String, form: String) throws(CommandFailure)
-  {
+  mutating func add(_ pairs: [String], to field: String, flag: String, form: String) throws(CommandFailure) {
     if pairs.isEmpty { return }
     var (object, seen) = (self[field]?.objectValue ?? [:], Set<[UInt8]>())
     for text in pairs {

@@ -76,7 +76,7 @@ struct JobFlags: ParsableArguments {
       let seconds = try FlagValue.seconds("--timeout", timeout)
       job["timeout"] = Int64(exactly: seconds).map(JSON.int) ?? .double(seconds)
     }
-    if !env.isEmpty { job["env_vars"] = .object(try variables(over: job["env_vars"]?.objectValue ?? [:])) }
+    if !env.isEmpty { job["env_vars"] = .object(try Self.variables(env, over: job["env_vars"]?.objectValue ?? [:])) }
     if let priority { job["priority"] = .int(Int64(priority)) }
     if let limit { job["limit"] = try FlagValue.limit(limit) }
     if let unique {
@@ -95,7 +95,7 @@ struct JobFlags: ParsableArguments {
     }
   }
 
-  private func variables(over existing: JSONObject) throws(CommandFailure) -> JSONObject {
+  static func variables(_ env: [String], over existing: JSONObject) throws(CommandFailure) -> JSONObject {
     var variables = existing
     for text in env {
       let parts = text.utf8.split(separator: UInt8(ascii: "="), maxSplits: 1, omittingEmptySubsequences: false)

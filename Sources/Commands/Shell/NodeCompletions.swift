@@ -13,6 +13,7 @@ extension CompletionKind {
   static var keyName: CompletionKind { words(of: "key.list", [:]) { $0.elements.compactMap { $0["name"]?.cell } } }
   /// The names of the schedules.
   static var scheduleName: CompletionKind { words(of: "schedule.list") { $0.elements.compactMap { $0["name"]?.cell } } }
+  static var serviceName: CompletionKind { words(of: "service.list") { $0.elements.compactMap { $0["name"]?.cell } } }
   /// The ids of the latest jobs.
   static var jobID: CompletionKind {
     // The id is always returned; asking for one short field only keeps the response small.

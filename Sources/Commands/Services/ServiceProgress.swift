@@ -1,0 +1,86 @@
+import ArgumentParser
+import JSONRPC
+import Terminal
+
+/// Follows changes to services. The cluster carries them out whether or not the command waits.
+struct ServiceProgress: ParsableArguments {
+  @Flag(help: "Return once the change is stored, without waiting for healthy copies of services.") var noWait = false
+
+  /// A service may briefly lack a node, or need a second start.
+  private static let patience = Duration.seconds(3)
+
+  func change(_ name: String, by method: String, with fields: JSONObject = [:], _ client: ClientOptions) async throws {
+    var params = fields
+    params["name"] = .string(name)
+    let node = try NodeConnection.open(client)
+    var service = try await node.call(method, .object(params))
+    if !noWait { service = try await Self.wait(for: service, at: node) }
+    StandardStreams.out(client.json ? service.pretty() : Self.summary(of: service) + "\n")
+    if !noWait { try Self.requireSuccess(of: [service]) }
+  }
+
+  /// Waits for the changed services of a file, and for those whose earlier change is incomplete.
+  func follow(applied names: [String], changed: Set<String>, _ client: ClientOptions) async throws {
+    if noWait || names.isEmpty { return }
+    let node = try NodeConnection.open(client)
+    var outcomes: [JSON] = []
+    for name in names {
+      let service = try await node.poll("service.get", ["name": .string(name)])
+      guard changed.contains(name) || !["running", "stopped"].contains(service[cell: "state"]) else { continue }
+      let outcome = try await Self.wait(for: service, at: node)
+      if !client.json { StandardStreams.out(Self.summary(of: outcome) + "\n") }
+      outcomes.append(outcome)
+    }
+    try Self.requireSuccess(of: outcomes)
+  }
+
+  static func summary(of service: JSON) -> String {
+    let state = "\(service[cell: "name"]) is \(service[cell: "state"])"
+    if service["desired"]?.intValue == 0 { return state }
+    return "\(state): \(service[cell: "ready"]) of \(service[cell: "desired"]) ready"
+  }
+
+  private static func wait(for first: JSON, at node: NodeConnection) async throws -> JSON {
+    var (service, shown, lastGood) = (first, "", ContinuousClock.now)
+    while true {
+      switch service[cell: "state"] {
+      case "running", "stopped", "halted": return service
+      case "failing", "waiting": if lastGood.duration(to: .now) > patience { return service }
+      default:
+        lastGood = .now
+        let line = summary(of: service)
+        if line != shown { StandardStreams.error("\(line)\n") }
+        shown = line
+      }
+      try await Task.sleep(for: .milliseconds(200))
+      service = try await node.poll("service.get", ["name": .string(first[cell: "name"])])
+    }
+  }
+
+  private static func requireSuccess(of services: [JSON]) throws(CommandFailure) {
+    let bad = services.filter { !["running", "stopped"].contains($0[cell: "state"]) }
+    guard let first = bad.first else { return }
+    let reasons = bad.map { "service \($0[cell: "name"]) is \($0[cell: "state"]): \($0[cell: "reason"])" }
+    let outlook =
+      first[cell: "state"] == "halted"
+      ? "any other copies keep running; correct or revert the definition to continue"
+      : "the definition is stored, and the cluster keeps trying"
+    throw .failed(
+      reasons.joined(separator: "\n"),
+      hints: [outlook, "`hero-supervisor service logs \(first[cell: "name"])` shows its output"])
+  }
+}
+
+extension NodeConnection {
+  /// Calls a method that changes nothing, retrying for long enough to outlast a node's restart.
+  func poll(_ method: String, _ params: JSON) async throws(CommandFailure) -> JSON {
+    let deadline = ContinuousClock.now + .seconds(30)
+    while true {
+      do throws(CommandFailure) { return try await silent.call(method, params) } catch {
+        let isTemporary = error.status == .unreachable || error.code == ErrorCode.unavailable
+        guard isTemporary, ContinuousClock.now < deadline else { throw error }
+      }
+      try? await Task.sleep(for: .milliseconds(500))
+    }
+  }
+}
