@@ -114,6 +114,9 @@ static const unsigned char schedules_js[] = {
 static const unsigned char selection_js[] = {
 #embed "../../Dashboard/Page/selection.js"
 };
+static const unsigned char services_js[] = {
+#embed "../../Dashboard/Page/services.js"
+};
 static const unsigned char session_js[] = {
 #embed "../../Dashboard/Page/session.js"
 };
@@ -178,6 +181,7 @@ const struct hero_embedded_file *hero_dashboard_files(void) {
     FILE("scheduleform.js", scheduleform_js),
     FILE("schedules.js", schedules_js),
     FILE("selection.js", selection_js),
+    FILE("services.js", services_js),
     FILE("session.js", session_js),
     FILE("style.css", style_css),
     FILE("terminal.js", terminal_js),

@@ -23,7 +23,9 @@ export async function perform(method, params, done) {
 }
 
 /** Buttons that replace each other, and so share the focus. */
-const OPPOSITES = {"runner.resume": "runner.pause", "schedule.resume": "schedule.pause", "start_runner": "stop_runner"};
+const OPPOSITES = {
+  "runner.resume": "runner.pause", "schedule.resume": "schedule.pause", "start_runner": "stop_runner", "service.start": "service.stop",
+};
 
 /** A button for an action; nothing if the key does not allow it. */
 export function actionButton(method, text, run, {danger = false, label} = {}) {

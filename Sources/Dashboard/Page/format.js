@@ -67,6 +67,8 @@ export function firstLine(text = "") {
 
 export const jobAddress = id => `#/job/${encodeURIComponent(id)}`;
 
+export const serviceAddress = name => `#/services/${encodeURIComponent(name)}`;
+
 export const jobLink = id => h("a", {href: jobAddress(id), class: "id"}, id);
 
 /** The table cell of a command or task name. */

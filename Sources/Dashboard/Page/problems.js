@@ -1,6 +1,6 @@
 // What an operator should know of the cluster, from what a node knows of it.
 
-import {count, jobAddress, someOf} from "./format.js";
+import {count, jobAddress, serviceAddress, someOf} from "./format.js";
 
 const BAD_RUNS = {failed: "failed", timeout: "timed out", missed: "was missed", refused: "was refused"};
 
@@ -43,6 +43,9 @@ export function describeProblem({kind, subject, since, cause, remedy, reported_b
     queue_unserved: {text: `Nothing can run the jobs of ${subject}`, isSevere: true, href: "#/runners"},
     records_set_aside: {text: `${subject} has set outdated definitions aside`},
     schedule_failing: {text: `Schedule ${subject} is failing`, isSevere: true, href: "#/schedules"},
+    service_failing: {text: `Service ${subject} is failing`, isSevere: true, href: serviceAddress(subject)},
+    service_halted: {text: `The update of service ${subject} has halted`, href: serviceAddress(subject)},
+    service_unplaced: {text: `No node can run service ${subject}`, isSevere: true, href: serviceAddress(subject)},
     webhook_failing: {text: `Webhook ${subject} is failing on ${someOf(nodes)}`},
   };
   return {text: `${subject}: ${kind.replaceAll("_", " ")}`, detail: `${cause}. Remedy: ${remedy}.`, at: since, ...known[kind]};

@@ -106,7 +106,7 @@ function buttons({name, state, node, paused}, refresh) {
       run("start_runner", {actor_id: name}, `${name} started.`), {label: `Start ${name}`}),
     !isStopped && actionButton("stop_runner", "Stop …", async () => {
       const answer = await ask(`Stop ${name}?`, {
-        text: "The runner stays stopped, even across restarts, until you start it. New jobs wait in its queue.",
+        text: "The runner and its services stay stopped, even across restarts, until you start it. New jobs wait in its queue.",
         fields: [h("label", {}, h("input", {type: "checkbox", name: "force"}), " Also stop and fail its running jobs")],
         action: "Stop", danger: true,
       });

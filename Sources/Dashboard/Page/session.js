@@ -5,7 +5,7 @@ import {endLogin, resumeLogin, startLogin} from "./login.js";
 
 /**
  * The scopes besides admin that may call each method (docs/reference/api.md). `open` methods are offered without
- * a key; `wholeCluster` methods need a key that is not limited to some runners.
+ * a key; `wholeCluster` methods need a key that is not limited to some runners. `also` is a second required scope.
  */
 const actions = {
   "register_runner": {scopes: ["register"]},
@@ -26,6 +26,10 @@ const actions = {
   "schedule.resume": {scopes: ["user"]},
   "schedule.trigger": {scopes: ["user"]},
   "schedule.delete": {scopes: ["user"]},
+  "service.scale": {scopes: ["register"], also: "user"},
+  "service.restart": {scopes: ["register"], also: "user"},
+  "service.start": {scopes: ["register"], also: "user"},
+  "service.stop": {scopes: ["register"], also: "user"},
   "node.drain": {scopes: []},
   "runner.move": {scopes: []},
   "cluster.forget": {scopes: []},
@@ -131,11 +135,12 @@ class Session {
 
   /** Whether to offer what this method does. */
   may(method) {
-    const {scopes, open, wholeCluster} = actions[method];
+    const {scopes, also, open, wholeCluster} = actions[method];
     const holder = this.holder;
     if (!holder || this.#refused.has(method) || (wholeCluster && holder.runners)) return false;
     if (!holder.name) return Boolean(open);
-    return holder.scopes.includes("admin") || scopes.some(scope => holder.scopes.includes(scope));
+    const has = scope => holder.scopes.includes(scope);
+    return has("admin") || (scopes.some(has) && (!also || has(also)));
   }
 
   /** The node has answered -32001: the action is offered no more. */

@@ -185,3 +185,20 @@ def test_returning_to_a_running_attempt_shows_all_its_output(page, node, gates, 
         page.find(f"//pre[@aria-label='Output'][contains(., '{text}')]")
     gates.open("b")
     node.call("job.result", job_id="100%")
+
+
+def test_a_service_shows_its_copies_and_log(node, page):
+    node.call("service.create", name="web", runner="default", payload="echo '<b>'$((6 * 7)); exec sleep 600")
+    wait_for("the copy", lambda: node.call("service.get", name="web")["ready"])
+    wait_for("its output", lambda: "<b>42" in str(node.call("service.logs", name="web")))
+    page.go("#/services")
+    page.click("web")
+    page.sees("1 of 1", "healthy", "n1/0 <b>42")
+    page.click("Scale …")
+    page.fill(count="2")
+    page.confirm("Scale")
+    page.sees("web scaled.")
+    assert node.call("service.get", name="web")["count"] == 2
+    page.click("Stop …")
+    page.confirm("Stop")
+    page.sees("web stopped.", "0 of 0")
