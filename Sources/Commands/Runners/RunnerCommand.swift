@@ -130,6 +130,10 @@ struct RunnerStatusCommand: AsyncParsableCommand {
     let table = Table(header, rightAligned: Set(numbers), rows: rows)
     let optionalColumns = lists.isWide ? [] : ["EPOCH", "TIMEOUT", "COMPLETED", "QUEUE", "CONCURRENCY"]
     StandardStreams.out(table: table.rendered(dropping: optionalColumns))
+    for service in result["services"]?.elements ?? [] {
+      let copies = "\(service[cell: "ready"]) of \(service[cell: "desired"]) copies ready"
+      StandardStreams.out("service \(service[cell: "name"]): \(service[cell: "state"]), \(copies)\n")
+    }
   }
 }
 
@@ -156,7 +160,7 @@ struct RunnerMove: AsyncParsableCommand {
 
 struct RunnerRemove: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "remove", abstract: "Stop a runner, fail its unfinished jobs, and remove it.",
+    commandName: "remove", abstract: "Stop a runner, fail its unfinished jobs, and remove it with its services.",
     discussion: """
       EXAMPLES
         hero-supervisor runner remove nightly-2

@@ -28,25 +28,23 @@ extension SupervisorAPI {
         reportIgnoredFields(params, except: ["secret", "name", "queue"] + RunnerOverrides.fields, call)
         return .null
       },
-      "remove_runner": runnerMethod(scopes: [.register]) { (name, _) throws(SupervisorError) in
-        try await catalog.runners.remove(name)
-        return .null
+      "remove_runner": runnerMethod { (name, grant, params, call) async throws(JSONRPCError) in
+        try await removeRunner(name, grant, params, call)
       },
-      "start_runner": runnerMethod(scopes: [.register]) { (name, _) throws(SupervisorError) in
-        try await registry.start(name)
-        return .null
+      "start_runner": runnerMethod { (name, grant, _, _) async throws(JSONRPCError) in
+        try await startRunner(name, grant)
       },
-      "stop_runner": runnerMethod(scopes: [.register], parameters: ["actor_id", "force"]) {
-        (name, force) throws(SupervisorError) in
-        try await registry.stop(name, force: force)
-        return .null
+      "stop_runner": runnerMethod(parameters: ["actor_id", "force"]) {
+        (name, grant, params, _) async throws(JSONRPCError) in
+        try await stopRunner(name, force: try params.bool("force", default: false), grant)
       },
       "get_runner_status": Method(parameters: ["actor_id"], byName: ["secret"]) {
         (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(.reading, params, call)
         let name: RunnerName = try params.name("actor_id")
         try grant.require(name)
-        return status(try await mapErrors { () async throws(SupervisorError) in try await registry.status(name) }, call)
+        let found = try await mapErrors { () async throws(SupervisorError) in try await registry.status(name) }
+        return await addingServices(of: name, to: status(found, call), call)
       },
       "get_runner_logs": Method(parameters: ["actor_id", "lines", "follow"], byName: ["secret"]) {
         (params, call) async throws(JSONRPCError) in
@@ -62,13 +60,13 @@ extension SupervisorAPI {
       },
       "start_all": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit([.register], params, call)
-        return await forEachRunner(grant) { (name) throws(SupervisorError) in try await registry.start(name) }
+        return await forEachRunner(grant) { (name) throws(JSONRPCError) in try await startRunner(name, grant) }
       },
       "stop_all": Method(parameters: ["force"], byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit([.register], params, call)
         let force = try params.bool("force", default: false)
-        return await forEachRunner(grant) { (name) throws(SupervisorError) in
-          try await registry.stop(name, force: force)
+        return await forEachRunner(grant) { (name) throws(JSONRPCError) in
+          try await stopRunner(name, force: force, grant)
         }
       },
     ]
@@ -92,28 +90,28 @@ extension SupervisorAPI {
     return runners
   }
 
-  /// Builds a method that calls `body` with the runner named by `actor_id` and the parameter `force`.
+  /// Builds a method that changes the runner named by `actor_id`.
   private func runnerMethod(
-    scopes: [Scope], parameters: [String] = ["actor_id"],
-    _ body: @escaping @Sendable (RunnerName, Bool) async throws(SupervisorError) -> JSON
+    parameters: [String] = ["actor_id"],
+    _ body: @escaping @Sendable (RunnerName, Grant, Params, APICall) async throws(JSONRPCError) -> Void
   ) -> Method<APICall> {
     Method(parameters: parameters, byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
-      let grant = try authenticator.admit(scopes, params, call)
+      let grant = try authenticator.admit([.register], params, call)
       let name: RunnerName = try params.name("actor_id")
       try grant.require(name)
-      let force = try params.bool("force", default: false)
-      return try await changing(by: grant) { () async throws(SupervisorError) in try await body(name, force) }
+      try await body(name, grant, params, call)
+      return .null
     }
   }
 
   /// Runs `body` concurrently for every runner that the key may access. Returns `[[name, "success" or the error]…]`.
   private func forEachRunner(
-    _ grant: Grant, _ body: @escaping @Sendable (RunnerName) async throws(SupervisorError) -> Void
+    _ grant: Grant, _ body: @escaping @Sendable (RunnerName) async throws(JSONRPCError) -> Void
   ) async -> JSON {
     let names = await registry.list.filter(grant.allows)
     let outcomes = await names.concurrentMap { name -> String in
       do throws(JSONRPCError) {
-        try await changing(by: grant) { () async throws(SupervisorError) in try await body(name) }
+        try await body(name)
         return "success"
       } catch {
         return error.message

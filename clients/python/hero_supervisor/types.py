@@ -322,6 +322,8 @@ class RunnerStatus(Record):
     waiting_since: Optional[datetime] = _time()
     #: The nodes whose jobs are missing from the counts.
     unreachable: tuple[str, ...] = field(default=(), metadata={"read": tuple})
+    #: Each service's `name`, `state`, and `ready` and `desired` copies. Only `runner_status` reports them.
+    services: tuple[Mapping[str, Any], ...] = field(default=(), hash=False, metadata={"read": tuple})
 
 
 @dataclass(frozen=True)

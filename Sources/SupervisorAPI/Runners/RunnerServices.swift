@@ -1,0 +1,51 @@
+import JSONRPC
+import Supervisor
+
+// What the runner methods do with a runner's services.
+
+extension SupervisorAPI {
+  func startRunner(_ name: RunnerName, _ grant: Grant) async throws(JSONRPCError) {
+    try await changing(by: grant) { () async throws(SupervisorError) in try await registry.start(name) }
+    if !ownedServices(name).isEmpty { try await catalog.services.setRunnerStop(nil, of: [name]) }
+  }
+
+  /// The jobs end first, because the services may be the workers that run them.
+  func stopRunner(_ name: RunnerName, force: Bool, _ grant: Grant) async throws(JSONRPCError) {
+    try await changing(by: grant) { () async throws(SupervisorError) in try await registry.stop(name, force: force) }
+    let services = ownedServices(name)
+    if services.isEmpty { return }
+    try await catalog.services.setRunnerStop(force ? .forced : .graceful, of: [name])
+    await registry.waitForServices(services.map(\.name))
+  }
+
+  /// The services go first, so that an interrupted removal leaves none to a later runner of this name.
+  func removeRunner(_ name: RunnerName, _ grant: Grant, _ params: Params, _ call: APICall) async throws(JSONRPCError) {
+    let services = ownedServices(name)
+    if !services.isEmpty {
+      do throws(JSONRPCError) { try requireServiceRights(params, call) } catch {
+        throw .unauthorized(
+          "runner \"\(name)\" has services, so removing it needs an admin key, or the scopes \"register\" and \"user\"")
+      }
+      try await catalog.services.removeAll(of: name)
+    }
+    try await changing(by: grant) { () async throws(SupervisorError) in try await catalog.runners.remove(name) }
+    if !services.isEmpty { await registry.waitForServices(services.map(\.name)) }
+  }
+
+  /// Leaves out commands and errors, which a `register` key may not read.
+  func addingServices(of name: RunnerName, to status: JSON, _ call: APICall) async -> JSON {
+    let services = ownedServices(name)
+    guard !services.isEmpty, var object = status.objectValue else { return status }
+    let summaries = await registry.serviceStatuses(services).map { status -> JSON in
+      let summary: JSON = [
+        "name": .string(status.service.name.rawValue), "state": .string(status.state.rawValue),
+        "ready": .int(Int64(status.ready)), "desired": .int(Int64(status.desired)),
+      ]
+      return call.marking(summary, lacking: status.unreachable)
+    }
+    object["services"] = .array(summaries)
+    return .object(object)
+  }
+
+  private func ownedServices(_ name: RunnerName) -> [Service] { registry.overrides.services.services(of: name) }
+}
