@@ -105,7 +105,7 @@ public actor HTTPServer {
     let listener = try TCPListener.listen(on: loop, address: address) { [self] stream in
       assumeIsolated {
         if isSecure {
-          $0.beginHandshake(stream, setup)
+          $0.beginHandshake(stream, $0.tls, setup)
         } else if let peer = stream.peerAddress {
           $0.accept(stream, from: .address(peer), setup)
         } else {
@@ -113,6 +113,16 @@ public actor HTTPServer {
           stream.close()
         }
       }
+    }
+    listeners.append(listener)
+    return listener.localAddress ?? address
+  }
+
+  /// Adds a listener with a TLS context that `use` does not replace.
+  package func listen(on address: SocketAddress, withOwn tls: TLSContext) throws(UVError) -> SocketAddress {
+    let setup = setup(HostPolicy(allowed: [], isLoopbackListener: address.isLoopback))
+    let listener = try TCPListener.listen(on: loop, address: address) { [self] stream in
+      assumeIsolated { $0.beginHandshake(stream, tls, setup) }
     }
     listeners.append(listener)
     return listener.localAddress ?? address
@@ -178,7 +188,7 @@ public actor HTTPServer {
     logger.warning("rejected a unix socket connection from another user", metadata: ["uid": "\(uid)"])
   }
 
-  private func beginHandshake(_ stream: TCPStream, _ setup: ConnectionSetup) {
+  private func beginHandshake(_ stream: TCPStream, _ tls: TLSContext?, _ setup: ConnectionSetup) {
     let limit = configuration.maxConnections + configuration.maxRejections
     let openSockets = connections.count + rejections.count + handshakes.count
     guard let tls, !isShutDown, openSockets < limit else {

@@ -40,7 +40,8 @@ public struct DashboardLogins: Sendable {
 
   private func logIn(_ request: HTTPRequest, _ call: APICall) async throws(JSONRPCError) -> HTTPResponse {
     // A token that could start a login would outlive its own expiry and logout.
-    guard let key = call.bearer, !Login.isToken(key), let holder = try api.authenticator.holder(secret: nil, call).name
+    guard let key = call.bearer, !Login.isToken(key), !WorkerKeys.isKey(key),
+      let holder = try api.authenticator.holder(secret: nil, call).name
     else { throw .unauthorized("API key required; send it as Authorization: Bearer") }
     // Not `require`: looking at the dashboard must not rule out a rollback.
     guard await api.registry.allMembersSupport(.logins) else {

@@ -15,6 +15,7 @@ extension SupervisorAPI {
   private func apply(_ params: Params, _ call: APICall) async throws(JSONRPCError) -> JSON {
     let fields = ["secret", "name"] + DefinitionKind.all.map(\.list) + ["dry_run", "prune"]
     let grant = try authenticator.require([.user, .register], params, call, fields: fields)
+    try grant.refuseWorkerService()
     let (isDryRun, prunes) = (try params.bool("dry_run", default: false), try params.bool("prune", default: false))
     func requireScope(for kind: DefinitionKind) throws(JSONRPCError) {
       try requireScopes(of: kind, params, call)

@@ -81,6 +81,7 @@ extension SupervisorAPI {
     _ params: Params, _ call: APICall, fields: [String] = []
   ) throws(JSONRPCError) -> (Grant, ScheduleName) {
     let grant = try authenticator.require([.user], params, call)
+    try grant.refuseWorkerService()
     let name: ScheduleName = try params.name("name")
     try params.refuseOthers(than: ["secret", "name"] + fields)
     return (grant, name)

@@ -188,6 +188,7 @@ public struct AuditTrail: Sendable {
   func name(of key: Authenticator.KeyState.Label) -> String {
     switch key {
     case .created(let name): "key \"\(name)\""
+    case .service(let name): "service \"\(name)\""
     case .configured(let scope, let number): hasOnlyLocalKey ? "local key" : "\(scope.rawValue) key \(number)"
     }
   }

@@ -38,6 +38,7 @@ public final class Authenticator: Sendable {
   private let keys: [(scope: Scope, scopes: Set<Scope>, secret: [UInt8])]
   /// The keys created at run time.
   private let created: KeyDirectory
+  package let workerKeys = WorkerKeys()
   private let configuredOpenMethods: OpenMethods
   /// Counts keyless requests that were refused because they came through a proxy.
   private let proxied: ProxiedRequests
@@ -113,7 +114,7 @@ public final class Authenticator: Sendable {
   /// - Throws: `unauthorized` (-32001) if the key has been revoked or has expired meanwhile.
   func recheck(_ params: Params, _ call: APICall) throws(JSONRPCError) {
     guard let given = Self.presentedKey(try params.optionalString("secret"), call),
-      created.hasEverHadKeys || Login.isToken(given)
+      created.hasEverHadKeys || Login.isToken(given) || WorkerKeys.isKey(given)
     else {
       return
     }
@@ -146,6 +147,7 @@ public final class Authenticator: Sendable {
     switch label {
     case .configured(let scope, _): return Holder(name: "\(scope.rawValue) key", scopes: scopes, grant: grant)
     case .created(let name): return Holder(name: name.rawValue, scopes: scopes, grant: grant)
+    case .service(let name): return Holder(name: "service \(name)", scopes: scopes, grant: grant)
     }
   }
 
@@ -219,6 +221,7 @@ public final class Authenticator: Sendable {
     enum Label: Hashable {
       case configured(Scope, number: Int)
       case created(KeyName)
+      case service(String)
     }
 
     var isValid: Bool { if case .valid = self { true } else { false } }
@@ -253,6 +256,7 @@ public final class Authenticator: Sendable {
       label = label ?? .configured(key.scope, number: keys[...index].count { $0.scope == key.scope })
     }
     if let label { return .valid(scopes, .everything, label: label) }
+    if WorkerKeys.isKey(secret) { return workerKeys.state(of: secret) }
     guard Login.isToken(secret) else { return keyState(found: created.find(secret)) }
     guard let hash = created.keyHash(ofLogin: secret) else { return .unknown }
     if let key = keys.first(where: { SHA256.digest($0.secret) == hash }) {

@@ -28,6 +28,11 @@ struct Grant: Hashable, CatalogAccess {
     }
   }
 
+  /// Throws for the key of a worker service, which must define nothing that would outlive it.
+  func refuseWorkerService() throws(JSONRPCError) {
+    if case .service? = label { throw .unauthorized("the key of a worker service is limited to its runner's jobs") }
+  }
+
   /// Checks the runner and the caller of a job that is to be created.
   func require(_ job: Job) throws(JSONRPCError) {
     try require(job.runner)

@@ -107,7 +107,9 @@ class Worker:
         if concurrency < 1:
             raise ValueError(f"concurrency must be at least 1, got {concurrency}")
         self._runner = runner
-        self._name = name or f"{socket.gethostname()}:{os.getpid()}"
+        # Sandboxed copies of a service, and their successors, all have the same process ID.
+        suffix = f":{os.urandom(3).hex()}" if "HERO_SERVICE" in os.environ else ""
+        self._name = name or f"{socket.gethostname()}:{os.getpid()}{suffix}"
         self._concurrency = concurrency
         self._client = AsyncClient(endpoint, key, **options)
         self._executors: dict[str, Executor] = {}

@@ -1,0 +1,27 @@
+import Supervisor
+import Synchronization
+
+/// The keys of the worker services that run on this node. They are neither stored nor replicated.
+package final class WorkerKeys: Sendable {
+  private static let prefix = "hero-service-"
+
+  /// By the key's hash, so that the timing of a lookup reveals nothing.
+  private let holders = Mutex<[[UInt8]: (service: String, runner: RunnerName)]>([:])
+
+  package func issue(service: String, runner: RunnerName) -> String {
+    let key = Self.prefix + Authenticator.makeSecret()
+    holders.withLock { $0[CreatedKey.hash(of: key)] = (service, runner) }
+    return key
+  }
+
+  package func revoke(_ key: String) {
+    holders.withLock { $0[CreatedKey.hash(of: key)] = nil }
+  }
+
+  static func isKey(_ secret: String) -> Bool { secret.utf8.starts(with: prefix.utf8) }
+
+  func state(of key: String) -> Authenticator.KeyState {
+    guard let holder = holders.withLock({ $0[CreatedKey.hash(of: key)] }) else { return .unknown }
+    return .valid([.user], Grant(runners: [holder.runner]), label: .service(holder.service))
+  }
+}
