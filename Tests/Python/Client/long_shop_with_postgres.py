@@ -1,16 +1,17 @@
 """Takes examples/django-shop through a restart of its database and a rolling deployment, under load."""
 
+import json
 import os
-import pathlib
 import shutil
-import signal
+import subprocess
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timezone
+from urllib.request import urlopen
 
 import django
-from cluster import ROOT, eventually
+from cluster import BINARY, PACKAGE, ROOT, eventually, free_port
 from database import Database
 from task_case import TaskCase
 
@@ -20,11 +21,16 @@ NEW_TASK = "\n\n@task\ndef count_orders():\n    return Order.objects.count()\n"
 class ShopTests(TaskCase):
     def setUp(self):
         self.database = Database()
-        self.environment.update(PGHOST="127.0.0.1", PGPORT=self.database.port, PGUSER="hero", PGDATABASE="hero")
-        self.old, self.new = (shutil.copytree(ROOT / "examples/django-shop", self.directory / name) for name in "ab")
+        self.variables = dict(PGHOST="127.0.0.1", PGPORT=self.database.port, PGUSER="hero", PGDATABASE="hero")
+        self.environment.update(self.variables)
+        self.site = f"127.0.0.1:{free_port()}"
+        self.old, self.new = self.directory / "old", self.directory / "new"
+        for release in self.old, self.new:
+            shutil.copytree(ROOT / "examples/django-shop", release, ignore=shutil.ignore_patterns(".venv"))
+            (release / ".venv").symlink_to(sys.prefix)
         with (self.new / "shop/tasks.py").open("a") as tasks:
             tasks.write(NEW_TASK)
-        self.add_runner("shop")
+        self.deploy(self.old)
         for command in "test", "migrate", "hero_apply":
             self.python("manage.py", command, cwd=self.old)
         os.environ.update(self.environment, DJANGO_SETTINGS_MODULE="shop.settings")
@@ -48,38 +54,44 @@ class ShopTests(TaskCase):
             if self.is_deploying.is_set():
                 count_orders.enqueue()
 
-    def worker(self, release):
-        return self.start("manage.py", "hero_worker", "-c", "2", cwd=release)
+    def deploy(self, release):
+        text = (release / "hero.yaml").read_text().replace("/srv/shop", str(release))
+        text = text.replace("127.0.0.1:8000", self.site)
+        text = text.replace("{PGDATABASE: shop}", json.dumps({**self.variables, "PYTHONPATH": str(PACKAGE)}))
+        subprocess.run([BINARY, "apply", "-f", "-"], input=text.encode(), env=self.environment, check=True, timeout=120)
+
+    def is_logged(self, text):
+        return text in str(self.client.call("service.logs", {"name": "shop-workers", "tail": 10_000}))
+
+    def request(self, path, form=None):
+        with urlopen(f"http://{self.site}/{path}", form, timeout=60) as response:
+            return json.load(response)
+
+    def order_on_the_web(self):
+        number = self.request("orders", b"cents=1250")["order"]
+        eventually(lambda: "12.50 EUR" in self.request(f"orders/{number}")["invoice"], "the invoice is written")
 
     def make_progress(self):
         target = self.client.runner_status("shop").completed + 100
         eventually(lambda: self.client.runner_status("shop").completed >= target, "tasks complete")
 
-    def stop_like_systemd(self, worker):
-        children = pathlib.Path(f"/proc/{worker.pid}/task/{worker.pid}/children").read_text().split()
-        self.assertEqual(len(children), 2)
-        for pid in *map(int, children), worker.pid:
-            os.kill(pid, signal.SIGTERM)
-        self.assertEqual(worker.wait(60), 0)
-
     def test_attempts_fail_only_while_the_database_is_down(self):
         from shop.models import Order
 
-        workers = [self.worker(self.old) for _ in range(2)]
+        self.order_on_the_web()
         load = ThreadPoolExecutor(1).submit(self.load)
         self.addCleanup(self.is_over.set)
         self.make_progress()
         down = datetime.now(timezone.utc)
         self.database.stop()
-        eventually(lambda: any("OperationalError" in worker.log() for worker in workers), "an attempt fails")
+        eventually(lambda: self.is_logged("OperationalError"), "an attempt fails")
         self.database.start()
         up = datetime.now(timezone.utc)
         self.make_progress()
         self.is_deploying.set()
-        for worker in workers:
-            self.worker(self.new)
-            self.make_progress()
-            self.stop_like_systemd(worker)
+        eventually(lambda: self.is_logged("unknown task"), "an old worker declines the new task")
+        self.deploy(self.new)
+        self.order_on_the_web()
         self.make_progress()
         self.is_over.set()
         load.result(60)
@@ -88,7 +100,8 @@ class ShopTests(TaskCase):
             self.client.result(job.id, wait_seconds=60)
             for attempt in self.client.get(job.id).attempts[:-1]:
                 self.assertTrue(attempt.ended_at >= down and attempt.started_at <= up, attempt)
-        self.assertTrue(any("unknown task" in worker.log() for worker in workers))
+        copies = [copy for service in self.client.call("service.list") for copy in service["copies"]]
+        self.assertEqual([(copy["revision"], copy["restarts"]) for copy in copies], [(2, 0)] * 3)
         # The database may have stopped between a commit and its acknowledgement.
         self.assertLessEqual(Order.objects.filter(invoice="").count(), 1)
         Order.objects.create(cents=5)

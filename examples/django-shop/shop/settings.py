@@ -6,6 +6,10 @@ from django.db import OperationalError
 INSTALLED_APPS = ["hero_supervisor.django", "shop"]
 DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
 USE_TZ = True
+ROOT_URLCONF = "shop.urls"
+ALLOWED_HOSTS = ["127.0.0.1", "localhost"]
+# The example signs nothing. A real site sets this through the service's secret_env.
+SECRET_KEY = os.environ.get("SECRET_KEY") or os.urandom(32).hex()
 
 # PGHOST, PGPORT, PGUSER and PGPASSWORD supply the rest.
 DATABASES = {
