@@ -14,7 +14,8 @@ extension Node {
     let http = await server.statistics
     let lag = lag.map { [Metrics.Family("hero_loop_lag_seconds", "How late the event loop ran its timers.", $0.times)] }
     let membership = await cluster?.families(registry) ?? []
-    let leading = membership + [scheduleFamily(registry.schedules), problemFamily(registry.ownProblems)]
+    var leading = membership + [scheduleFamily(registry.schedules), problemFamily(registry.ownProblems)]
+    leading += await registry.serviceFamilies()
     let storage = await store.families() + registry.space().families
     return await leading + storage + auditFamilies() + tlsFamilies(http.handshakes)
       + (lag ?? []) + (webhooks?.families ?? [])

@@ -169,6 +169,10 @@ package actor Node {
         await webhooks?.deliverForOtherNodes()
         await ConfiguredSchedules(registry, records.keeper, logger: logger).apply(configuration.schedules)
         await scheduler.start()
+        await registry.startServices(
+          logs: ServiceLogs(directory: "\(configuration.dataDirectory)/services", loop: loop), records: records.keeper,
+          workerAccess: NodeWorkerAccess(
+            configuration, server: server, address: address, keys: auth.workerKeys, on: loop, logger: logger))
         await NameReservation.release(configuration.nodeName, in: records.keeper)
         announceReady(address)
         await store.nodeBecameReady()

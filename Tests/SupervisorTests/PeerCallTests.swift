@@ -287,6 +287,16 @@ private func callClusterWork(_ node: NodeSupervisor, _ peer: PeerCallTests.Recor
   try await peer.returning(NodeIsolation(node: usage.node, executors: [.shell: .sandbox])) {
     try await node.jobIsolation()
   }
+  let service = ServiceName(trusted: "web")
+  try await peer.returning([CopyReport(service: service, node: usage.node, replica: 1, revisionID: 7)]) {
+    try await node.serviceCopies(of: [service], measuresMemory: true)
+  }
+  try await peer.returning(true) { try await node.occupiesService(service) }
+  try await node.awaitServiceStops(of: [service])
+  let logged = ServiceLogLine(unixMilliseconds: 1, replica: 2, stream: .stderr, text: "x")
+  try await peer.returning(NodeLogPage(node: usage.node, lines: [logged], next: 3)) {
+    try await node.serviceLog(of: service, replica: nil, after: 1, tail: 5)
+  }
   let surveyed = RunnerName(trusted: "r")
   try await peer.returning(JobCounts(counts: [.failed: 3], capped: [.failed])) { try await node.countJobs(JobQuery()) }
   let space = NodeSpace(node: usage.node, store: StoreSpace(bytes: 9, isFull: true), volume: Volume(free: 1, total: 20))

@@ -11,6 +11,7 @@ final class NodeServices: Sendable {
   let store: any JobStore
   let abilities: StoreAbilities
   let disk = VolumeGauge()
+  let serviceKeeper: ServiceKeeper
   let lifecycle: NodeLifecycle
   let tasks: BackgroundTasks
   let loop: EventLoop
@@ -33,6 +34,11 @@ final class NodeServices: Sendable {
     loop = context.loop
     logger = context.logger
     serialExecutor = context.loop.asUnownedSerialExecutor()
+    var shared: (any SharedJobStore)?
+    if case .shared(let database) = context.store.kind { shared = database }
+    serviceKeeper = ServiceKeeper(
+      node: context.node, local: local, peers: ServicePeers(view: view, peers: peers, shared: shared),
+      lifecycle: context.lifecycle, tasks: context.tasks, logger: context.logger)
   }
 }
 

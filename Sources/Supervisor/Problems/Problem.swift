@@ -20,12 +20,16 @@ package struct Problem: Hashable, Sendable {
     package static let scheduleFailing = Kind(rawValue: "schedule_failing")
     package static let webhookFailing = Kind(rawValue: "webhook_failing")
 
+    package static let serviceFailing = Kind(rawValue: "service_failing")
+    package static let serviceHalted = Kind(rawValue: "service_halted")
+    package static let serviceUnplaced = Kind(rawValue: "service_unplaced")
+
     /// For how many checks the condition must hold. These also occur briefly in a failover or a worker's restart.
-    var patience: Int { [.queueUnserved, .scheduleFailing, .webhookFailing].contains(self) ? 5 : 1 }
+    var patience: Int { [.queueUnserved, .scheduleFailing, .webhookFailing, .serviceUnplaced].contains(self) ? 5 : 1 }
   }
 
   package let kind: Kind
-  /// The name of the node, runner, schedule or webhook.
+  /// The name of the node, runner, schedule, service or webhook.
   package let subject: String
   /// The runner whose restricted keys may see the problem.
   package let runner: RunnerName?

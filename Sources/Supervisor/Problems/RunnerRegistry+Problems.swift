@@ -30,7 +30,8 @@ extension RunnerRegistry {
   /// - Parameter others: the current findings of the node's other parts.
   package func checkProblems(besides others: [Problem]) async {
     let failed = failedMembers(except: await replacedMembers())
-    let findings = await others + localJobs.unservedQueues() + failed + failingSchedules
+    var findings = await others + localJobs.unservedQueues() + failed + failingSchedules
+    findings += await serviceKeeper.problems()
     local.problemList.withLock { $0.update(findings, of: node, at: .now) }
   }
 

@@ -152,6 +152,9 @@ public actor RunnerRegistry {
       if (try? await context.loop.sleep(for: limit)) != nil { await ownership.abandonWrites() }
     }
     let peerJobs = Task(executorPreference: context.loop) { await self.clusterWorker.shutDown(within: time) }
+    let copies = Task(executorPreference: context.loop) {
+      await self.serviceKeeper.shutDown(within: time + self.context.settings.killGrace)
+    }
     await placement.stop()
     if let cluster = view.cluster, wasOpen, await !cluster.isClosed, !view.ownership.peers.isEmpty {
       await cluster.setDraining(true)
@@ -163,6 +166,8 @@ public actor RunnerRegistry {
     }
     await local.shutDown(within: max(.zero, deadline - ContinuousClock.now))
     await peerJobs.value
+    // Workers among the copies report their last results through this node.
+    await copies.value
     await context.rates?.flush()
     if wasOpen, await view.cluster?.isClosed == false { await ownership.handOver() }
     await context.tasks.cancelAndWait()

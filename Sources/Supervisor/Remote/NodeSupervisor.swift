@@ -58,6 +58,25 @@ public distributed actor NodeSupervisor {
     try await placement.storeCheck.storeView(for: Int64(session))
   }
 
+  // MARK: Services
+
+  distributed func serviceCopies(of names: [ServiceName], measuresMemory: Bool) async -> [CopyReport] {
+    await hosting.services.serviceKeeper.reports(of: names, measuresMemory: measuresMemory)
+  }
+
+  /// Whether this node has a copy of the service, or is about to start one.
+  distributed func occupiesService(_ name: ServiceName) async -> Bool {
+    await hosting.services.serviceKeeper.occupies(name)
+  }
+
+  distributed func awaitServiceStops(of names: [ServiceName]) async {
+    await hosting.services.serviceKeeper.waitForStops(of: names)
+  }
+
+  distributed func serviceLog(of name: ServiceName, replica: Int?, after: Int?, tail: Int) async throws -> NodeLogPage {
+    try await hosting.services.serviceKeeper.log(of: name, replica: replica, after: after, tail: tail)
+  }
+
   // MARK: Files
 
   distributed func putChunks(_ chunks: [WireBytes], for runner: RunnerName) async throws {
@@ -162,7 +181,10 @@ public distributed actor NodeSupervisor {
   }
 
   /// Transfers all runners to peers and accepts no new ones; with `undo`, accepts runners again.
-  distributed func drainNode(undo: Bool) async throws { try await hosting.drain(undo: undo) }
+  distributed func drainNode(undo: Bool) async throws {
+    try await hosting.drain(undo: undo)
+    if !undo { await hosting.services.serviceKeeper.waitForStops(of: nil) }
+  }
 
   /// Asks this node to adopt a runner before other orphans, because a call on a peer is waiting for it.
   distributed func want(_ name: RunnerName) async throws { await placement.prioritizeAdoption(of: name) }

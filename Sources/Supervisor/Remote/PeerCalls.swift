@@ -173,6 +173,15 @@ enum PeerCalls {
     query("returnValue(_:of:attempt:from:)", "files.result") {
       try await $0.returnValue($1.value(), of: $1.value(), attempt: $1.value(), from: $1.value())
     },
+    query("serviceCopies(of:measuresMemory:)", "services.copies") {
+      try await $0.serviceCopies(of: $1.value(), measuresMemory: $1.value())
+    },
+    query("occupiesService(_:)", "services.occupied") { try await $0.occupiesService($1.value()) },
+    command("awaitServiceStops(of:)", "services.awaitStops") { try await $0.awaitServiceStops(of: $1.value()) },
+    query("serviceLog(of:replica:after:tail:)", "services.log") {
+      try await $0.serviceLog(
+        of: $1.value(), replica: $1.value(Int?.self), after: $1.value(Int?.self), tail: $1.value())
+    },
     query("currentRun()", "node.run") { node, _ in try await node.currentRun() },
     query("configuredRunners()", "runners.configured") { node, _ in try await node.configuredRunners() },
     query("jobIsolation()", "node.isolation") { node, _ in try await node.jobIsolation() },

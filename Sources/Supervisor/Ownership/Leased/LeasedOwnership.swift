@@ -87,6 +87,7 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
 
   /// Releases all runners and kills their jobs immediately, because this node has lost its lease.
   private func stopAtOnce(_ reason: String) async {
+    await services.serviceKeeper.fence()
     await backlogs.cancelWaits()
     for runner in await local.detachAll() {
       track(runner, owner: node, epoch: runner.epoch)

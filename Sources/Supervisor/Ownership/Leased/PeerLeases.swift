@@ -29,13 +29,14 @@ actor PeerLeases: NodeActor {
     // call, so it cannot end a lease under which jobs run again.
     guard await shared.declareLeaseOver() else { return .inForce }
     for runner in await local.held.runners where await !runner.isQuiescent { return .inForce }
-    return .over
+    return await services.serviceKeeper.hasExclusiveCopies() ? .inForce : .over
   }
 
   /// After a lease loss, waits until no job runs here, then tells the peers that they may take over immediately.
   func announceLoss() async {
     guard services.lifecycle.isSuspended else { return }
     for runner in await local.held.runners { await runner.waitUntilQuiescent() }
+    await services.serviceKeeper.waitForExclusiveCopies()
     let session = Int(shared.session)
     guard services.lifecycle.isSuspended, !Task.isCancelled else { return }
     await peers.notify(view.ownership.peers) { try await $0.leaseIsOver(session) }

@@ -6,6 +6,7 @@ from datetime import datetime
 from harness import sql
 from live_nodes import wait_for
 from logins import Login
+from service_probes import wait_for_state
 
 from .scene import ON_OWNER, Feature
 
@@ -191,3 +192,20 @@ class Overlap(Feature):
 
     def check_starts(self):
         assert "clash" not in self.starts()
+
+
+class Services(Feature):
+    title = "Services"
+
+    def arrange(self):
+        for name, nodes in (("one", "one"), ("all", "all"), ("stopped", "all")):
+            self.call("service.create", name=name, runner=self.runner, nodes=nodes, payload="sleep 9999")
+        self.call("service.stop", name="stopped")
+        for name in ("one", "all"):
+            wait_for_state(self.scene.node, name)
+
+    def check(self):
+        assert len(wait_for_state(self.scene.node, "one")["copies"]) == 1
+        places = {copy["node"] for copy in wait_for_state(self.scene.node, "all")["copies"]}
+        assert places | {"n1"} == {node.name for node in self.scene.cluster.running} | {"n1"}
+        wait_for_state(self.scene.node, "stopped", "stopped", nodes=[])

@@ -1,0 +1,215 @@
+import EventLoop
+import Logging
+
+/// The copies of one service on this node.
+actor LocalService {
+  private struct Replica {
+    let copy: ServiceCopy
+    let revision: ServiceRevision
+    var isStopping = false
+    var isKilled = false
+    /// What a rolling change starts once the copy has stopped.
+    var successor: ServiceRevision?
+  }
+
+  /// This node's right to run a `one` service. A node counts as an occupant from before it queries the others, so at
+  /// least one of two that try together sees the other.
+  private enum Permit { case absent, requested, granted }
+
+  private nonisolated let loop: EventLoop
+  nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
+  private let node: NodeName
+  private let factory: CopyFactory
+  private let records: RolloutRecords
+  private let peers: ServicePeers
+  private let tasks: BackgroundTasks
+  private let logger: Logger
+  private let stops: Waiters
+  private var service: Service
+  /// How many copies should run here.
+  private var count = 0
+  private var replicas: [Int: Replica] = [:]
+  private var permit = Permit.absent
+  private var isSeekingPermit = false
+  private var isRolling = false
+  /// Why the permit is overdue.
+  private(set) var obstacle: String?
+
+  /// How long a silent peer delays a start with SQLite, and before it is reported with PostgreSQL.
+  private static var patience: Duration { .seconds(5) }
+
+  init(
+    _ service: Service, node: NodeName, factory: CopyFactory, records: RolloutRecords, peers: ServicePeers,
+    tasks: BackgroundTasks, on loop: EventLoop, logger: Logger
+  ) {
+    self.service = service
+    self.node = node
+    self.factory = factory
+    self.records = records
+    self.peers = peers
+    self.tasks = tasks
+    self.loop = loop
+    self.logger = logger
+    stops = Waiters(on: loop)
+  }
+
+  var isOccupied: Bool { !replicas.isEmpty || permit != .absent }
+  var hasExclusiveCopies: Bool { replicas.values.contains { $0.copy.program.isExclusive } }
+  private var isExclusive: Bool { service.nodes == .one && peers.shared != nil }
+
+  func reports(measuresMemory: Bool = false) async -> [CopyReport] {
+    var reports: [CopyReport] = []
+    for (number, replica) in replicas {
+      let status = await replica.copy.status
+      let revision = replica.successor ?? replica.revision
+      var report = CopyReport(service: service.name, node: node, replica: number, revisionID: revision.id)
+      report.revisionNumber = revision.number
+      report.state = replica.isStopping ? .stopping : status.state
+      report.uptimeSeconds = status.uptime.map { $0 / Duration.seconds(1) }
+      if !replica.isStopping {
+        report.restarts = status.restarts
+        report.isFailing = status.isCrashLooping || (!status.wasHealthy && status.failures > 0)
+        report.lastError = status.lastError
+      }
+      if measuresMemory { report.memoryBytes = await replica.copy.memoryBytes() }
+      reports.append(report)
+    }
+    return reports.sorted(by: CopyReport.isOrdered)
+  }
+
+  // MARK: Starting and stopping
+
+  /// Begins to start and stop copies until `count` of them run.
+  func keep(_ count: Int, of service: Service) async {
+    (self.count, self.service) = (count, service)
+    if count == 0 || service.nodes == .all { permit = .absent }
+    for (number, replica) in replicas where number >= count || replica.copy.program.isExclusive != isExclusive {
+      stop(number, kills: service.runnerStop == .forced)
+    }
+    await startMissing()
+  }
+
+  func stopAll(kills: Bool) {
+    (count, permit) = (0, .absent)
+    for number in replicas.keys { stop(number, kills: kills) }
+  }
+
+  /// Kills the copies that depend on the node's lease.
+  func fence() {
+    if isExclusive { (count, permit) = (0, .absent) }
+    for (number, replica) in replicas where replica.copy.program.isExclusive { stop(number, kills: true) }
+  }
+
+  /// Waits for the copies that stop without a successor.
+  func waitForStops(atMost time: Duration? = nil) async {
+    await stops.waitUnlessCancelled(
+      while: { replicas.values.contains { $0.isStopping && $0.successor == nil } }, atMost: time)
+  }
+
+  func waitForExclusiveCopies() async { await stops.waitUnlessCancelled(while: { hasExclusiveCopies }) }
+
+  private func startMissing() async {
+    if needsPermit {
+      if !isSeekingPermit { tasks.start { await self.seekPermit() } }
+      isSeekingPermit = true
+      return
+    }
+    for number in 0..<count { await start(number, records.provenRevision(of: service)) }
+    if needsRolling, !isRolling {
+      isRolling = true
+      tasks.start { await self.roll() }
+    }
+  }
+
+  private func start(_ number: Int, _ revision: ServiceRevision) async {
+    guard number < count, replicas[number] == nil, !needsPermit else { return }
+    let copy = factory.copy(number, of: service.name, revision.program, isExclusive: isExclusive)
+    replicas[number] = Replica(copy: copy, revision: revision)
+    logger.info(
+      "service copy starting",
+      metadata: ["service": "\(service.name)", "replica": "\(number)", "revision": "\(revision.number)"])
+    await copy.start()
+  }
+
+  private func stop(_ number: Int, kills: Bool, successor: ServiceRevision? = nil) {
+    replicas[number]?.successor = successor
+    guard let replica = replicas[number], !replica.isStopping || (kills && !replica.isKilled) else { return }
+    replicas[number]?.isStopping = true
+    replicas[number]?.isKilled = kills
+    tasks.start { [copy = replica.copy] in
+      await copy.stop(force: kills)
+      await self.remove(copy, number)
+    }
+  }
+
+  private func remove(_ copy: ServiceCopy, _ number: Int) async {
+    guard let replica = replicas[number], replica.copy === copy else { return }
+    replicas[number] = nil
+    logger.info("service copy stopped", metadata: ["service": "\(service.name)", "replica": "\(number)"])
+    stops.resumeAll()
+    if let successor = replica.successor { await start(number, successor) }
+    await startMissing()
+  }
+
+  // MARK: One node at a time
+
+  private var needsPermit: Bool { count > 0 && service.nodes == .one && permit != .granted }
+
+  private func seekPermit() async {
+    var lastAnswer = ContinuousClock.now
+    while needsPermit {
+      permit = .requested
+      var vacancy = await peers.vacancy(of: service.name)
+      obstacle = nil
+      if case .occupied = vacancy { lastAnswer = .now }
+      if case .unknown(let silent) = vacancy, lastAnswer.duration(to: .now) > Self.patience {
+        obstacle = "it may still run elsewhere, since \(silent) does not respond"
+        if !isExclusive { vacancy = .vacant }
+      }
+      // A stop or a lost lease may have withdrawn the request meanwhile.
+      permit = permit == .requested && vacancy == .vacant ? .granted : .absent
+      guard needsPermit else { break }
+      guard (try? await loop.sleep(for: .milliseconds(Int.random(in: 50...250)))) != nil else { return }
+    }
+    (isSeekingPermit, obstacle) = (false, nil)
+    await startMissing()
+  }
+
+  // MARK: Rolling changes
+
+  private var needsRolling: Bool {
+    let target = service.current.id
+    let isOutdated = replicas.values.contains { $0.revision.id != target }
+    return count > 0 && (isOutdated || !records.directory.isSettled(service))
+  }
+
+  private func roll() async {
+    while needsRolling {
+      await takeStep()
+      // Every node queries every other, so the pause grows with the cluster.
+      guard (try? await loop.sleep(for: .milliseconds(100 + 20 * peers.live.count))) != nil else { return }
+    }
+    isRolling = false
+  }
+
+  private func takeStep() async {
+    let service = self.service
+    let wasHalted = await records.rollout(of: service).halt != nil
+    var others: (copies: [CopyReport], isComplete: Bool) = ([], service.nodes == .one)
+    if service.nodes == .all, !wasHalted { others = await peers.copies(of: service.name) }
+    let rollout = await records.rollout(of: service)
+    let own = await reports()
+    guard count > 0, records.directory[service.name]?.current.id == rollout.target else { return }
+    switch rollout.step(at: node, copies: own + others.copies, isComplete: others.isComplete) {
+    case .wait: break
+    case .replace(let number):
+      if replicas[number]?.isStopping == false { stop(number, kills: false, successor: service.current) }
+    case .halt(let halt):
+      logger.error(
+        "a service's change has halted", metadata: ["service": "\(service.name)", "reason": "\(halt.cause)"])
+      await records.setHalt(halt, of: service)
+    case .resume: await records.setHalt(nil, of: service)
+    case .settle: await records.settle(service)
+    }
+  }
+}

@@ -1,0 +1,169 @@
+import Cluster
+import EventLoop
+import ExactText
+import Gossip
+import Logging
+
+/// Keeps this node's share of all services in line with their definitions and the cluster's members.
+actor ServiceKeeper {
+  private nonisolated let loop: EventLoop
+  nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
+  private let node: NodeName
+  private let local: LocalNode
+  private let view: ClusterView
+  private let peers: ServicePeers
+  private let lifecycle: NodeLifecycle
+  private let tasks: BackgroundTasks
+  private let logger: Logger
+  /// Both are `nil` until `start`.
+  private var factory: CopyFactory?
+  private var records: RolloutRecords?
+  private var kept: [ServiceName: LocalService] = [:]
+
+  init(
+    node: NodeName, local: LocalNode, peers: ServicePeers, lifecycle: NodeLifecycle, tasks: BackgroundTasks,
+    logger: Logger
+  ) {
+    loop = local.loop
+    view = peers.view
+    self.node = node
+    self.local = local
+    self.peers = peers
+    self.lifecycle = lifecycle
+    self.tasks = tasks
+    self.logger = logger
+  }
+
+  private var directory: ServiceDirectory { local.overrides.services }
+  var logs: ServiceLogs? { factory?.logs }
+
+  // MARK: Lifecycle
+
+  func start(_ factory: CopyFactory, keeper: RecordKeeper) async {
+    // A service may have been deleted while this node was down.
+    for record in await keeper.records where record.kind == .service && record.isRemoved {
+      if let name = try? ServiceName(record.name.rawValue) { await factory.logs.remove(service: name.rawValue) }
+    }
+    self.factory = factory
+    records = RolloutRecords(keeper: keeper, directory: directory)
+    directory.observe { [loop, view] _ in loop.execute { view.changed() } }
+    tasks.start { await self.run() }
+  }
+
+  private func run() async {
+    while true {
+      let seen = view.changeCount
+      await reconcile()
+      // Changes of runners may come in thousands.
+      guard (try? await loop.sleep(for: .milliseconds(20))) != nil else { return }
+      if view.changeCount != seen { continue }
+      // Labels and leases change without notice.
+      guard await view.change(within: kept.isEmpty ? nil : Duration.seconds(1)) else { return }
+    }
+  }
+
+  private func reconcile() async {
+    guard let factory, let records, lifecycle.phase == .open else { return }
+    for service in directory.all {
+      let copies =
+        kept[service.name]
+        ?? LocalService(
+          service, node: node, factory: factory, records: records, peers: peers, tasks: tasks, on: loop, logger: logger)
+      kept[service.name] = copies
+      let isFenced = service.nodes == .one && lifecycle.isSuspended
+      let runsHere = lifecycle.phase == .open && !isFenced && sites(of: service).nodes.contains(node)
+      await copies.keep(runsHere ? service.count : 0, of: service)
+    }
+    for (name, copies) in kept where directory[name] == nil {
+      await copies.stopAll(kills: false)
+      guard await !copies.isOccupied, kept[name] === copies else { continue }
+      kept[name] = nil
+      await factory.logs.remove(service: name.rawValue)
+    }
+  }
+
+  private func sites(of service: Service) -> ServiceSites {
+    ServiceSites(service, ownership: view.ownership, local: local)
+  }
+
+  /// Waits for the end of the copies that should no longer run here.
+  /// - Parameter names: `nil` for all services.
+  func waitForStops(of names: [ServiceName]?) async {
+    await reconcile()
+    for name in names ?? Array(kept.keys) { await kept[name]?.waitForStops() }
+    await reconcile()
+  }
+
+  /// Stops all copies, and kills those that are left after `time`. The node must have left its open phase.
+  func shutDown(within time: Duration) async {
+    let deadline = ContinuousClock.now + time
+    for copies in kept.values { await copies.stopAll(kills: false) }
+    for copies in kept.values { await copies.waitForStops(atMost: deadline - ContinuousClock.now) }
+    for copies in kept.values { await copies.stopAll(kills: true) }
+    for copies in kept.values { await copies.waitForStops() }
+  }
+
+  // MARK: The node's lease
+
+  /// Begins to kill the copies that another node starts once this node's lease has ended.
+  func fence() async {
+    for copies in kept.values { await copies.fence() }
+  }
+
+  func hasExclusiveCopies() async -> Bool {
+    for copies in kept.values where await copies.hasExclusiveCopies { return true }
+    return false
+  }
+
+  func waitForExclusiveCopies() async {
+    for copies in kept.values where lifecycle.isSuspended { await copies.waitForExclusiveCopies() }
+  }
+
+  // MARK: Status
+
+  func occupies(_ name: ServiceName) async -> Bool { await kept[name]?.isOccupied ?? false }
+
+  func reports(of names: [ServiceName], measuresMemory: Bool) async -> [CopyReport] {
+    var reports: [CopyReport] = []
+    for name in names { reports += await kept[name]?.reports(measuresMemory: measuresMemory) ?? [] }
+    return reports
+  }
+
+  func status(of service: Service, copies: [CopyReport], unreachable: [NodeName]) async -> ServiceStatus {
+    let halt = await records?.rollout(of: service).halt
+    return ServiceStatus(
+      service, copies: copies, sites: sites(of: service), isSettled: directory.isSettled(service), halt: halt,
+      unreachable: unreachable)
+  }
+
+  func log(of name: ServiceName, replica: Int?, after cursor: Int?, tail: Int) async throws(SupervisorError)
+    -> NodeLogPage
+  {
+    guard let logs else { throw .joining }
+    let page = await logs.read(service: name.rawValue, after: cursor.map { Int64($0) }, tail: tail, replica: replica)
+    return NodeLogPage(
+      node: node, lines: page.lines, next: Int(page.next), skippedBytes: Int(page.skippedBytes),
+      droppedBytes: await logs.droppedBytes(of: name.rawValue))
+  }
+
+  func problems() async -> [Problem] {
+    var problems: [Problem] = []
+    for service in directory.all where service.shouldRun && service.count > 0 && !local.overrides.isHeld {
+      var found: [(kind: Problem.Kind, cause: String, remedy: String)] = []
+      let halt = await records?.rollout(of: service).halt
+      if let halt { found.append((.serviceHalted, halt.cause, "correct the service, or retry with `service restart`")) }
+      let copies = await reports(of: [service.name], measuresMemory: false)
+      if let bad = copies.first(where: { $0.isFailing && $0.restarts >= 2 && $0.revisionID != halt?.revisionID }) {
+        found.append((.serviceFailing, RolloutHalt(at: bad).cause, "see `service logs \(service.name)`"))
+      }
+      let delay = await kept[service.name]?.obstacle
+      if let cause = sites(of: service).obstacle ?? delay {
+        found.append((.serviceUnplaced, cause, "check its runner and nodes, or stop the service"))
+      }
+      problems += found.map {
+        Problem($0.kind, subject: service.name.rawValue, runner: service.runner, cause: $0.cause, remedy: $0.remedy)
+      }
+    }
+    return problems
+  }
+}
