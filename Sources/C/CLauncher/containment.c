@@ -154,12 +154,12 @@ static int list_children(pid_t parent, struct descendant *list, int count) {
   return count;
 }
 
-void terminate_other_groups(pid_t group) {
+void terminate_other_groups(pid_t group, int number) {
   static struct descendant list[MOST_DESCENDANTS];
   int count = list_children(getpid(), list, 0);
   for (int i = 0; i < count; i++) count = list_children(list[i].process, list, count);
   /* Children come first, because a parent that exits leaves them to this process. */
   while (count-- > 0) {
-    if (getpgid(list[count].process) != group) signal_descendant(list[count].process, list[count].parent, SIGTERM);
+    if (getpgid(list[count].process) != group) signal_descendant(list[count].process, list[count].parent, number);
   }
 }

@@ -30,7 +30,11 @@ enum {
   FLAG_BEGIN = 128,           /* the node waits for EOF on BEGIN_DESCRIPTOR */
   FLAG_REUSE = 256,           /* after the job, offer to run another one (reuse.c) */
   FLAG_CONFINE = 512,         /* keep the job from the hidden paths among `mounts` (confinement.c) */
+  FLAG_DIRECTORY = 1024,      /* the job's first word is a directory, which it enters with its own rights */
 };
+
+/* The upper half of `flags` is the signal that asks the job to stop, or 0 for SIGTERM. */
+enum { STOP_SIGNAL_SHIFT = 32 };
 
 /* Where the start of a job failed, for the node's error text. LaunchReport.swift has the same numbers. */
 enum step {
@@ -47,6 +51,7 @@ enum step {
   STEP_DEADLINE,
   STEP_HANDOVER, /* written by the node before it sends a job to an idle launcher, and erased when that takes it */
   STEP_CONFINE,
+  STEP_DIRECTORY,
 };
 
 /* The kinds of sandbox mount. A mount string is one of these letters followed by an absolute path, such as "r/usr". */
@@ -61,7 +66,7 @@ enum {
 
 enum { LIMIT_MEMORY, LIMIT_CPU, LIMIT_FILES, LIMIT_PROCESSES, LIMIT_COUNT };
 
-#define ORDER_VERSION 7
+#define ORDER_VERSION 8
 #define UNLIMITED UINT64_MAX
 
 /* The header of the memory file, written by LaunchOrder.swift. NUL-terminated strings follow: the wrapper's argv
@@ -97,6 +102,7 @@ struct work {
   struct order *order;
   struct command wrapper, job;
   char **mounts;
+  const char *directory; /* with FLAG_DIRECTORY */
   const void *filter;
   int ruleset; /* with FLAG_CONFINE */
 };
@@ -121,8 +127,8 @@ int limit_processes(const struct order *order);
 
 /* Kills this process's children and, from the third round on, deeper descendants too. */
 void kill_descendants(int round);
-/* Sends SIGTERM to this process's descendants outside the process group `group`. */
-void terminate_other_groups(pid_t group);
+/* Sends a signal to this process's descendants outside the process group `group`. */
+void terminate_other_groups(pid_t group, int number);
 
 /* order.c */
 
@@ -132,6 +138,9 @@ struct order *map_order(void);
 
 /* Reads the order's strings and its filter. Returns 0, or -1 with errno set. */
 int read_work(struct work *work);
+
+/* The signal that the job gets when the launcher gets SIGTERM. */
+int stop_signal(const struct order *order);
 
 /* Copies the command and environment to a new memfd on descriptor 3, for the inner launcher. A copy keeps the job
    from writing to the report that the node reads. */

@@ -136,6 +136,8 @@ static enum step become_job(const struct work *work, pid_t parent) {
   sigset_t none;
   sigemptyset(&none);
   sigprocmask(SIG_SETMASK, &none, 0);
+  /* Not earlier: confinement and the sandbox grant access to the working directory that they find. */
+  if (work->directory && !has_wrapper && chdir(work->directory) != 0) return STEP_DIRECTORY;
   /* The node may have stalled since it checked its lease, and a peer may have run the job meanwhile. */
   if (work->order->deadline && milliseconds() >= work->order->deadline) {
     errno = ETIMEDOUT;
@@ -301,8 +303,8 @@ static void supervise(struct order *order, pid_t job) {
       got_sigterm = 0;
       is_in_grace = 1;
       /* A sandbox's init forwards the signal itself. */
-      if (!(order->flags & FLAG_SANDBOX)) terminate_other_groups(job);
-      signal_job(job, SIGTERM);
+      if (!(order->flags & FLAG_SANDBOX)) terminate_other_groups(job, stop_signal(order));
+      signal_job(job, order->flags & FLAG_SANDBOX ? SIGTERM : stop_signal(order));
     }
     int events = ppoll(&life, 1, has_rules() ? &(struct timespec){.tv_sec = 1} : 0, &waiting_mask);
     if (events == 0) forget_rules();
@@ -314,6 +316,10 @@ static void supervise(struct order *order, pid_t job) {
 static int run_inner(struct work *work) {
   if (read_work(work) == 0) {
     close_range(ORDER_DESCRIPTOR, ~0U, 0);
+    if (work->directory && chdir(work->directory) != 0) {
+      fprintf(stderr, "hero-launcher: cannot enter the directory %s: %s\n", work->directory, strerror(errno));
+      return 126;
+    }
     execute(&work->job);
   }
   const char *name = work->job.words ? work->job.words[0] : "a job";

@@ -5,6 +5,7 @@
 
 #include <errno.h>
 #include <linux/filter.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -77,15 +78,23 @@ int read_work(struct work *work) {
     *pointer++ = 0;
     *lists[list] = first;
   }
-  return 0;
+  if (order->flags & FLAG_DIRECTORY) work->directory = *work->job.words++;
+  errno = EPROTO;
+  return work->job.words[0] ? 0 : -1;
+}
+
+int stop_signal(const struct order *order) {
+  int number = order->flags >> STOP_SIGNAL_SHIFT;
+  return number ? number : SIGTERM;
 }
 
 int write_inner_order(const struct work *work) {
   int file = memfd_create("order", 0);
   if (file < 0) return -1;
   const struct order *order = work->order;
-  const char *strings = work->job.words[0];
+  const char *strings = work->directory ? work->directory : work->job.words[0];
   struct order inner = {.version = ORDER_VERSION, .flags = FLAG_INNER, .words = order->words, .variables = order->variables};
+  inner.flags |= order->flags & FLAG_DIRECTORY;
   size_t size = (const char *)order + order->size - strings;
   inner.size = sizeof inner + size;
   if (write(file, &inner, sizeof inner) != (ssize_t)sizeof inner) return -1;

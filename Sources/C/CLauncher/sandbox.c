@@ -206,6 +206,6 @@ void run_sandbox_init(struct order *order, pid_t job) {
     /* All signals are blocked, so none is missed. */
     if (sigwaitinfo(&awaited, 0) != SIGTERM) continue;
     is_in_grace = 1;
-    kill(-1, SIGTERM);
+    kill(-1, stop_signal(order));
   }
 }

@@ -30,8 +30,12 @@ package struct LaunchOrder: Sendable {
   package var environment: [String] = []
   /// The time from which the command must not start any more, as `GuardProcess.nowMilliseconds`; `nil` for no limit.
   package var deadline: Int64?
+  /// A directory that the command enters once it is isolated, so that it grants no access.
+  var startDirectory: String?
+  /// What the processes get instead of SIGTERM.
+  var stopSignal: Int32?
 
-  package static let version: UInt64 = 7
+  package static let version: UInt64 = 8
   /// The header consists of 28 fields of 64 bits.
   static let headerSize = 28 * 8
   /// The byte offset of the `LaunchReport` in the header.
@@ -63,6 +67,8 @@ package struct LaunchOrder: Sendable {
     if reportsStart { flags |= 128 }
     if allowsReuse { flags |= 256 }
     if confinement != nil { flags |= 512 }
+    if startDirectory != nil { flags |= 1024 }
+    if let stopSignal { flags |= UInt64(stopSignal.magnitude) << 32 }
     if let sandbox { flags |= 16 | (sandbox.hasUserNamespace ? 32 : 0) | (sandbox.hasNetwork ? 64 : 0) }
     return flags
   }
@@ -75,7 +81,8 @@ package struct LaunchOrder: Sendable {
     // "w" is `MOUNT_OWN`: the job's directory, writable.
     let mounts = (sandbox?.mounts ?? confinement).map { $0 + ["w\(directory)"] } ?? []
     let filter = sandbox?.filter ?? []
-    let groups = [wrapper, wrapperEnvironment, mounts, command, environment]
+    let words = startDirectory.map { [$0] + command } ?? command
+    let groups = [wrapper, wrapperEnvironment, mounts, words, environment]
     guard !groups.joined().contains(where: \.hasZeroByte) else {
       throw UVError(code: UVError.invalid, operation: "run \(command[0])")
     }

@@ -71,6 +71,7 @@ package enum LaunchReport: Hashable, Sendable {
     case 11: tooLate.operation
     case handOverStep: notTaken.operation
     case 13: "confine the job"
+    case 14: "enter the directory"
     default: "run \(command)"
     }
   }

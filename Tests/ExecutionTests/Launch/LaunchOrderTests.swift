@@ -11,7 +11,7 @@ struct LaunchOrderTests {
     order.deadline = 99
     let bytes = try order.encoded(in: "/work")
     let header = bytes.withUnsafeBytes { Array($0.bindMemory(to: Int64.self).prefix(19)) }
-    let expected: [Int64] = [7, 232, 5, 7, 8, -1, 9, -1, -1, 5, 500, 0, 0, 0, 0, 2, 1, 0, 99]
+    let expected: [Int64] = [8, 232, 5, 7, 8, -1, 9, -1, -1, 5, 500, 0, 0, 0, 0, 2, 1, 0, 99]
     #expect(header == expected)
     #expect(String(decoding: bytes[224...], as: UTF8.self) == "a\0b\0X=1\0")
   }
