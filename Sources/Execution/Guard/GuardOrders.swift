@@ -3,6 +3,7 @@
 /// | Line | Meaning |
 /// | --- | --- |
 /// | `+PID`, `-PID` | A launcher has a job, or no longer has one. |
+/// | `*PID` | Like `+PID`, but exempt from the deadline of all jobs. |
 /// | `=TIME`, `=` | Sets or clears the deadline of all jobs. |
 /// | `@PID TIME`, `@PID` | Sets or clears the deadline of one launcher's job. |
 struct GuardOrders {
@@ -10,6 +11,7 @@ struct GuardOrders {
   static let unreported: Int32 = 0
 
   private(set) var launchers: Set<Int32> = []
+  private(set) var exempt: Set<Int32> = []
   private var nodeDeadline: Int64?
   private var jobDeadlines: [Int32: Int64] = [:]
 
@@ -23,7 +25,14 @@ struct GuardOrders {
     } else if let pid = numbers.first.flatMap({ Int32(exactly: $0) }) {
       jobDeadlines[pid] = line.first == UInt8(ascii: "@") ? numbers.dropFirst().first : nil
       if line.first == UInt8(ascii: "+"), pid > 1 { launchers.insert(pid) }
-      if line.first == UInt8(ascii: "-") { launchers.remove(pid) }
+      if line.first == UInt8(ascii: "*"), pid > 1 {
+        launchers.insert(pid)
+        exempt.insert(pid)
+      }
+      if line.first == UInt8(ascii: "-") {
+        launchers.remove(pid)
+        exempt.remove(pid)
+      }
     }
   }
 

@@ -34,7 +34,9 @@ public enum GuardProcess {
           // The node may have stalled between spawning a launcher and reporting it.
           let unreported = Set(ProcessTable.children(of: node)).subtracting(orders.launchers)
           if expired.isNode {
-            Orphans.kill(instance: instance, launchers: orders.launchers.union(unreported))
+            Orphans.kill(
+              instance: instance, launchers: orders.launchers.union(unreported).subtracting(orders.exempt),
+              sparingOtherJobsOf: orders.exempt.isEmpty ? nil : node)
           } else {
             let starting = expired.launchers.contains(GuardOrders.unreported) ? unreported : []
             Orphans.kill(instance: instance, launchers: expired.launchers.union(starting), sparingOtherJobsOf: node)

@@ -16,6 +16,8 @@ public actor ProcessGuard {
   private let logger: Logger
   /// Launchers of running jobs.
   private var launchers: Set<Int32> = []
+  /// Those of `launchers` that outlast `killDeadline`.
+  private var exempt: Set<Int32> = []
   private var idleLaunchers: LauncherPool?
   private var guardProcess: ChildProcess?
   private var childSignals: SignalSource?
@@ -63,12 +65,20 @@ public actor ProcessGuard {
     guardProcess?.stdin?.write(Array("+\(pid)\n".utf8))
   }
 
+  /// Registers a launcher that ends with the node, but not with its lease.
+  func addExempt(_ pid: Int32) {
+    launchers.insert(pid)
+    exempt.insert(pid)
+    guardProcess?.stdin?.write(Array("*\(pid)\n".utf8))
+  }
+
   /// How long to wait for EOF on a job's output pipes after its launcher has finished with it.
   private static var outputTimeout: Duration { .milliseconds(50) }
 
   /// Cleans up after a launcher has finished with a job: kills surviving processes and closes `process`.
   package func clear(after process: JobProcess, of job: JobID) async {
     launchers.remove(process.pid)
+    exempt.remove(process.pid)
     jobDeadlines[process.pid] = nil
     guardProcess?.stdin?.write(Array("-\(process.pid)\n".utf8))
     if await process.hasSurvivors {
@@ -158,6 +168,7 @@ public actor ProcessGuard {
         stderr: .inherit, newSession: true), on: loop)
     guardProcess = child
     for pid in launchers { child.stdin?.write(Array("+\(pid)\n".utf8)) }
+    for pid in exempt { child.stdin?.write(Array("*\(pid)\n".utf8)) }
     for (pid, deadline) in jobDeadlines { send(deadline.end, of: pid) }
     if killDeadlineMilliseconds != nil { sendKillDeadline() }
     replacement = Task(executorPreference: loop) { await self.replaceGuardProcess(after: child) }

@@ -50,6 +50,17 @@ public enum ProcessTable {
     }
   }
 
+  /// The sum of the resident memory of a process's descendants.
+  static func residentBytes(below pid: Int32) -> Int {
+    var (pending, pages) = (children(of: pid), 0)
+    while let next = pending.popLast() {
+      let fields = KernelFiles.lines("/proc/\(next)/statm").first?.split(separator: " ") ?? []
+      if fields.count > 1 { pages += Int(fields[1]) ?? 0 }
+      pending += children(of: next)
+    }
+    return pages * Int(getpagesize())
+  }
+
   /// What a process calls itself (prctl(2), PR_SET_NAME), or the name of its program.
   package static func name(of pid: Int32) -> String? {
     KernelFiles.read("/proc/\(pid)/comm", limit: 64).map { String(decoding: $0.dropLast(), as: UTF8.self) }
