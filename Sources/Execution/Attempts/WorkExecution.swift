@@ -38,6 +38,12 @@ public actor WorkExecution {
         settings: settings, processes: processes, launcher: launcher, groups: groups, workspaces: workspaces))
   }
 
+  nonisolated var copyLauncher: CopyLauncher {
+    CopyLauncher(
+      executors: executors, settings: settings, processes: processes, launcher: launcher, groups: groups,
+      workspaces: workspaces)
+  }
+
   package typealias FileProvider = @Sendable (JobID, WorkLease?) -> (any AttemptFiles)?
 
   /// Sets where attempts get their inputs and leave their artifacts.

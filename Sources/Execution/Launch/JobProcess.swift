@@ -50,6 +50,7 @@ package actor JobProcess {
   private var isLarge: Bool { max(stdout.headCount, stderr.headCount) > OutputPiece.inlineBytes }
   private var waitsForStore = false
   private var isPaused = false
+  private var outputHandler: (@Sendable ([UInt8], _ isStderr: Bool) -> Void)?
   /// After `run`: what the job consumed, if its launcher could tell.
   private(set) var usage: ResourceUsage?
 
@@ -198,6 +199,9 @@ package actor JobProcess {
     timer.schedule(after: killGrace) { [unowned self] in self.assumeIsolated { $0.killAll() } }
   }
 
+  /// Before `run`: also passes all output, masked, to `handler` on the loop.
+  func forwardOutput(to handler: @escaping @Sendable ([UInt8], _ isStderr: Bool) -> Void) { outputHandler = handler }
+
   /// Lets large output leave memory once `spoolOutput` has stored it, and slows the job to the store's pace.
   /// - Parameter resultBytes: the size up to which standard output is still needed as the result.
   func streamOutput(resultBytes: Int) {
@@ -295,6 +299,8 @@ package actor JobProcess {
   package var text: String { stdout.text }
   /// The end of standard error, which explains a failure.
   package var errorEnd: String { stderr.end() }
+  /// The end of standard error or, if that is empty, of standard output.
+  var lastOutput: String { (stderr.count > 0 ? stderr : stdout).end(maximum: 1000) }
   /// After `close`: how often a secret was replaced.
   var replacements: (stdout: Int, stderr: Int) { (masks.first?.count ?? 0, masks.last?.count ?? 0) }
 
@@ -338,6 +344,7 @@ package actor JobProcess {
   }
 
   private func capture(_ bytes: UnsafeRawBufferPointer, isStderr: Bool) {
+    outputHandler?(Array(bytes), isStderr)
     if isStderr { stderr.append(bytes) } else { stdout.append(bytes) }
     outputSignal.signal()
     let before = unstoredBytes

@@ -58,6 +58,22 @@ package struct Workspace: Sendable {
     return "\(workspaces.path)/\(payloadName)"
   }
 
+  /// After `make`: writes a small file into the directory, for the executor's user alone.
+  /// - Returns: its path.
+  func write(_ bytes: [UInt8], as file: String) async throws(UVError) -> String {
+    let target = "\(path)/\(file)"
+    try await workspaces.changes.run { () throws(UVError) in
+      let directory = workspaces.directory.open(name)
+      guard directory >= 0 else { throw UVError(errno: errno, operation: "open \(path)") }
+      defer { close(directory) }
+      let descriptor = openat(directory, file, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0o600)
+      guard descriptor >= 0 else { throw UVError(errno: errno, operation: "open \(target)") }
+      defer { close(descriptor) }
+      try fill(descriptor, at: target, with: bytes)
+    }
+    return target
+  }
+
   /// Removes the resources. Returns even if that fails; `Workspaces` retries later.
   package func remove(_ group: ControlGroups.Group? = nil) async { await workspaces.remove(names, group) }
 
@@ -83,7 +99,11 @@ package struct Workspace: Sendable {
     guard descriptor >= 0 else { throw UVError(errno: errno, operation: "open \(path)") }
     defer { close(descriptor) }
     workDirectory.track(payloadName)
-    try WholeWrite.write(Array(payload.utf8), to: descriptor, "write \(path)")
+    try fill(descriptor, at: path, with: Array(payload.utf8))
+  }
+
+  private func fill(_ descriptor: Int32, at path: String, with bytes: [UInt8]) throws(UVError) {
+    try WholeWrite.write(bytes, to: descriptor, "write \(path)")
     guard let account = executor.account else { return }
     guard fchown(descriptor, account.uid, account.gid) == 0 else {
       throw UVError(errno: errno, operation: "chown \(path)")

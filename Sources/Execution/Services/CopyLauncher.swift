@@ -1,0 +1,124 @@
+import EventLoop
+import JobModel
+
+/// Starts the processes of services with the isolation of jobs. Use it on the loop.
+struct CopyLauncher: Sendable {
+  let executors: Executors
+  let settings: JobSettings
+  let processes: ProcessGuard
+  let launcher: Launcher
+  let groups: ControlGroups?
+  let workspaces: Workspaces
+
+  /// What one start of a program shares with its checks.
+  struct Setup: Sendable {
+    let program: CopyProgram
+    let executor: ProcessExecutor
+    let workspace: Workspace
+    let group: ControlGroups.Group?
+    let order: LaunchOrder
+    let mask: OutputMask?
+
+    var input: [UInt8]? { executor.configuration.payload == .stdin ? Array(program.job.payload.utf8) : nil }
+  }
+
+  struct Failure: Error { let reason: String }
+
+  /// Whether another node may be running the program by now.
+  func isFenced(_ program: CopyProgram) -> Bool {
+    program.isExclusive && processes.assumeIsolated { $0.isPastKillDeadline }
+  }
+
+  /// Loads the secrets and makes a workspace, which the caller removes.
+  func prepare(_ program: CopyProgram, credentials: WorkerCredentials?) async throws(Failure) -> Setup {
+    let job = program.job
+    guard case .process(let executor)? = executors[job.executor] else {
+      throw Failure(reason: "this node has no executor \"\(job.executor)\" that runs a program")
+    }
+    var assignment = Assignment(job)
+    if let refusal = assignment.loadSecrets(from: settings.secrets) {
+      throw Failure(reason: refusal.summary ?? "cannot load the secrets")
+    }
+    let workspace = Workspace(in: workspaces, for: executor, groups)
+    var variables = settings.environment(
+      of: job, executor, runner: job.runner, secrets: assignment.secrets, in: workspace.path)
+    let ofJobs: [VariableName] = ["HERO_JOB_ID", Job.callerVariable, Job.contextVariable]
+    for name in ofJobs { variables[name] = nil }
+    variables["HERO_SERVICE"] = program.service
+    variables["HERO_REPLICA"] = String(program.replica)
+    var masked = Array(assignment.secrets.values)
+    var group: ControlGroups.Group?
+    do throws(UVError) {
+      group = try await workspace.make()
+      let payloadFile = try await workspace.write(payload: job.payload)
+      if let credentials {
+        masked.append(credentials.key)
+        variables.merge(credentials.variables) { $1 }
+        for (name, bytes) in credentials.files { variables[name] = try await workspace.write(bytes, as: ".\(name)") }
+      }
+      var order = executor.order(
+        for: job, payloadFile: payloadFile, environment: variables.map { "\($0.key)=\($0.value)" },
+        wrapperEnvironment: { settings.environment(of: executor).map { "\($0.key)=\($0.value)" } }, by: launcher,
+        groupBoundsProcesses: groups?.boundsProcesses ?? false)
+      order.startDirectory = program.directory
+      return Setup(
+        program: program, executor: executor, workspace: workspace, group: group, order: order,
+        mask: masked.isEmpty ? nil : OutputMask(MaskPatterns(secrets: masked)))
+    } catch {
+      await workspace.remove(group)
+      throw Failure(reason: executor.describeLaunchFailure(error))
+    }
+  }
+
+  func launch(_ setup: Setup) throws(UVError) -> JobProcess {
+    var order = setup.order
+    order.stopSignal = setup.program.stopSignal
+    return try spawn(order, setup, in: setup.group, readsInput: setup.input != nil, grace: setup.program.stopGrace)
+  }
+
+  /// Runs a check, which cancellation kills.
+  func run(_ check: CopyProgram.Check, _ setup: Setup) async -> CopyEnd {
+    var order = setup.order
+    order.command = ["/bin/sh", "-c", check.command]
+    var group: ControlGroups.Group?
+    var end: CopyEnd
+    do throws(UVError) {
+      // A launcher kills its whole control group at the end, so the check cannot share the program's.
+      group = try await workspaces.changes.run { () throws(UVError) -> ControlGroups.Group? in
+        try groups?.make(.random(), limits: setup.executor.configuration.limits.group)
+      }
+      let process = try spawn(order, setup, in: group, readsInput: false, grace: .zero)
+      let loop = workspaces.loop
+      let running = Task(executorPreference: loop) { await wait(for: process, setup, timeout: check.timeout) }
+      end = await withTaskCancellationHandler {
+        await running.value
+      } onCancel: {
+        loop.execute { process.assumeIsolated { $0.kill("cancelled") } }
+      }
+    } catch {
+      end = CopyEnd(.notStarted(error), of: setup.program)
+    }
+    if let group { await workspaces.remove([], group) }
+    return end
+  }
+
+  /// Returns when all of a launcher's processes are gone and their output is read.
+  func wait(for process: JobProcess, _ setup: Setup, input: [UInt8]? = nil, timeout: Duration? = nil) async -> CopyEnd {
+    let ending = await process.run(input: input, timeout: timeout)
+    await processes.clear(after: process, of: setup.program.job.id)
+    return CopyEnd(ending, of: setup.program, output: await process.lastOutput)
+  }
+
+  private func spawn(
+    _ order: LaunchOrder, _ setup: Setup, in group: ControlGroups.Group?, readsInput: Bool, grace: Duration
+  ) throws(UVError) -> JobProcess {
+    var order = order
+    let isExclusive = setup.program.isExclusive
+    if isExclusive { order.deadline = processes.assumeIsolated { $0.deadlineMilliseconds(orEarlier: nil) } }
+    let process = try JobProcess(
+      order, job: setup.program.job.id, in: setup.workspace.path, readsInput: readsInput, by: launcher, group: group,
+      maxOutputBytes: 1000, killGrace: grace, on: workspaces.loop, mask: setup.mask)
+    processes.assumeIsolated { isExclusive ? $0.add(process.pid) : $0.addExempt(process.pid) }
+    return process
+  }
+}

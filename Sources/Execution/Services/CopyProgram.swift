@@ -1,0 +1,41 @@
+import Glibc
+import JobModel
+
+/// What one copy of a service runs on this machine.
+package struct CopyProgram: Sendable {
+  /// A command that tells whether the copy works. It runs through `/bin/sh` with the copy's isolation and variables.
+  package struct Check: Sendable {
+    package var command: String
+    package var interval: Duration
+    package var timeout: Duration
+    /// Failures do not count during this time after a start, until the check first passes.
+    package var startPeriod: Duration
+
+    package init(command: String, interval: Duration, timeout: Duration, startPeriod: Duration) {
+      self.command = command
+      self.interval = interval
+      self.timeout = timeout
+      self.startPeriod = startPeriod
+    }
+  }
+
+  package let service: String
+  package let replica: Int
+  /// Supplies the runner, executor, payload, arguments, variables and secrets. Its id only appears in ps(1).
+  package var job: Job
+  /// Where the program starts, if not in its workspace. It grants no access.
+  package var directory: String?
+  package var stopSignal: Int32 = SIGTERM
+  package var stopGrace: Duration = .seconds(10)
+  package var check: Check?
+  /// Whether the copy must end with the node's lease on a shared store, since another node then starts it.
+  package var isExclusive = false
+  /// For a worker: issues the credentials of each process.
+  package var workerAccess: (any WorkerAccess)?
+
+  package init(service: String, replica: Int, job: Job) {
+    self.service = service
+    self.replica = replica
+    self.job = job
+  }
+}
