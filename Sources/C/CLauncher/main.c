@@ -303,7 +303,7 @@ static void supervise(struct order *order, pid_t job) {
       got_sigterm = 0;
       is_in_grace = 1;
       /* A sandbox's init forwards the signal itself. */
-      if (!(order->flags & FLAG_SANDBOX)) terminate_other_groups(job, stop_signal(order));
+      if (!(order->flags & (FLAG_SANDBOX | FLAG_STOP_GROUP))) terminate_other_groups(job, stop_signal(order));
       signal_job(job, order->flags & FLAG_SANDBOX ? SIGTERM : stop_signal(order));
     }
     int events = ppoll(&life, 1, has_rules() ? &(struct timespec){.tv_sec = 1} : 0, &waiting_mask);

@@ -206,6 +206,6 @@ void run_sandbox_init(struct order *order, pid_t job) {
     /* All signals are blocked, so none is missed. */
     if (sigwaitinfo(&awaited, 0) != SIGTERM) continue;
     is_in_grace = 1;
-    kill(-1, stop_signal(order));
+    if (!(order->flags & FLAG_STOP_GROUP) || kill(-job, stop_signal(order)) != 0) kill(-1, stop_signal(order));
   }
 }

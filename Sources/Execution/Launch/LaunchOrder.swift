@@ -34,6 +34,8 @@ package struct LaunchOrder: Sendable {
   var startDirectory: String?
   /// What the processes get instead of SIGTERM.
   var stopSignal: Int32?
+  /// Whether only the main process's group gets that signal. The kill after the grace period still reaches all.
+  var stopsOnlyMainGroup = false
 
   package static let version: UInt64 = 8
   /// The header consists of 28 fields of 64 bits.
@@ -68,6 +70,7 @@ package struct LaunchOrder: Sendable {
     if allowsReuse { flags |= 256 }
     if confinement != nil { flags |= 512 }
     if startDirectory != nil { flags |= 1024 }
+    if stopsOnlyMainGroup { flags |= 2048 }
     if let stopSignal { flags |= UInt64(stopSignal.magnitude) << 32 }
     if let sandbox { flags |= 16 | (sandbox.hasUserNamespace ? 32 : 0) | (sandbox.hasNetwork ? 64 : 0) }
     return flags

@@ -73,6 +73,8 @@ struct CopyLauncher: Sendable {
   func launch(_ setup: Setup) throws(UVError) -> JobProcess {
     var order = setup.order
     order.stopSignal = setup.program.stopSignal
+    // A worker lets its jobs finish, and they run in sessions of their own.
+    order.stopsOnlyMainGroup = setup.program.workerAccess != nil
     return try spawn(order, setup, in: setup.group, readsInput: setup.input != nil, grace: setup.program.stopGrace)
   }
 
