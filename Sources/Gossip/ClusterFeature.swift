@@ -31,6 +31,7 @@ package struct ClusterFeature: Hashable, Sendable, CustomStringConvertible {
   package static let leaseHandover = Self(7, "a handover of running jobs")
   package static let activityReports = Self(7, "a report of what a node executes")
   package static let countedMasks = Self(7, "a count of masked secrets")
+  package static let failureAdvice = Self(7, "a worker's advice about a failure")
   package static let fileMetadata = Self(7, "a file's time or link")
   package static let health = Self(7, "a report of a node's health")
   package static let lateRuns = Self(7, "late_after_seconds")

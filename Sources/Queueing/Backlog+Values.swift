@@ -16,7 +16,7 @@ extension Backlog {
     /// The job's caller; the backlog keeps it only if there is a per-caller limit.
     package var caller: ExactText?
     /// The sites that must not take the job; `ReadyJobs` sets it.
-    var avoided: Rare<Set<WorkSite>> = .none
+    var avoided: Rare<AvoidedSites> = .none
 
     var priority: Int { timing.value?.priority ?? 0 }
     var needs: Needs { Needs(executor: executor, features: timing.value?.features ?? []) }
@@ -121,7 +121,7 @@ extension Backlog {
   struct Lane: Hashable, Sendable {
     let needs: Needs
     let priority: Int
-    let avoided: Rare<Set<WorkSite>>
+    let avoided: Rare<AvoidedSites>
 
     init(_ ticket: Ticket) { (needs, priority, avoided) = (ticket.needs, ticket.priority, ticket.avoided) }
   }

@@ -219,7 +219,7 @@ package struct Backlog: Sendable {
     let (available, asked) = (slots.availableRemotely, fetchers.runners)
     for runner in available.count < asked.count ? AnySequence(available) : AnySequence(asked) {
       guard available.contains(runner), let own = slots[runner], own.opening(at: now) == nil else { continue }
-      for fetcher in fetchers.heads(of: runner, barred: waiting.ready.bars.sites) {
+      for fetcher in fetchers.heads(of: runner, barred: waiting.ready.avoidedSites) {
         let ticket = waiting.takeFirst(upTo: limit, for: Taker(site: fetcher.site, mayPass: mayPass), at: now) {
           own.mayLease($0.executor) && fetcher.abilities.meet($0)
         }

@@ -160,6 +160,17 @@ public actor JobQueue {
   /// Like `setBars`, but cheap, for a change that lifts no bar and concerns no single waiting job.
   package func setBars(ofHeldJobs bars: StartBars) { backlog.waiting.ready.bars = bars }
 
+  /// Keeps a job that is not waiting now from the sites that have declined it.
+  package func setDecliners(_ sites: Set<WorkSite>, of id: JobID) { backlog.waiting.ready.setDecliners(sites, of: id) }
+
+  /// Offers declined jobs to all sites again.
+  package func clearDecliners(of ids: [JobID]) {
+    guard !ids.isEmpty else { return }
+    for id in ids { setDecliners([], of: id) }
+    backlog.waiting.ready.sortByBars()
+    pump()
+  }
+
   /// Ends a job's delay.
   /// - Parameter ticket: the job as the store has it now, without the delay.
   package func endDelay(_ ticket: Backlog.Ticket) {

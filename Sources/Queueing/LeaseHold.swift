@@ -75,6 +75,7 @@ package struct LeaseHold: Hashable, Sendable {
     var report = reported ?? AttemptReport(ending)
     report.end = enforcingTimeout(ending, seconds: timeoutSeconds)
     if let stopReason, isWorkerStopping { report.end = .interrupted(stopReason) }
+    if report.end != ending { report.advice = nil }
     report.summary = summary(of: report)
     return report
   }

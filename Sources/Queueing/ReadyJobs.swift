@@ -15,6 +15,9 @@ struct ReadyJobs: Sendable {
   private var limits: KeyedLimits
   /// Call `sortByBars` after changing the bars of a job that is here.
   var bars = StartBars()
+  /// The sites that have declined each job, and a superset of them all.
+  private var decliners: [JobID: Set<WorkSite>] = [:]
+  private var allDecliners: Set<WorkSite> = []
   /// One in this many starts goes to the oldest job, whatever its priority; 0 disables aging.
   private let aging: Int
   /// How many starts in a row have overtaken the oldest job by priority.
@@ -75,8 +78,18 @@ struct ReadyJobs: Sendable {
 
   private func withBars(_ ticket: Ticket) -> Ticket {
     var ticket = ticket
-    ticket.avoided = Rare(bars.jobs[ticket.id])
+    let sites = Backlog.AvoidedSites(barred: bars.jobs[ticket.id], declined: decliners[ticket.id])
+    ticket.avoided = Rare(sites.barred == nil && sites.declined == nil ? nil : sites)
     return ticket
+  }
+
+  /// Includes every site that is kept from some job.
+  var avoidedSites: Set<WorkSite> { allDecliners.isEmpty ? bars.sites : allDecliners.union(bars.sites) }
+
+  /// Call `sortByBars` afterwards if the job is here.
+  mutating func setDecliners(_ sites: Set<WorkSite>, of id: JobID) {
+    decliners[id] = sites.isEmpty ? nil : sites
+    if decliners.isEmpty { allDecliners = [] } else { allDecliners.formUnion(sites) }
   }
 
   /// Moves the jobs to the lanes of their current bars.
@@ -230,6 +243,7 @@ struct ReadyJobs: Sendable {
     clearHeads(at: now, where: isAllowed)
     var (first, oldest): (Ticket?, Ticket?)
     for (lane, tickets) in lanes where isAllowed(lane.needs) && (!taker.mayPass || bars.allow(taker.site, lane)) {
+      if lane.avoided.value?.declined?.contains(taker.site) == true { continue }
       guard let head = tickets.first, head.position <= limit else { continue }
       if window.coversAll(upTo: head.position), head.position < oldest?.position ?? .max { oldest = head }
       guard window.coversAll(ahead: lane.priority, head.position, upTo: limit) else { continue }

@@ -31,11 +31,19 @@ package struct StartBars: Equatable, Sendable {
   func allow(_ site: WorkSite, _ wanted: Backlog.Needs) -> Bool { needs[site]?.contains(wanted) != true }
 
   func allow(_ site: WorkSite, _ lane: Backlog.Lane) -> Bool {
-    lane.avoided.value.map { !$0.contains(site) } ?? allow(site, lane.needs)
+    lane.avoided.value?.barred.map { !$0.contains(site) } ?? allow(site, lane.needs)
   }
 }
 
 extension Backlog {
+  /// The sites that must not take one job.
+  struct AvoidedSites: Hashable, Sendable {
+    /// From `StartBars`.
+    let barred: Set<WorkSite>?
+    /// These always pass the job, since there may be no site that takes it.
+    let declined: Set<WorkSite>?
+  }
+
   /// A site that asks for a job.
   struct Taker {
     var site = WorkSite.owner

@@ -274,6 +274,7 @@ private func callClusterWork(_ node: NodeSupervisor, _ peer: PeerCallTests.Recor
   let masked = try #require(MaskCounts(stdout: 1, stderr: 2, result: 3))
   try await peer.returning([LeasedJob]()) { try await node.reportMaskedWork(lease, report, masked, next: order) }
   try await node.reportUnstarted(lease, report, .machine)
+  try await node.reportAdvised(lease, report, .retry(after: .seconds(2)), masked)
   try await node.checkHealth()
   try await peer.returning(true) { try await node.stopWork(lease) }
   try await peer.returning(run) { try await node.currentRun() }

@@ -44,6 +44,7 @@ package struct AttemptReport: Sendable {
   package var obstacle: Obstacle?
   /// If set, `end` applies only once no other node or worker is left to try.
   package var startFault: StartFault?
+  package var advice: FailureAdvice?
   /// Whether the output was too large to keep in memory, so that the pieces are its only copy.
   package var isStreamed = false
   package var usage: ResourceUsage?

@@ -54,9 +54,9 @@ extension AttemptReport {
         return AttemptVerdict(step: .finish(.completed, outcome.result, output, at: now), cause: nil)
       }
       let cause = outcome.condition.cause
-      guard let next = settings.nextAttempt(of: record, after: outcome.condition, fraction: fraction(), at: now) else {
-        return fail(text, cause)
-      }
+      let next = settings.nextAttempt(
+        of: record, after: outcome.condition, advice: advice, fraction: fraction(), at: now)
+      guard let next else { return fail(text, cause) }
       if case .requested(let reason, let cause, _)? = stop { return fail(reason, cause) }
       return AttemptVerdict(step: .retryAfterBackoff(text, notBefore: next, at: now), cause: cause)
     case (_, .requested(let reason, let cause, _)?): return fail(reason, cause)

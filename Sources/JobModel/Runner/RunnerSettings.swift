@@ -66,12 +66,10 @@ public struct RunnerSettings: Hashable, Sendable {
   /// Returns the earliest time to retry a failed job, or `nil` if it is not retried.
   /// - Parameter fraction: random, from 0 up to 1, for the jitter of the pause.
   package func nextAttempt(
-    of record: JobRecord, after end: RetryCondition, fraction: Double, at now: Timestamp
+    of record: JobRecord, after end: RetryCondition, advice: FailureAdvice? = nil, fraction: Double, at now: Timestamp
   ) -> Timestamp? {
-    guard let pause = retryPolicy(of: record.job).pause(after: end, attempt: record.countedAttempts, fraction: fraction)
-    else {
-      return nil
-    }
+    let policy = retryPolicy(of: record.job).following(advice, after: end)
+    guard let pause = policy.pause(after: end, attempt: record.countedAttempts, fraction: fraction) else { return nil }
     let next = now + pause
     // No attempt may start after the job's deadline.
     if let limit = record.job.options?.startBefore, limit <= next { return nil }

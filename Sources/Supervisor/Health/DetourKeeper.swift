@@ -14,6 +14,7 @@ actor DetourKeeper {
     let queue: JobQueue
     var runners: [RunnerName: Runner] = [:]
     var detours = Detours()
+    var declined = DeclinedJobs()
   }
 
   private nonisolated let loop: EventLoop
@@ -45,11 +46,30 @@ actor DetourKeeper {
     return returns
   }
 
+  /// Returns whether a job that a worker has declined returns to its queue.
+  func decline(_ record: JobRecord, of runner: Runner, patience: Duration, cause: String) -> Bool {
+    let (place, key, id) = (place(of: record, runner), ObjectIdentifier(runner.queue), record.job.id)
+    var entry = entries.removeValue(forKey: key) ?? Entry(queue: runner.queue)
+    entry.runners[runner.name] = runner
+    let sites = entry.declined.decline(
+      id, at: place, patience: patience, cause: "\(name(of: place.site)) declined it: \(cause)",
+      eligible: directory?.eligibleSites(for: place.work, of: runner) ?? [], now: .now)
+    entries[key] = entry
+    runner.queue.assumeIsolated { $0.setDecliners(sites, of: id) }
+    return !sites.isEmpty
+  }
+
+  private func forgetDecliners(of id: JobID, in queue: JobQueue) {
+    guard entries[ObjectIdentifier(queue)]?.declined.forget(id) == true else { return }
+    queue.assumeIsolated { $0.setDecliners([], of: id) }
+  }
+
   /// Notes what becomes of a job after an attempt.
   func noteEnd(of record: JobRecord, on runner: Runner, _ report: AttemptReport, _ step: JobTransition) {
     if entries.isEmpty, patterns.isEmpty, report.end.isSuccess { return }
     let (place, key) = (place(of: record, runner), ObjectIdentifier(runner.queue))
     let earlier = step.isEnd ? entries[key]?.detours.forget(record.job.id) : nil
+    if step.isEnd || report.end != .released { forgetDecliners(of: record.job.id, in: runner.queue) }
     guard case .finished(let outcome) = report.end, report.startFault == nil else { return }
     entries[key]?.detours.noteRun(at: place)
     guard runner.workers == .cluster else { return }
@@ -68,19 +88,26 @@ actor DetourKeeper {
   }
 
   /// Forgets a job that has left its queue without an attempt.
-  func forget(_ id: JobID, in queue: JobQueue) { entries[ObjectIdentifier(queue)]?.detours.forget(id) }
+  func forget(_ id: JobID, in queue: JobQueue) {
+    entries[ObjectIdentifier(queue)]?.detours.forget(id)
+    forgetDecliners(of: id, in: queue)
+  }
 
   func review() {
     patterns.expire(now: .now)
     guard let directory else { return }
     for (key, entry) in entries {
-      var detours = entry.detours
-      detours.review(
-        now: .now,
-        eligible: { work in entry.runners[work.runner].map { directory.eligibleSites(for: work, of: $0) } ?? [] },
-        isBroken: { directory.isBroken($0) })
+      var (detours, declined) = (entry.detours, entry.declined)
+      let eligible = { (work: WorkKind) -> Set<WorkSite> in
+        entry.runners[work.runner].map { directory.eligibleSites(for: work, of: $0) } ?? []
+      }
+      detours.review(now: .now, eligible: eligible, isBroken: { directory.isBroken($0) })
+      let reopened = declined.review(
+        now: .now, eligible: eligible, isKnown: { id in entry.queue.assumeIsolated { $0.knows(id) } })
       entries[key]?.detours = detours
-      if detours.isEmpty || entry.queue.assumeIsolated({ $0.isClosed }) { entries[key] = nil }
+      entries[key]?.declined = declined
+      if detours.isEmpty && declined.isEmpty || entry.queue.assumeIsolated({ $0.isClosed }) { entries[key] = nil }
+      entry.queue.assumeIsolated { $0.clearDecliners(of: reopened) }
       entry.queue.assumeIsolated { [bars = detours.bars] in $0.setBars(bars) }
     }
   }
@@ -93,7 +120,8 @@ actor DetourKeeper {
   /// Why a waiting job is kept from some sites.
   func cause(for job: Job, of runner: Runner) -> String? {
     let work = WorkKind(runner: runner.name, executor: job.executor, features: job.features)
-    return entries[ObjectIdentifier(runner.queue)]?.detours.cause(for: job.id, work)
+    let entry = entries[ObjectIdentifier(runner.queue)]
+    return entry?.declined.cause(for: job.id) ?? entry?.detours.cause(for: job.id, work)
   }
 
   var problems: [Problem] {

@@ -141,6 +141,19 @@ extension RunnerRegistry {
     _ = try await askHolder(of: lease) { [view, report] in try await $0.report(report, of: lease, in: view) }
   }
 
+  /// Like `finish`, for a failure with advice. An owner that is too old for advice applies the job's retry policy.
+  package func finish(_ lease: WorkLease, _ outcome: WorkOutcome, usage: ResourceUsage?, advice: FailureAdvice)
+    async throws(SupervisorError)
+  {
+    guard view.ownership.allPresentSupport(.attemptReports) else { return try await finish(lease, outcome) }
+    var report = AttemptReport(.finished(outcome), usage: usage)
+    report.advice = advice
+    if case .decline = advice, case .error(let text) = outcome.result {
+      report.summary = String(decoding: text.utf8.prefix(200), as: UTF8.self)
+    }
+    _ = try await askHolder(of: lease) { [view, report] in try await $0.report(report, of: lease, in: view) }
+  }
+
   /// Returns a leased job to its position in the backlog without counting the attempt.
   /// - Throws: `leaseOver` if the worker no longer holds the job.
   public func giveBack(_ lease: WorkLease) async throws(SupervisorError) {

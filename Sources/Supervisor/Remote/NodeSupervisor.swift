@@ -361,6 +361,16 @@ public distributed actor NodeSupervisor {
     try await jobs.finish(lease, report)
   }
 
+  /// Reports a failure together with what its worker wants to become of the job.
+  distributed func reportAdvised(
+    _ lease: WorkLease, _ report: AttemptReport, _ advice: FailureAdvice, _ masked: MaskCounts?
+  ) async throws {
+    var report = report
+    report.advice = advice
+    report.masked = masked
+    try await jobs.finish(lease, report)
+  }
+
   /// Checks this node's health now, and returns once a change is published.
   distributed func checkHealth() async { await hosting.health.check() }
 

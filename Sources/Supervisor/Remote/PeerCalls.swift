@@ -159,6 +159,9 @@ enum PeerCalls {
     command("reportUnstarted(_:_:_:)", "work.unstarted") {
       try await $0.reportUnstarted($1.value(), $1.value(), $1.value())
     },
+    command("reportAdvised(_:_:_:_:)", "work.reportAdvised") {
+      try await $0.reportAdvised($1.value(), $1.value(), $1.value(), $1.value())
+    },
     command("checkHealth()", "node.checkHealth") { node, _ in try await node.checkHealth() },
     query("stopWork(_:)", "work.stop") { try await $0.stopWork($1.value()) },
     command("putChunks(_:for:)", "files.put") { try await $0.putChunks($1.value(), for: $1.value()) },

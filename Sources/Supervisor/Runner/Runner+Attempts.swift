@@ -41,7 +41,7 @@ extension Runner {
   /// - Returns: whether the step is on disk.
   @discardableResult
   func recordEnd(of id: JobID, _ reported: AttemptReport) async -> Bool {
-    let report = reported.startFault == nil ? reported : diverting(id, reported)
+    let report = reported.startFault == nil && reported.advice == nil ? reported : diverting(id, reported)
     guard case .running(let record)? = running[id]?.phase,
       let verdict = report.verdict(
         for: record, settings, stop: running[id]?.stop, fraction: .random(in: 0..<1), at: store.time.now)
@@ -71,11 +71,17 @@ extension Runner {
     return true
   }
 
-  /// Turns a failed start into a release, if another node or worker may be able to start the job.
+  /// Turns a failed or declined start into a release, if another node or worker may be able to start the job.
   private func diverting(_ id: JobID, _ report: AttemptReport) -> AttemptReport {
-    guard let fault = report.startFault, case .running(let record)? = running[id]?.phase,
-      execution.detours.assumeIsolated({ $0.divert(record, of: self, fault, cause: report.summary ?? "") })
-    else { return report }
+    guard case .running(let record)? = running[id]?.phase else { return report }
+    let cause = report.summary ?? ""
+    var returns = false
+    if let fault = report.startFault {
+      returns = execution.detours.assumeIsolated { $0.divert(record, of: self, fault, cause: cause) }
+    } else if case .decline(let patience)? = report.advice {
+      returns = execution.detours.assumeIsolated { $0.decline(record, of: self, patience: patience, cause: cause) }
+    }
+    guard returns else { return report }
     // The queue may move before the release is on disk, and takes its rate windows along.
     queue.assumeIsolated { $0.refundStart(Backlog.Ticket(started: record)) }
     var release = report

@@ -56,10 +56,16 @@ extension SupervisorAPI {
           .working, params, call,
           fields: [
             "secret", "lease", "success", "error", "exit_status", "cause", "next", "cpu_seconds", "peak_memory_bytes",
-            "masked", "not_started",
+            "masked", "not_started", "retry", "retry_after_seconds", "decline_seconds",
           ])
         let lease = try Self.lease(try params.required("lease", "a lease"), params.field("lease"), grant)
         let (outcome, usage) = (try params.workOutcome(), try params.resourceUsage())
+        if let advice = try params.failureAdvice() {
+          try await mapErrors { () async throws(SupervisorError) in
+            try await registry.finish(lease, outcome, usage: usage, advice: advice)
+          }
+          return JSON.null.write(into: &bytes)
+        }
         if let fault: StartFault = try params.choice("not_started") {
           guard case .error(let text) = outcome.result, params.optional("next") == nil else {
             throw params.invalid("not_started", expected: "to come with error, and without next")
@@ -218,6 +224,19 @@ extension Params {
     try counts.refuseOthers(than: ["stdout", "stderr", "result"])
     func count(_ name: String) throws(JSONRPCError) -> Int { Int(try counts.int(name, in: 0...(1 << 40), default: 0)) }
     return MaskCounts(stdout: try count("stdout"), stderr: try count("stderr"), result: try count("result"))
+  }
+
+  fileprivate func failureAdvice() throws(JSONRPCError) -> FailureAdvice? {
+    let names = ["retry", "retry_after_seconds", "decline_seconds"]
+    guard let name = names.first(where: { optional($0) != nil }) else { return nil }
+    for other in names + ["success", "next", "not_started"] where other != name && optional(other) != nil {
+      throw invalid(name, expected: "to come with error, and without \(other)")
+    }
+    if name == "retry" { return try bool(name, default: false) ? .retry(after: nil) : .neverRetry }
+    guard let seconds = optional(name)?.doubleValue, (0...Backoff.longest).contains(seconds) else {
+      throw invalid(name, expected: "a number of seconds from 0 to \(Int(Backoff.longest))")
+    }
+    return name == "decline_seconds" ? .decline(patience: .seconds(seconds)) : .retry(after: .seconds(seconds))
   }
 
   fileprivate func workOutcome() throws(JSONRPCError) -> WorkOutcome {

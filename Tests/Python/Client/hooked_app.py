@@ -46,13 +46,13 @@ async def switch(name, pause=0):
     return previous
 
 
-@app.task(retry_on=[Retry], backoff=0)
+@app.task(backoff=0)
 def again(after):
     if current_task().attempt == 1:
         raise Retry(after=after)
     return [current_task().id, current_task().attempt]
 
 
-@app.task(retry_on=["failed"], backoff=0)
+@app.task(retry_on=["failed", "signal"], backoff=0)
 def today():
     return datetime.date.today()

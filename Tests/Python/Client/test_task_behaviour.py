@@ -49,7 +49,10 @@ class Cases:
 
     def test_a_failure_names_the_missing_option(self):
         self.assert_fails(execute.options(max_attempts=5).submit("1 / 0"), "needs retry_on", 1)
-        self.assert_fails(execute.submit("raise Retry"), r"needs retry_on=\[Retry\]", 1)
+
+    def test_retry_needs_no_option_and_its_delay_replaces_the_backoff(self):
+        self.assert_fails(execute.options(backoff="1h").submit("raise Retry('busy', after=0)"), "Retry: busy$", 3)
+        self.assert_fails(execute.submit("raise Retry(after='400d')"), "at most 365 days", 1)
 
     def test_values_are_json(self):
         self.assert_fails(today.submit(), "must be JSON", 1)

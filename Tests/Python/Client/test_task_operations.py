@@ -4,11 +4,10 @@ import os
 import signal
 
 from cluster import eventually
-from hooked_app import app, execute, switch
+from hooked_app import again, app, execute, switch
 from task_case import TaskCase
 
 from hero_supervisor import App, JobFailed
-from hero_supervisor._task_unknown import UnknownTasks
 
 PID = "import os; returned = os.getpid()"
 SLEEP = "import time\ntry:\n print('started'); time.sleep(300)\n"
@@ -94,12 +93,15 @@ class OperationTests(TaskCase):
         self.start_worker("hooked_app", "mixed")
         self.assertEqual(group.result(60), ["none"] * 40)
 
-    def test_time_spent_elsewhere_does_not_count_against_an_unknown_task(self):
-        unknown = UnknownTasks(60)
-        with self.assertLogs("hero_supervisor.worker"):
-            self.assertTrue(all(unknown.should_release("new", "a", now) for now in (0, *range(100, 158))))
-        later = [unknown.should_release("new", job, now) for job, now in (("a", 158), ("b", 159), ("c", 220))]
-        self.assertEqual(later, [False, False, True])
+    def test_waiting_calls_do_not_block_a_serial_runner(self):
+        self.start_worker("hooked_app", "serial", "--unknown-task-wait", "1h")
+        self.client.update_runner("serial", concurrency=1)
+        other = App("serial")
+        other.client = self.client
+        unknown, delayed = other.task(abs).submit(1), again.options(runner="serial").submit("1h")
+        self.assertEqual(switch.options(runner="serial").submit("a").result(60), "none")
+        self.assertEqual((delayed.status(), delayed.details().attempt), ("queued", 1))
+        eventually(lambda: "declined it: unknown task" in str(unknown.details()), "the job says why it waits")
 
     def test_a_task_that_no_worker_has_fails_in_the_end(self):
         self.start_worker("task_app", "old", "--unknown-task-wait", "500ms")

@@ -66,6 +66,13 @@ class BackendCases:
                 self.assertEqual((result.status, result.attempts), ("FAILED", 1))
                 self.assertEqual(finished(asyncio.run(self.double.aenqueue((1,)))).return_value, [1, 1])
 
+    def test_a_task_that_cannot_be_imported_is_left_to_other_workers(self):
+        job = Job("site", '{"task": "django_site.newer.added_later"}', executor="task")
+        self.client.submit(job)
+        eventually(lambda: "cannot import it: ImportError" in str(self.client.get(job.id)), "the worker declines")
+        self.assertFalse(self.client.status(job.id).has_ended)
+        self.client.stop(job.id)
+
     def test_queue_priority_and_delay(self):
         later = datetime.datetime(2999, 1, 1, tzinfo=datetime.timezone.utc)
         task = self.double.using(queue_name="mail", priority=0, run_after=later)

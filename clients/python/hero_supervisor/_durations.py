@@ -21,6 +21,7 @@ _UNITS = {
 _TEXT = re.compile("".join(rf"(?:(\d+(?:\.\d+)?) *(?:{names}) *)?" for names in _UNITS))
 #: In "1h30", the 30 could be minutes or seconds.
 _AMBIGUOUS = re.compile(r"[a-z].*\d$")
+YEAR = 365 * 86400
 
 
 def seconds(value: object) -> float:
@@ -37,3 +38,10 @@ def seconds(value: object) -> float:
     if not 0 <= value < math.inf:
         raise ValueError(f"a duration must be finite and not negative, got {value!r} seconds")
     return value
+
+
+def delay(value: Duration) -> float:
+    """Like `seconds`, within the range that nodes accept."""
+    if (length := seconds(value)) > YEAR:
+        raise ValueError(f"expected at most 365 days, got {value!r}")
+    return length

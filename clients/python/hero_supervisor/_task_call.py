@@ -1,7 +1,6 @@
 """One attempt of a task, from its payload to its outcome. Workers and the test modes share it.
 
-An outcome has the parameters of `work.finish`, and `retry` if the task decides that itself: `False`, `True`, or a delay
-in seconds.
+An outcome has the parameters of `work.finish`.
 """
 
 from __future__ import annotations
@@ -56,7 +55,11 @@ class Call:
     def run(self) -> Outcome:
         """Sets `current_task`, so it needs a `contextvars` context of its own. Pass what it raises to `failure`."""
         context = self.context = self._parse()
-        self.task = task = self._app._find(self.name)
+        try:
+            self.task = task = self._app._find(self.name)
+        except Exception as error:  # During a deployment, a new module may not fit those that are already loaded.
+            self.is_unknown = True
+            raise JobFailed(f"unknown task {self.name!r}; this worker cannot import it: {error!r}") from error
         if not task:
             self.is_unknown = True
             raise JobFailed(f"unknown task {self.name!r}; this worker has {', '.join(sorted(self._app.tasks))}")
@@ -74,18 +77,16 @@ class Call:
         outcome = _outcome.failure(error, sys.stderr.write)
         if self.context and self.context._has_bad_result:
             return {**outcome, "retry": False}
-        options = self.task._options if self.task else {}
         classes = self._request["env"].get(RETRY_VARIABLE)
         if isinstance(error, Retry):
-            outcome.update(exit_status=RETRY_STATUS, retry=True if error.after is None else error.after)
-        elif classes and set(classes.split(",")).intersection(map(qualified_name, type(error).__mro__)):
+            advice = {"retry": True} if error.after is None else {"retry_after_seconds": error.after}
+            return {**outcome, "exit_status": RETRY_STATUS, **advice}
+        if classes and set(classes.split(",")).intersection(map(qualified_name, type(error).__mro__)):
             outcome["exit_status"] = RETRY_STATUS
         # The runner's policy is unknown here. If it retries, a later attempt's outcome replaces this one.
-        if not classes and self._request["identity"]["HERO_ATTEMPT"] == "1":
-            if isinstance(error, Retry) and "failed" not in (options.get("retry_on") or ()):
-                outcome["error"] += " (a retry needs retry_on=[Retry] on the task)"
-            elif classes == "" or lacks_retry_on(options):
-                outcome["error"] += ' (a retry needs retry_on as well as max_attempts, such as retry_on=["failed"])'
+        is_first = self._request["identity"]["HERO_ATTEMPT"] == "1"
+        if self.task and is_first and (classes == "" or classes is None and lacks_retry_on(self.task._options)):
+            outcome["error"] += ' (a retry needs retry_on as well as max_attempts, such as retry_on=["failed"])'
         return outcome
 
     def _parse(self) -> TaskContext:

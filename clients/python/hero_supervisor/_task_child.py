@@ -116,8 +116,6 @@ def _run(app: App, request: Mapping[str, Any], state: ProcessState, interruption
             outcome = {**call.failure(error), "task": call.name}
             if call.is_unknown:
                 return {**outcome, "is_unknown": True}
-            if call.task and "signal" in (call.task._options.get("retry_on") or ()):
-                outcome["retries_signals"] = True
             _task_logging.log_failure(call.name, call.context, error)
         if not interruption.error:
             _django_db.after_task(interruption.resolve)

@@ -13,13 +13,12 @@ import sys
 from collections.abc import Mapping
 from typing import Any
 
-from ._durations import seconds
+from ._durations import delay
 from ._outcome import log
 from ._task_child import import_app
 from ._task_logging import LOG_FORMAT
 from ._task_pool import Pool
 from ._task_process import TaskProcess
-from ._task_unknown import UnknownTasks
 from ._task_worker import TaskWorker
 from .errors import HeroError
 
@@ -32,9 +31,9 @@ def _count(text: str) -> int:
 
 def _duration(text: str) -> float:
     try:
-        return seconds(text)
+        return delay(text)
     except ValueError:
-        raise argparse.ArgumentTypeError(f"expected a duration such as 30s or 5m, got {text!r}") from None
+        raise argparse.ArgumentTypeError(f"expected a duration such as 30s or 5m, up to 365d, got {text!r}") from None
 
 
 def _size(text: str) -> int:
@@ -95,8 +94,7 @@ def work(options: Mapping[str, Any]) -> None:
         os.environ.update(app["environment"])
         log.info("tasks: %s", ", ".join(app["tasks"]))
         arguments = {**app["client_options"], "concurrency": options["concurrency"], "name": options["name"]}
-        unknown = UnknownTasks(options["unknown_task_wait"])
-        TaskWorker(options["runner"] or app["runner"], Pool(settings), unknown, **arguments).run()
+        TaskWorker(options["runner"] or app["runner"], Pool(settings), options["unknown_task_wait"], **arguments).run()
     except (HeroError, OSError, ValueError) as error:
         sys.exit(f"error: {error}")
 

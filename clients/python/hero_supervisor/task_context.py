@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Callable, Optional
 
-from ._durations import Duration, seconds
+from ._durations import Duration, delay
 
 #: Runs an awaitable to its end.
 Resolver = Callable[[Awaitable[Any]], Any]
@@ -24,14 +24,14 @@ _WAIT_WARNING_SECONDS = 1
 class Retry(Exception):
     """Raised by a task to request another attempt, which counts towards `max_attempts`.
 
-    The task's `retry_on` must contain an exception class, such as this one, or `"failed"`.
-
-    :param after: how long to wait, in addition to the backoff. The wait ends at the attempt's timeout.
+    :param after: how long the job waits in its queue, instead of the backoff.
     """
+
+    after: Optional[float] = None  # A subclass may not call `__init__`.
 
     def __init__(self, reason: object = "the task asked for a retry", *, after: Optional[Duration] = None) -> None:
         super().__init__(reason)
-        self.after = None if after is None else seconds(after)
+        self.after = None if after is None else delay(after)
 
 
 class TaskInterrupted(BaseException):

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timedelta, timezone
 from typing import Any, Callable, Optional, TypedDict, Union
 
-from ._durations import Duration, seconds
+from ._durations import YEAR, Duration, delay, seconds
 from ._task_names import qualified_name
 from .task_context import current_task
 from .task_results import TaskGroup, TaskResult
@@ -22,7 +22,6 @@ RETRY_STATUS = 75
 RETRY_VARIABLE = "HERO_RETRY_ON"
 
 _TRACEPARENT = re.compile(r"[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}")
-_YEAR = 365 * 86400
 
 _Dependency = Union[str, TaskResult[Any], TaskGroup[Any]]
 _Condition = Union[str, int, type[BaseException]]
@@ -141,12 +140,6 @@ def _fields(checks: Mapping[str, _Check], *required: str) -> _Check:
     return check
 
 
-def _duration(value: Any) -> float:
-    if (length := seconds(value)) > _YEAR:
-        raise ValueError(f"expected at most 365 days, got {value!r}")
-    return length
-
-
 def _whole_seconds(low: int, high: int) -> _Check:
     return lambda value: int(_number(low, high)(seconds(value)))
 
@@ -185,15 +178,15 @@ def _conditions(value: Any) -> list[_Condition]:
 _backoff = _fields(
     {
         "kind": _choice("constant", "linear", "exponential"),
-        "seconds": _duration,
+        "seconds": delay,
         "factor": _number(1, 100, is_whole=False),
-        "max_seconds": _duration,
+        "max_seconds": delay,
         "jitter": _number(0, 1, is_whole=False),
     }
 )
 _state = _choice("created", "queued", "running", "completed", "failed", "timeout")
 _path = _instance("a path", str, os.PathLike)
-_rate = _fields({"starts": _number(1, 10_000), "seconds": _duration}, "starts")
+_rate = _fields({"starts": _number(1, 10_000), "seconds": delay}, "starts")
 
 _JOB: dict[str, _Check] = {
     **dict.fromkeys(["runner", "id", "caller_id", "context_id"], _text),
@@ -201,28 +194,28 @@ _JOB: dict[str, _Check] = {
     **dict.fromkeys(["env_vars", "secret_env"], _values(_text)),
     **dict.fromkeys(["args", "artifacts"], _list(_text)),
     **dict.fromkeys(["created_at", "updated_at"], _instance("a datetime", datetime, str)),
-    "timeout": _duration,
+    "timeout": delay,
     "priority": _number(-100, 100),
     "after": _dependencies,
     "on_failure": _choice("fail", "run", "wait"),
     "limit": _fields({"key": _text, "concurrency": _number(1, 10_000), "rate": _rate}, "key"),
-    "unique": _fields({"key": _text, "while": _list(_state), "for": _duration}, "key"),
+    "unique": _fields({"key": _text, "while": _list(_state), "for": delay}, "key"),
     "traceparent": _matching(_TRACEPARENT, "a W3C traceparent"),
     "max_attempts": _number(1, 1000),
     "retry_on": _conditions,
-    "backoff": lambda value: _backoff(value) if isinstance(value, Mapping) else {"seconds": _duration(value)},
+    "backoff": lambda value: _backoff(value) if isinstance(value, Mapping) else {"seconds": delay(value)},
     "stdin": _instance("bytes or a path", bytes, str, os.PathLike),
     "inputs": lambda value: value if isinstance(value, (str, os.PathLike)) else [_path(item) for item in value],
     "input_from": _values(_job_id),
 }
 TIMING: dict[str, _Check] = {
     "cron": _matching(r"\s*(\w+=\S+\s+)?(@.+|\S+(\s+\S+){4,5})\s*$", "five or six fields, or a name such as @daily"),
-    "every": _whole_seconds(1, _YEAR),
+    "every": _whole_seconds(1, YEAR),
     "time_zone": _text,
     "jitter": _whole_seconds(0, 86400),
     "overlap": _choice("queue", "skip", "replace", "allow"),
     "catch_up": _choice("none", "one", "all"),
-    "late_after": _whole_seconds(1, _YEAR),
+    "late_after": _whole_seconds(1, YEAR),
 }
 
 #: Each returns the options in their normal form, or raises `TypeError` or `ValueError`.

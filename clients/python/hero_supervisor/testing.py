@@ -89,7 +89,8 @@ class RecordedCall:
             return False
         met = {outcome["cause"]} if "cause" in outcome else {"failed", outcome.get("exit_status")}
         has_attempts = len(self.attempts) < (self.job.max_attempts or _MAX_ATTEMPTS)
-        return has_attempts and not met.isdisjoint(self.job.retry_on or ())
+        is_requested = "retry" in outcome or "retry_after_seconds" in outcome
+        return has_attempts and (is_requested or not met.isdisjoint(self.job.retry_on or ()))
 
 
 class TaskQueue:

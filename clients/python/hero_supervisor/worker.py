@@ -390,7 +390,8 @@ class _Work:
         try:
             workspace = Workspace(self.job)
             outcome = await self._execution.run(await workspace.fill(self._transfer))
-            if outcome and self.job.artifacts and (limits := await self._retry("node.features", {})):
+            has_run = outcome and "decline_seconds" not in outcome
+            if has_run and self.job.artifacts and (limits := await self._retry("node.features", {})):
                 await workspace.collect(self._transfer, limits)
         except Exception as error:  # Without a report, the job would run again.
             if self._execution.is_cancelled and not self._execution.has_started:
@@ -491,6 +492,11 @@ class _Work:
                 await self._report({**smaller, **(self._execution.never_retry if "success" in outcome else {})})
 
     async def _finish(self, outcome: _outcome.Outcome) -> None:
+        if not _outcome.ADVICE.isdisjoint(outcome):
+            with contextlib.suppress(InvalidParams):
+                await self._call("work.finish", outcome)
+                return
+            outcome = _outcome.without_advice(outcome)
         usage = _outcome.usage(outcome)
         extras = {**usage, **(self._next_request() if self._execution.wants_next and not self._following else {})}
         since = time.monotonic()
