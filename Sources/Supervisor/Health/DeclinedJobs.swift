@@ -24,6 +24,8 @@ struct DeclinedJobs {
 
   /// How long a job that its queue does not know is remembered. It may have expired, or wait in the store.
   private static let memory = Duration.seconds(600)
+  /// The most rounds, other than last ones, that one review begins. Their offers go ahead of later jobs.
+  private static let earlyRounds = 20
 
   var isEmpty: Bool { searches.isEmpty }
 
@@ -63,7 +65,8 @@ struct DeclinedJobs {
       sitesByWork[search.work] = sites
       guard !sites.isEmpty, sites.isSubset(of: search.everDeclined) else { continue }
       search.waited += max(reviewedAt ?? search.declinedAt, search.declinedAt).duration(to: now)
-      if search.waited >= search.roundEnd, sites.isSubset(of: search.declinedInRound) {
+      let hasTurn = reopened.count < Self.earlyRounds || search.waited >= search.patience
+      if hasTurn, search.waited >= search.roundEnd, sites.isSubset(of: search.declinedInRound) {
         search.roundStart = search.waited
         search.declinedInRound = []
         reopened.append(id)
