@@ -30,8 +30,8 @@ Executor = Callable[[LeasedJob], Union[Optional[str], Awaitable[Optional[str]]]]
 F = TypeVar("F", bound=Executor)
 
 #: The duration of one long poll for jobs, in seconds. A stopping worker lets the poll finish and releases any jobs that
-#: it returns.
-_FETCH_SECONDS = 5
+#: it returns. It is shorter in a service, whose rolling changes wait for each stop.
+_FETCH_SECONDS = 1 if "HERO_SERVICE" in os.environ else 5
 #: The most jobs that one call may fetch.
 _MAX_FETCH = 100
 #: The delay between retries, in seconds.
