@@ -3,8 +3,9 @@ import Testing
 @testable import Supervisor
 
 struct ProblemListTests {
-  @Test func `a problem opens once it lasts, and survives short gaps`() {
-    let problem = Problem(.queueUnserved, subject: "r", cause: "c", remedy: "r")
+  @Test(arguments: [Problem.Kind.queueUnserved, .nodeAlone])
+  func `a problem opens once it lasts, and survives short gaps`(kind: Problem.Kind) {
+    let problem = Problem(kind, subject: "r", cause: "c", remedy: "r")
     var list = ProblemList()
     let shown = "xxxx.xxxxx..x....".enumerated().map { second, mark in
       list.update(mark == "x" ? [problem] : [], of: NodeName(trusted: "a"), at: Timestamp(milliseconds: Int64(second)))

@@ -35,7 +35,7 @@ struct ClusterStatusCommand: AsyncParsableCommand {
     if client.json { return StandardStreams.out(json: status) }
     StandardStreams.out(table: Table(["FIELD", "VALUE"], rows: Self.rows(status).map { [$0, $1] }).rendered)
     for problem in status["problems"]?.elements ?? [] {
-      let cells = problem.cells("kind", "subject", "since", "cause", "remedy").map { $0.printable() }
+      let cells = problem.cells("kind", "subject", "since", "cause", "remedy").map(\.printableBelow)
       StandardStreams.out(
         "\nproblem: \(cells[0]) \(cells[1]), since \(cells[2])\n  cause:  \(cells[3])\n  remedy: \(cells[4])\n")
     }

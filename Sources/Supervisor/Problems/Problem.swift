@@ -24,8 +24,10 @@ package struct Problem: Hashable, Sendable {
     package static let serviceHalted = Kind(rawValue: "service_halted")
     package static let serviceUnplaced = Kind(rawValue: "service_unplaced")
 
-    /// For how many checks the condition must hold. These also occur briefly in a failover or a worker's restart.
-    var patience: Int { [.queueUnserved, .scheduleFailing, .webhookFailing, .serviceUnplaced].contains(self) ? 5 : 1 }
+    /// For how many checks the condition must hold. These also occur briefly in a failover or a restart.
+    var patience: Int {
+      [.nodeAlone, .queueUnserved, .scheduleFailing, .webhookFailing, .serviceUnplaced].contains(self) ? 5 : 1
+    }
   }
 
   package let kind: Kind
