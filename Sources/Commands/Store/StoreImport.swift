@@ -34,7 +34,7 @@ struct StoreImport: AsyncParsableCommand {
 
   @OptionGroup var store: StoreOptions
   @Argument(help: "The export; - for standard input.", completion: .file()) var file: String
-  @Flag(help: "Hold all runners, schedules and webhooks until `store resume`.") var paused = false
+  @Flag(help: "Hold all runners, schedules, services and webhooks until `store resume`.") var paused = false
   @Flag(help: "Print the summary as JSON.") var json = false
 
   func run() async throws {
@@ -63,7 +63,9 @@ extension ImportSummary {
     }
     if records > 0 { text += "imported \(counted(records, "record")) of keys, schedules and settings\n" }
     if webhooks > 0 { text += "imported \(counted(webhooks, "pending webhook message"))\n" }
-    if isPaused { text += "runners, schedules and webhooks are paused until `hero-supervisor store resume`\n" }
+    if isPaused {
+      text += "runners, schedules, services and webhooks are paused until `hero-supervisor store resume`\n"
+    }
     return text
   }
 

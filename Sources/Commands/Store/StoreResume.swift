@@ -18,7 +18,8 @@ struct StoreResume: AsyncParsableCommand {
 
   func run() async throws {
     let result = try await client.call("store.resume", [:])
-    let text = result["was_paused"] == true ? "resumed runners, schedules and webhooks\n" : "the store is not paused\n"
+    let text =
+      result["was_paused"] == true ? "resumed runners, schedules, services and webhooks\n" : "the store is not paused\n"
     StandardStreams.out(client.json ? result.pretty() : text)
   }
 }

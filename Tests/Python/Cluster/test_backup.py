@@ -84,7 +84,7 @@ def test_everything_survives_two_restores(sandbox, new_store, gates, receiver, k
 
     node = restored(sandbox, new_store(kinds[2]), "final", "--paused", "second", config=receiver.config)
     gates.open("long")
-    assert node.cli("store", "resume").stdout == "resumed runners, schedules and webhooks\n"
+    assert node.cli("store", "resume").stdout == "resumed runners, schedules, services and webhooks\n"
     wait_for("the messages", lambda: receiver.accepted.keys() == {"twice", "remote", "long", "next"})
     wait_for("a firing", lambda: len(node.jobs()) > len(exported[0]))
     assert receiver.accepted["remote"] == first_try
