@@ -59,3 +59,13 @@ extension SettingKind<String> {
   /// An HTTP or HTTPS URL.
   static let webAddress = string("a URL such as \"https://example.com\"") { WebhookReading.isWebAddress($0) }
 }
+
+extension HostPort {
+  /// Whether a webhook's `SCHEME://HOST[:PORT]` is known to need `allow_private`.
+  package static func isPrivate(server: String) -> Bool {
+    guard let slash = server.lastIndex(of: "/") else { return false }
+    let text = String(server[slash...].dropFirst())
+    guard let address = HostPort(text) ?? HostPort("\(text):0") else { return false }
+    return Webhook.isPrivate(host: address.host)
+  }
+}

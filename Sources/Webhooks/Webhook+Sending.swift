@@ -4,6 +4,9 @@ import JSONRPC
 import Supervisor
 
 extension Webhook {
+  /// Whether a host is known to need `allowsPrivate` without a DNS lookup.
+  package static func isPrivate(host: String) -> Bool { host == "localhost" || hero_is_private_address(host) != 0 }
+
   /// Returns the message for one job event or alert.
   func message(id: String, data: JSON) -> WebhookMessage {
     mail == nil ? WebhookMessage(id: id, body: format.body(of: data)) : message(id: id, Notice(about: data))

@@ -5,6 +5,7 @@
 #include <arpa/inet.h>
 #include <curl/curl.h>
 #include <dlfcn.h>
+#include <netdb.h>
 #include <netinet/in.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -69,6 +70,14 @@ static int is_public(const struct sockaddr *address) {
   }
   /* Global unicast is 2000::/3, except 2001::/23 (IETF protocol assignments). */
   return bytes[0] >> 5 == 1 && !(bytes[0] == 0x20 && bytes[1] == 0x01 && bytes[2] < 2);
+}
+
+int hero_is_private_address(const char *host) {
+  struct addrinfo hints = {.ai_flags = AI_NUMERICHOST}, *found = NULL;
+  if (getaddrinfo(host, NULL, &hints, &found) != 0) return 0;
+  int result = !is_public(found->ai_addr);
+  freeaddrinfo(found);
+  return result;
 }
 
 struct call {

@@ -30,6 +30,9 @@ struct ApplyCommand: AsyncParsableCommand {
     let result = try await send(definitions)
     for warning in result["warnings"]?.elements ?? [] { StandardStreams.error("warning: \(warning.cell)\n") }
     let changes = result["changes"]?.elements ?? []
+    for change in changes where change[cell: "kind"] == "webhook" {
+      WebhookEntry.warnIfPrivate(change["after"], name: change[cell: "name"], remedy: "set allow_private: true")
+    }
     if client.json { StandardStreams.out(json: result) } else { await report(changes) }
     if dryRun { return }
     let services = (definitions.fields["services"]?.elements ?? []).map { $0[cell: "name"] }

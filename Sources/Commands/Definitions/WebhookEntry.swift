@@ -32,6 +32,14 @@ enum WebhookEntry {
     return params
   }
 
+  /// - Parameter definition: a webhook as a node returns it.
+  static func warnIfPrivate(_ definition: JSON?, name: String, remedy: String) {
+    guard let server = definition?["server"]?.stringValue, definition?["allow_private"]?.boolValue != true,
+      HostPort.isPrivate(server: server)
+    else { return }
+    StandardStreams.error("warning: webhook \(name) cannot deliver to the private address \(server); \(remedy)\n")
+  }
+
   private static func read(_ text: String, in directory: String) throws(SecretReference.Failure) -> String {
     let reference = SecretReference(text)
     if case .literal = reference { return text }

@@ -51,7 +51,11 @@ struct WebhookFields: ParsableArguments {
       params[field] = JSON.null
     }
     let node = try NodeConnection.open(client)
-    do throws(ClientError) { return try await node.client.call(method, .object(params)) } catch {
+    do throws(ClientError) {
+      let definition: JSON = try await node.client.call(method, .object(params))
+      WebhookEntry.warnIfPrivate(definition, name: name, remedy: "run `webhook update \(name) --allow-private`")
+      return definition
+    } catch {
       guard case .rpc(ErrorCode.invalidParams, let message, let data) = error,
         let fault = JSONRPCError(code: ErrorCode.invalidParams, message: message, data: data).fault
       else { throw node.failure(error, calling: method) }

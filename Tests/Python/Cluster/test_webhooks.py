@@ -118,6 +118,18 @@ def test_messages_wait_while_the_key_is_missing(sandbox, inbox):
     wait_for("the delivery", lambda: inbox.jobs("w") == ["waits"])
 
 
+def test_a_private_address_without_permission_gets_a_warning(node, inbox):
+    assert "--allow-private" in node.cli("webhook", "create", "w", "--url", f"{inbox.url}/w").stderr
+    assert "private" not in node.cli("webhook", "update", "w", "--allow-private").stderr
+    node.cli("webhook", "delete", "w")
+    # A dry run stores and sends nothing.
+    hosts = {"a": "localhost", "b": "[::1]", "c": "10.0.0.1:8080", "d": "hooks.example"}
+    hooks = [{"name": name, "url": f"http://{host}/"} for name, host in hosts.items()]
+    (node.sandbox.path / "private.json").write_text(json.dumps({"name": "private", "webhooks": hooks}))
+    warnings = node.cli("apply", "-f", "private.json", "--dry-run").stderr
+    assert re.findall(r"webhook (\w) cannot deliver", warnings) == ["a", "b", "c"]
+
+
 def test_defaults_signatures_and_hidden_credentials(node, inbox):
     path = node.sandbox.path
     (path / "signing").write_text(SECRET + "\n")

@@ -4,7 +4,10 @@
 
 /* HTTP POST and mail through libcurl, which is loaded at run time so that a node without webhooks does not need it. */
 
-/* Loads libcurl. Call it once before the others. Returns 0, or -1 with a message in `error`. */
+/* Returns whether `host` is a numeric address that needs `allows_private`. It looks up no name. */
+int hero_is_private_address(const char *host);
+
+/* Loads libcurl. Call it once before those below. Returns 0, or -1 with a message in `error`. */
 int hero_post_prepare(char *error, size_t error_size);
 
 /* Posts `body` and waits up to 15 seconds for the response, discarding its body. Follows no redirects. Thread-safe.
