@@ -6,7 +6,9 @@ extension PostgresJobStore: SizeQueries {
     length: "pg_column_size", output: "coalesce(pg_column_size(j.stdout), 0) + pg_column_size(j.stderr)",
     finished: "status IN (3, 4, 5)", order: "completed_at, seq")
 
-  package func space() -> StoreSpace { StoreSpace(bytes: sizes.recent(), isFull: committer.isDiskFull) }
+  package func space() -> StoreSpace {
+    StoreSpace(bytes: sizes.recent(commits: logSignal.count), isFull: committer.isDiskFull)
+  }
 
   package func expire(_ ids: [JobID]) async throws(JobStoreError) -> Int { try await retention.expire(ids) }
 }

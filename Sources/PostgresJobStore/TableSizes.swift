@@ -12,6 +12,8 @@ final class TableSizes {
   private var bytes: Int?
   /// When to measure again; `nil` during a measurement.
   private var due: ContinuousClock.Instant? = .now
+  /// The number of commits when the last measurement began; `nil` before the first.
+  private var measuredCommits: UInt64?
 
   init(_ context: StoreContext, pool: ConnectionPool) {
     self.context = context
@@ -19,8 +21,11 @@ final class TableSizes {
   }
 
   /// Returns the last measurement, and begins another if it is old.
-  func recent() -> Int? {
-    guard let time = due, time <= .now, !pool.isClosed else { return bytes }
+  /// - Parameter commits: counts this node's commits. While it has none, a measurement lasts a minute longer.
+  func recent(commits: UInt64) -> Int? {
+    let delay: Duration = commits == measuredCommits ? .seconds(60) : .zero
+    guard let time = due, time + delay <= ContinuousClock.now, !pool.isClosed else { return bytes }
+    measuredCommits = commits
     due = nil
     context.spawnBackground { await self.measure() }
     return bytes

@@ -4,6 +4,7 @@ import json
 import re
 import secrets
 import shutil
+import time
 
 from harness import Cluster, error_code, settled, sql
 from live_nodes import BINARY, Node, job, wait_for
@@ -157,6 +158,25 @@ def test_a_drain_avoids_a_node_that_refuses_work(sandbox):
     wait_for("the refusal", lambda: disk(n3)["full"])
     n1.cli("cluster", "drain", "n1")
     assert n2.call("cluster.status")["runners"]["owned"] == 6
+
+
+def test_an_idle_node_seldom_measures_postgres(sandbox, new_store):
+    store = new_store("postgres")
+    # This overload wins over the built-in function, so every measurement has another result.
+    clock = "SELECT extract(epoch FROM now())::bigint"
+    url = store["postgres"]["url"]
+    sql(url, f"CREATE FUNCTION pg_total_relation_size(oid) RETURNS bigint LANGUAGE sql AS '{clock}'")
+    node = Node(sandbox, BINARY, "n1", RUNNERS | {"store": store}).start()
+    first_seen = {}
+
+    def steady_size():
+        size, now = disk(node)["store_bytes"], time.monotonic()
+        return now - first_seen.setdefault(size, now) > 3.5 and size
+
+    idle = wait_for("a pause in the measurements", steady_size)
+    assert idle > 10**9
+    complete(node, job("j", "r", "true"))
+    wait_for("another measurement", lambda: disk(node)["store_bytes"] > idle)
 
 
 def test_a_full_postgres_volume_can_be_shrunk(sandbox, new_store):
