@@ -225,6 +225,13 @@ public actor WorkExecution {
         throw error
       }
     }
+    if ending == .exited(127), !executor.configuration.honoursShebang, job.environment["PATH"] == nil {
+      // The same holds for env(1) in the first line of an executor's script.
+      let message = await process.errorEnd
+      let error = UVError(errno: ENOENT, operation: "find its interpreter")
+      let isFromEnv = message.hasPrefix("/usr/bin/env: ") || message.hasPrefix("env: ")
+      if isFromEnv, await health.confirmFault(of: executor, executor.describeLaunchFailure(error)) { throw error }
+    }
     return await process.report(ending, timeoutSeconds: seconds)
   }
 

@@ -11,14 +11,18 @@ struct ExecutorTrial: Sendable {
   let groups: ControlGroups?
   let workspaces: Workspaces
 
-  /// Succeeds if `$1` is a binary, or a script whose interpreter exists.
+  /// Succeeds if `$1` is a binary, or a script whose interpreter exists, also behind a plain env(1).
   private static let inspection = """
     program=$(command -v -- "$1") || exit
     case $program in */*) ;; *) exit 0;; esac
     [ -f "$program" ] && [ -x "$program" ] || exit
     [ -r "$program" ] || exit 0
     read -r line <"$program"
-    case $line in ?ELF*) ;; '#!'*) set -- ${line#??}; [ -x "$1" ];; *) exit 1;; esac
+    case $line in ?ELF*) exit 0;; '#!'*) set -- ${line#??};; *) exit 1;; esac
+    [ -x "$1" ] || exit
+    case $1 in */env) ;; *) exit 0;; esac
+    [ "$2" != -S ] || shift
+    case $2 in ''|-*|*[!A-Za-z0-9_.+-]*) ;; *) command -v -- "$2";; esac
     """
 
   /// Call it on the loop.

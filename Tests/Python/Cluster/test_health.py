@@ -178,6 +178,17 @@ def test_a_program_that_is_missing_behind_a_wrapper(sandbox):
     assert sites(n1, submit(n1, "a", 2, executor="tool", max_attempts=1)) == {"n2"}
 
 
+def test_an_interpreter_that_env_cannot_find(sandbox):
+    cluster = Cluster(sandbox, SQLITE, 0)
+    n1, n2 = [cluster.add(config=tool(sandbox, name, "/usr/bin/env sh")) for name in ("n1", "n2")]
+    cluster.start(n1, n2)
+    cluster.runner("r", n1)
+    [own] = submit(n1, "own", 1, payload="/usr/bin/env missing-on-$HERO_NODE", executor="tool")
+    assert "missing-on-n1" in settled(n1, "job.result", job_id=own)["error"]
+    tool(sandbox, "n1", "/usr/bin/env no-such-interpreter")
+    assert sites(n1, submit(n1, "a", 2, executor="tool", max_attempts=1)) == {"n2"}
+
+
 def test_jobs_stay_on_a_full_disk_if_no_peer_has_their_executor(sandbox):
     cluster = Cluster(sandbox, SQLITE, 0)
     n1, n2 = cluster.add(config=tool(sandbox, "n1")), cluster.add()
