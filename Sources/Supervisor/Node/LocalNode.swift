@@ -138,7 +138,9 @@ actor LocalNode {
   private func effective(_ settings: RunnerSettings) -> RunnerSettings {
     var settings = overrides[settings.name].applied(to: settings, withheld: execution.executors.withheld)
     settings.isMisplaced = !settings.nodes.isMet(by: labels[node])
-    if settings.isMisplaced, settings.workers != .cluster {
+    // The runner moves to a node that fits. While that node is down, waiting jobs are reported as a problem.
+    let wanted = settings.nodes
+    if settings.isMisplaced, settings.workers != .cluster, !labels.all.contains(where: { wanted.isMet(by: $0) }) {
       logger.warning(
         "this node's labels do not meet a runner's requirements, so it starts none of that runner's jobs",
         metadata: ["runner": "\(settings.name)", "requires": "\(settings.nodes.text)"])

@@ -21,6 +21,9 @@ public final class LabelDirectory: Sendable {
   /// The labels of a node; empty if none are known.
   public subscript(node: NodeName) -> NodeLabels { state.withLock { $0.labels[node.member] } ?? NodeLabels() }
 
+  /// The labels of every known node, including those that are down.
+  var all: [NodeLabels] { state.withLock { Array($0.labels.values) } }
+
   /// Encodes labels as a record body, one per line.
   public static func body(_ labels: NodeLabels) -> [UInt8] { Array(labels.list.joined(separator: "\n").utf8) }
 

@@ -206,6 +206,16 @@ def test_jobs_stay_on_a_full_disk_if_no_peer_has_their_executor(sandbox):
     assert sites(n2, ids) == {"n1"}
 
 
+def test_labels_cause_a_warning_only_if_no_node_has_them(sandbox):
+    cluster = Cluster(sandbox, SQLITE, 2)
+    n1, n2 = cluster.nodes
+    cluster.runner("r", n1, require=["node=n2"])
+    assert sites(n1, submit(n1, "a", 1)) == {"n2"}
+    assert "labels do not meet" not in n1.log
+    settled(n2, "runner.update", name="r", require=["gpu"])
+    wait_for("the warning", lambda: "labels do not meet" in n2.log)
+
+
 def test_the_work_directory_is_restored(sandbox):
     node = Node(sandbox, BINARY, "n1", {"runners": [{"name": "r"}]}).start()
     work = node.data / "work"
