@@ -41,6 +41,7 @@ package protocol CatalogHost: Actor {
   nonisolated func firing(forResuming name: ScheduleName) -> Firing?
   func configuredRunners() async throws(SupervisorError) -> Set<RunnerName>
   func webhookNames() async -> Set<String>
+  func isStopped(runner name: RunnerName) async -> Bool
   func unfinishedJobs(of name: RunnerName) async throws(SupervisorError) -> String?
   func problem(of job: Job, queue: QueueName, overrides: RunnerOverrides) async -> String?
   func require(_ feature: ClusterFeature, for subject: String?) async throws(SupervisorError)

@@ -24,6 +24,7 @@ package struct ServiceWriter: Sendable {
     try authorize(wanted, access)
     try await requireRunnable(wanted)
     try await host.require(.services, for: nil)
+    let body = await inheritingStop(wanted).body
     try await records.change(.service, wanted.name.rawValue) { (known, all) throws(JSONRPCError) in
       if Service(known)?.definition.serialized() == wanted.definition.serialized() { return nil }
       guard known?.isRemoved != false else {
@@ -34,7 +35,7 @@ package struct ServiceWriter: Sendable {
           "The limit of \(Self.maximumServices) services is reached; delete unused ones",
           data: ["limit": .int(Int64(Self.maximumServices))])
       }
-      return .set(body: wanted.body)
+      return .set(body: body)
     }
   }
 
@@ -96,6 +97,13 @@ package struct ServiceWriter: Sendable {
       let body = latest.body
       return known?.body == body ? nil : .set(body: body)
     }
+  }
+
+  /// A new service of a stopped runner waits for `start_runner`.
+  private func inheritingStop(_ value: Service) async -> Service {
+    var result = value
+    if directory[value.name] == nil, await host.isStopped(runner: value.runner) { result.runnerStop = .graceful }
+    return result
   }
 
   /// Keeps the stops, and the revision unless the program differs.
@@ -168,7 +176,9 @@ extension ServiceWriter: DefinitionWriter {
   }
 
   func apply(_ values: [Service], _ access: any CatalogAccess) async throws {
-    let wanted = Dictionary(values.map { ($0.key, $0) }) { $1 }
+    var prepared: [Service] = []
+    for value in values { prepared.append(await inheritingStop(value)) }
+    let wanted = Dictionary(prepared.map { ($0.key, $0) }) { $1 }
     try await records.change([.service], each: values.map(\.key)) { (subject, known, _) throws(JSONRPCError) in
       let body = try redefining(Service(known), as: wanted[subject.name]!).body
       return known?.body == body ? nil : .set(body: body)

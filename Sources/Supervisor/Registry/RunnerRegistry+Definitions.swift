@@ -21,6 +21,12 @@ extension RunnerRegistry: CatalogHost {
     return names
   }
 
+  /// Whether a runner's owner responds and reports it as stopped.
+  package func isStopped(runner name: RunnerName) async -> Bool {
+    let found: RunnerStatus? = try? await status(name)
+    return found?.state == .stopped
+  }
+
   /// Says that a runner has, or may have, unfinished jobs; `nil` if it has none.
   package func unfinishedJobs(of name: RunnerName) async throws(SupervisorError) -> String? {
     var filter = JobQuery()

@@ -140,3 +140,16 @@ def test_a_restored_service_starts_only_after_the_pause(node, sandbox, new_store
     assert (held["payload"], held["state"], held["copies"]) == (IDLE["payload"], "waiting", [])
     restored.call("store.resume")
     wait_for("the copy", lambda: restored.call("service.get", name="idle")["copies"])
+
+
+def test_a_new_service_of_a_stopped_runner_waits(node):
+    node.call("register_runner", name="off", queue="off")
+    node.call("stop_runner", actor_id="off")
+    service = IDLE | {"runner": "off", "count": 1}
+    node.call("service.create", **service | {"name": "created"})
+    node.call("config.apply", name="off", services=[service | {"name": "applied"}])
+    listed = node.call("service.list", runner="off")
+    assert [(row["stopped_by"], row["copies"]) for row in listed] == [("runner", [])] * 2
+    node.call("start_runner", actor_id="off")
+    wait_for("the copies", lambda: all(row["copies"] for row in node.call("service.list", runner="off")))
+    node.call("remove_runner", actor_id="off")
