@@ -84,9 +84,11 @@ enum ConfigurationChecks {
     guard reading.cluster.isConfigured, reading.clusterKeys.isEmpty else { return }
     guard !findings.problems.contains(where: { $0.path.hasPrefix("cluster") }) else { return }
     if listen.isLoopback {
-      // A job that runs as another user, or in a sandbox with network access, can reach the loopback port. It could
+      // A job that is confined, has another user or has a sandbox with a network can reach the loopback port. It could
       // join the cluster and escape its isolation, because a member can make other nodes run anything.
-      let isolated = reading.executors.map(\.configuration).first { $0.user != nil || $0.sandbox?.hasNetwork == true }
+      let isolated = (reading.executors.map(\.configuration) + Executors.builtIn).first {
+        $0.user != nil || ($0.sandbox?.hasNetwork ?? $0.confines ?? reading.jobs.confines)
+      }
       guard let isolated else { return }
       findings.problem(
         "cluster.keys",

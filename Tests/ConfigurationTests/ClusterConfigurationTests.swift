@@ -65,10 +65,12 @@ struct ClusterConfigurationTests {
       problems(
         #"{"cluster": {"listen": "127.0.0.1:0"}, "executors": {"x": {"command": ["/bin/sh"], \#(part)}}}"#)
     }
-    for part in [#""user": "nobody""#, #""sandbox": {"network": true}"#] {
+    for part in [#""user": "nobody""#, #""sandbox": {"network": true}"#, #""confine": true"#] {
       let found = executor(part)
       #expect(found.contains { $0.hasPrefix("cluster.keys: required") && $0.contains(#""x""#) }, "\(found)")
     }
+    let confined = problems(#"{"cluster": {"listen": "127.0.0.1:0"}, "jobs": {"confine": true}}"#)
+    #expect(confined.contains { $0.hasPrefix("cluster.keys: required") })
     for part in [#""sandbox": true"#, #""payload": "stdin""#] {
       #expect(!executor(part).contains { $0.hasPrefix("cluster.keys") })
     }
