@@ -139,6 +139,7 @@ extension SupervisorAPI {
   ) -> Method<APICall> {
     Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
       let grant = try authenticator.require([.user], params, call, fields: ["secret", "filter", "dry_run"])
+      try grant.refuseWorkerService()
       let isDryRun = try params.bool("dry_run", default: false)
       let filter = try params.params("filter")
       try filter.refuseOthers(than: Params.jobFilters)

@@ -134,6 +134,7 @@ extension SupervisorAPI {
   ) -> Method<APICall> {
     Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
       let grant = try authenticator.require([.user], params, call)
+      try grant.refuseWorkerService()
       let id: JobID = try params.name("job_id")
       if params.optional("dry_run") == .bool(true) {
         throw .invalidField(params.field("dry_run"), "is supported only by jobs.stop, jobs.retry and jobs.delete")

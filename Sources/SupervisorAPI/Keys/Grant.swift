@@ -28,9 +28,11 @@ struct Grant: Hashable, CatalogAccess {
     }
   }
 
-  /// Throws for the key of a worker service, which must define nothing that would outlive it.
+  /// Throws for the key of a worker service, which has only a part of the scope `user`.
   func refuseWorkerService() throws(JSONRPCError) {
-    if case .service? = label { throw .unauthorized("the key of a worker service is limited to its runner's jobs") }
+    if case .service? = label {
+      throw .unauthorized("the key of a worker service can only fetch, submit and read its runner's jobs")
+    }
   }
 
   /// Checks the runner and the caller of a job that is to be created.

@@ -79,6 +79,9 @@ def test_one_apply_deploys_tasks_on_a_confined_cluster(sandbox, work):
     assert is_refused(first, key, "schedule.create", name="s", cron="@daily", job={"runner": "shop", "payload": "true"})
     assert is_refused(first, key, "config.apply", name="s", schedules=[])
     assert is_refused(first, key, "service.stop", name="tasks")
+    for verb in ("stop", "retry", "delete"):
+        assert is_refused(first, key, f"job.{verb}", job_id="any")
+        assert is_refused(first, key, f"jobs.{verb}", filter={"runner": "shop"})
 
     module = {"__name__": "shop"}
     exec(APP, module)
