@@ -34,7 +34,7 @@ struct CommandLineTests {
   @Test(
     "ends with 2 for wrong usage",
     arguments: [
-      ["frob"], ["job", "run", "x"], ["job", "run", "--runner", "r"], ["job", "run", "-r", "r", "--env", "A", "x"],
+      ["frob"], ["job", "run"], ["job", "run", "--runner", "r"], ["job", "run", "-r", "r", "--env", "A", "x"],
       ["job", "run", "-r", "r", "--timeout", "-1", "x"], ["job", "list", "--status", "done"], ["runner", "stop"],
       ["runner", "stop", "a", "--all"], ["runner", "move", "a"], ["cluster", "drain"],
       ["cluster", "keygen", "x"], ["rpc"], ["rpc", "m", "{"], ["rpc", "m", "3"],
