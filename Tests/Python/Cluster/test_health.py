@@ -211,9 +211,9 @@ def test_labels_cause_a_warning_only_if_no_node_has_them(sandbox):
     n1, n2 = cluster.nodes
     cluster.runner("r", n1, require=["node=n2"])
     assert sites(n1, submit(n1, "a", 1)) == {"n2"}
-    assert "labels do not meet" not in n1.log
+    assert "labels do not meet" not in (sandbox.path / "n1.log").read_text()
     settled(n2, "runner.update", name="r", require=["gpu"])
-    wait_for("the warning", lambda: "labels do not meet" in n2.log)
+    wait_for("the warning", lambda: "labels do not meet" in (sandbox.path / "n2.log").read_text())
 
 
 def test_the_work_directory_is_restored(sandbox):
