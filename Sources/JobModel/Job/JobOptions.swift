@@ -39,6 +39,7 @@ public struct JobOptions: Hashable, Sendable {
   public var retry = RetryPolicy()
   /// Stored in columns of their own, and so not part of `text`.
   var rareAttachments = Rare<JobAttachments>.none
+  var rareMark = Rare<RunMark>.none
 
   /// Creates options with every field at its default.
   public init() {}
@@ -176,6 +177,7 @@ extension JobOptions {
     if let limit { words.append("limit=\(limit.concurrency),\(Self.encoded(limit.key.rawValue))") }
     if let rate = limit?.rate { words.append("limit_rate=\(rate.text)") }
     if let trace { words.append("trace=\(trace.text)") }
+    if let runMark { words.append("template=\(runMark.text)") }
     words += retry.words
     return words.isEmpty ? nil : words.joined(separator: " ")
   }
@@ -223,6 +225,7 @@ extension JobOptions {
         limit = ConcurrencyLimit(key: ExactText(Self.decoded(words[1])), concurrency: number)
       case "limit_rate": limit?.rate = StartRate(text: value)
       case "trace": trace = TraceContext(value)
+      case "template": runMark = RunMark(text: value)
       case "unique": unique = UniqueKey(key: ExactText(Self.decoded(value.utf8)))
       case "unique_while":
         let states = value.fields(separatedBy: ",").compactMap(JobStatus.init(exactly:))
