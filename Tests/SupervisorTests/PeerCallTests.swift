@@ -296,7 +296,7 @@ private func callClusterWork(_ node: NodeSupervisor, _ peer: PeerCallTests.Recor
   try await node.awaitServiceStops(of: [service])
   let logged = ServiceLogLine(unixMilliseconds: 1, replica: 2, stream: .stderr, text: "x")
   try await peer.returning(NodeLogPage(node: usage.node, lines: [logged], next: 3)) {
-    try await node.serviceLog(of: service, replica: nil, after: 1, tail: 5)
+    try await node.serviceLog(of: service, id: 7, replica: nil, after: 1, tail: 5)
   }
   let surveyed = RunnerName(trusted: "r")
   try await peer.returning(JobCounts(counts: [.failed: 3], capped: [.failed])) { try await node.countJobs(JobQuery()) }

@@ -11,6 +11,7 @@ extension Service {
     guard let revision = ServiceRevision(object["current"], name: name) else { return nil }
     self.init(name: name, current: revision)
     do throws(JSONRPCError) { try readScale(Params(object)) } catch { return nil }
+    id = Int(object["id"]?.intValue ?? 0)
     previous = ServiceRevision(object["previous"], name: name)
     isStopped = object["stopped"]?.boolValue ?? false
     runnerStop = RunnerStop(rawValue: object["runner_stop"]?.stringValue ?? "")
@@ -19,7 +20,7 @@ extension Service {
   package var body: [UInt8] {
     var object: JSONObject = [
       "nodes": .string(nodes.rawValue), "count": .int(Int64(count)), "current": current.stored,
-      "stopped": .bool(isStopped),
+      "stopped": .bool(isStopped), "id": .int(Int64(id)),
     ]
     if let previous { object["previous"] = previous.stored }
     if let runnerStop { object["runner_stop"] = .string(runnerStop.rawValue) }

@@ -20,6 +20,8 @@ package struct Service: Hashable, Sendable {
   package enum RunnerStop: String, Hashable, Sendable { case graceful, forced }
 
   package let name: ServiceName
+  /// Tells it from a deleted service of the same name.
+  package var id = Int.random(in: 1..<1 << 53)
   package var nodes = Nodes.one
   /// The number of copies on each of its nodes.
   package var count = 1
@@ -32,6 +34,10 @@ package struct Service: Hashable, Sendable {
   package var runnerStop: RunnerStop?
 
   package init(name: ServiceName, current: ServiceRevision) { (self.name, self.current) = (name, current) }
+
+  /// A node that missed a deletion must not show the old log to the users of a new service.
+  package var logName: String { Self.logName(name, id: id) }
+  package static func logName(_ name: ServiceName, id: Int) -> String { "\(name)-\(id)" }
 
   /// Never changes.
   package var runner: RunnerName { current.program.job.runner }

@@ -10,6 +10,7 @@ package actor ServiceCopy {
 
   private let launcher: CopyLauncher
   private let logs: ServiceLogs
+  private let logName: String
   private let stopRequests: Waiters
   private var policy = RestartPolicy()
   private var process: JobProcess?
@@ -22,11 +23,12 @@ package actor ServiceCopy {
   private var removal: Task<Void, Never>?
   private var steadiness: Task<Void, Never>?
 
-  package init(_ program: CopyProgram, execution: WorkExecution, logs: ServiceLogs) {
+  package init(_ program: CopyProgram, execution: WorkExecution, logs: ServiceLogs, logName: String) {
     loop = execution.loop
     self.program = program
     launcher = execution.copyLauncher
     self.logs = logs
+    self.logName = logName
     stopRequests = Waiters(on: execution.loop)
   }
 
@@ -75,7 +77,7 @@ package actor ServiceCopy {
       enter(.starting)
     }
     await removal?.value
-    await logs.flush(service: program.service)
+    await logs.flush(service: logName)
     enter(.stopped)
   }
 
@@ -184,7 +186,7 @@ package actor ServiceCopy {
 
   private func log(_ lines: [UInt8], _ stream: ServiceLogLine.Stream) {
     guard !lines.isEmpty else { return }
-    let (chunk, service) = (LogChunk(replica: program.replica, stream: stream, lines: lines), program.service)
+    let (chunk, service) = (LogChunk(replica: program.replica, stream: stream, lines: lines), logName)
     logs.assumeIsolated { $0.append(chunk, to: service) }
   }
 }

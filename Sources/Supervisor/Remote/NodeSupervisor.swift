@@ -73,8 +73,10 @@ public distributed actor NodeSupervisor {
     await hosting.services.serviceKeeper.waitForStops(of: names)
   }
 
-  distributed func serviceLog(of name: ServiceName, replica: Int?, after: Int?, tail: Int) async throws -> NodeLogPage {
-    try await hosting.services.serviceKeeper.log(of: name, replica: replica, after: after, tail: tail)
+  distributed func serviceLog(of name: ServiceName, id: Int, replica: Int?, after: Int?, tail: Int) async throws
+    -> NodeLogPage
+  {
+    try await hosting.services.serviceKeeper.log(of: name, id: id, replica: replica, after: after, tail: tail)
   }
 
   // MARK: Files

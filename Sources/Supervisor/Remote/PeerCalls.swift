@@ -181,9 +181,9 @@ enum PeerCalls {
     },
     query("occupiesService(_:)", "services.occupied") { try await $0.occupiesService($1.value()) },
     command("awaitServiceStops(of:)", "services.awaitStops") { try await $0.awaitServiceStops(of: $1.value()) },
-    query("serviceLog(of:replica:after:tail:)", "services.log") {
+    query("serviceLog(of:id:replica:after:tail:)", "services.log") {
       try await $0.serviceLog(
-        of: $1.value(), replica: $1.value(Int?.self), after: $1.value(Int?.self), tail: $1.value())
+        of: $1.value(), id: $1.value(), replica: $1.value(Int?.self), after: $1.value(Int?.self), tail: $1.value())
     },
     query("currentRun()", "node.run") { node, _ in try await node.currentRun() },
     query("configuredRunners()", "runners.configured") { node, _ in try await node.configuredRunners() },

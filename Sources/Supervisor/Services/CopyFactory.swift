@@ -4,8 +4,8 @@ struct CopyFactory: Sendable {
   let logs: ServiceLogs
   let workerAccess: any WorkerAccess
 
-  func copy(_ replica: Int, of name: ServiceName, _ definition: ServiceProgram, isExclusive: Bool) -> ServiceCopy {
-    var program = CopyProgram(service: name.rawValue, replica: replica, job: definition.job)
+  func copy(_ replica: Int, of service: Service, _ definition: ServiceProgram, isExclusive: Bool) -> ServiceCopy {
+    var program = CopyProgram(service: service.name.rawValue, replica: replica, job: definition.job)
     program.directory = definition.directory
     program.stopSignal = definition.stopSignal
     program.stopGrace = .seconds(definition.stopGraceSeconds)
@@ -16,6 +16,6 @@ struct CopyFactory: Sendable {
     }
     program.isExclusive = isExclusive
     if definition.isWorker { program.workerAccess = workerAccess }
-    return ServiceCopy(program, execution: execution, logs: logs)
+    return ServiceCopy(program, execution: execution, logs: logs, logName: service.logName)
   }
 }

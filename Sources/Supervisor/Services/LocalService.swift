@@ -123,7 +123,7 @@ actor LocalService {
 
   private func start(_ number: Int, _ revision: ServiceRevision) async {
     guard number < count, replicas[number] == nil, !needsPermit else { return }
-    let copy = factory.copy(number, of: service.name, revision.program, isExclusive: isExclusive)
+    let copy = factory.copy(number, of: service, revision.program, isExclusive: isExclusive)
     replicas[number] = Replica(copy: copy, revision: revision)
     logger.info(
       "service copy starting",

@@ -39,12 +39,12 @@ extension RunnerRegistry {
   /// Reads a service's log on one node or on all.
   /// - Parameter cursor: the `next` of the previous page; `nil` for the last `tail` lines.
   package func serviceLog(
-    of name: ServiceName, node only: NodeName?, replica: Int?, after cursor: [NodeName: Int]?, tail: Int
+    of service: Service, node only: NodeName?, replica: Int?, after cursor: [NodeName: Int]?, tail: Int
   ) async -> MergedServiceLog {
     let nodes = only.map { [$0] } ?? view.ownership.present(with: .services).sorted()
     let pages = await nodes.concurrentMap { [router] node -> NodeLogPage? in
-      try? await router.ask(node, within: .seconds(5), "the log of service \(name)") {
-        try await $0.serviceLog(of: name, replica: replica, after: cursor?[node], tail: tail)
+      try? await router.ask(node, within: .seconds(5), "the log of service \(service.name)") {
+        try await $0.serviceLog(of: service.name, id: service.id, replica: replica, after: cursor?[node], tail: tail)
       }
     }
     let silent = zip(nodes, pages).filter { $0.1 == nil }.map { $0.0 }
@@ -58,7 +58,9 @@ extension RunnerRegistry {
     let names = overrides.services.all.map(\.name)
     var dropped: [(service: ServiceName, bytes: Int)] = []
     if let logs = await serviceKeeper.logs {
-      for name in names { dropped.append((name, await logs.droppedBytes(of: name.rawValue))) }
+      for service in overrides.services.all {
+        dropped.append((service.name, await logs.droppedBytes(of: service.logName)))
+      }
     }
     return (await serviceKeeper.reports(of: names, measuresMemory: true), dropped)
   }

@@ -41,9 +41,7 @@ actor ServiceKeeper {
 
   func start(_ factory: CopyFactory, keeper: RecordKeeper) async {
     // A service may have been deleted while this node was down.
-    for record in await keeper.records where record.kind == .service && record.isRemoved {
-      if let name = try? ServiceName(record.name.rawValue) { await factory.logs.remove(service: name.rawValue) }
-    }
+    await removeOrphans(from: factory.logs)
     self.factory = factory
     records = RolloutRecords(keeper: keeper, directory: directory)
     directory.observe { [loop, view] _ in loop.execute { view.changed() } }
@@ -78,8 +76,13 @@ actor ServiceKeeper {
       await copies.stopAll(kills: false)
       guard await !copies.isOccupied, kept[name] === copies else { continue }
       kept[name] = nil
-      await factory.logs.remove(service: name.rawValue)
+      await removeOrphans(from: factory.logs)
     }
+  }
+
+  private func removeOrphans(from logs: ServiceLogs) async {
+    let names = await logs.names()
+    for name in names.subtracting(directory.all.map(\.logName)) { await logs.remove(service: name) }
   }
 
   private func sites(of service: Service) -> ServiceSites {
@@ -136,14 +139,15 @@ actor ServiceKeeper {
       unreachable: unreachable)
   }
 
-  func log(of name: ServiceName, replica: Int?, after cursor: Int?, tail: Int) async throws(SupervisorError)
+  func log(of name: ServiceName, id: Int, replica: Int?, after cursor: Int?, tail: Int) async throws(SupervisorError)
     -> NodeLogPage
   {
     guard let logs else { throw .joining }
-    let page = await logs.read(service: name.rawValue, after: cursor.map { Int64($0) }, tail: tail, replica: replica)
+    let logName = Service.logName(name, id: id)
+    let page = await logs.read(service: logName, after: cursor.map { Int64($0) }, tail: tail, replica: replica)
     return NodeLogPage(
       node: node, lines: page.lines, next: Int(page.next), skippedBytes: Int(page.skippedBytes),
-      droppedBytes: await logs.droppedBytes(of: name.rawValue))
+      droppedBytes: await logs.droppedBytes(of: logName))
   }
 
   func problems() async -> [Problem] {

@@ -15,7 +15,7 @@ extension SupervisorAPI {
     let replica = try params.optionalInt("replica", in: 0...Service.counts.upperBound - 1)
     let tail = try params.optionalInt("tail", in: 0...10_000) ?? 100
     let positions = try params.logPositions()
-    let log = await registry.serviceLog(of: service.name, node: node, replica: replica, after: positions, tail: tail)
+    let log = await registry.serviceLog(of: service, node: node, replica: replica, after: positions, tail: tail)
     try authenticator.recheck(params, call)
     let lines = log.lines.map { entry -> JSON in
       [

@@ -44,6 +44,26 @@ def test_a_bad_change_halts_through_a_failover_and_a_good_one_rolls(sandbox):
     assert "labels" in wait_for_state(n2, "web", "waiting")["reason"]
 
 
+def test_a_node_that_missed_a_deletion_does_not_show_the_old_log(sandbox):
+    cluster = Cluster(sandbox, sandbox.store("sqlite"), size=2)
+    n1, n2 = cluster.nodes
+
+    def output():
+        lines = n1.call("service.logs", name="web", node="n2")["lines"]
+        return [line["text"] for line in lines if line["stream"] == "stdout"]
+
+    for runner in ("ours", "theirs"):
+        cluster.runner(runner, n1)
+    n1.call("service.create", name="web", runner="ours", nodes="all", payload="echo old; sleep 9999")
+    wait_for("the old output", output)
+    cluster.stop(n2)
+    n1.call("service.delete", name="web")
+    n1.call("service.create", name="web", runner="theirs", nodes="all", payload="echo new; sleep 9999")
+    cluster.start(n2)
+    wait_for("the new output", lambda: "new" in output())
+    assert output() == ["new"]
+
+
 def test_chaos_never_runs_a_single_service_twice(sandbox, new_store):
     """Each round has every fault once, in a seeded order. HERO_SERVICE_ROUNDS sets their number."""
     store = new_store("postgres")

@@ -19,18 +19,22 @@ struct LogFiles: Sendable {
     return "\(directory)/\(String(repeating: "0", count: max(0, 16 - digits.count)))\(digits).log"
   }
 
-  /// The positions that each file holds, oldest first.
-  func extents() -> [Range<Int>] {
+  /// Returns nothing if the directory cannot be read.
+  static func names(in directory: String) -> Set<String> {
     let listing = hero_open_directory(AT_FDCWD, directory)
     guard listing >= 0 else { return [] }
     defer { close(listing) }
     let entries = EntryBuffer()
-    var starts: Set<Int> = []
+    var names: Set<String> = []
     while entries.read(listing) {
-      while let entry = entries.next() {
-        if let start = Int(String(cString: entry.name).prefix(16)) { starts.insert(start) }
-      }
+      while let entry = entries.next() { names.insert(String(cString: entry.name)) }
     }
+    return names.subtracting([".", ".."])
+  }
+
+  /// The positions that each file holds, oldest first.
+  func extents() -> [Range<Int>] {
+    let starts = Set(Self.names(in: directory).compactMap { Int($0.prefix(16)) })
     return starts.sorted().compactMap { (start: Int) -> Range<Int>? in
       var status = stat()
       return stat(path(at: start), &status) == 0 ? start..<(start + Int(status.st_size)) : nil

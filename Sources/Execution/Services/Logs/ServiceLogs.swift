@@ -38,6 +38,12 @@ package actor ServiceLogs {
   /// How much output did not reach the log since the node started.
   package func droppedBytes(of service: String) -> Int { backlogs[service]?.droppedBytes ?? 0 }
 
+  /// The services that have a log here.
+  package func names() async -> Set<String> {
+    let stored = await writes.run { [directory] in LogFiles.names(in: directory) }
+    return stored.union(backlogs.keys)
+  }
+
   /// Deletes the log of a service whose copies have stopped.
   package func remove(service: String) async {
     await flush(service: service)
