@@ -137,7 +137,10 @@ package actor Node {
   ) async throws {
     do {
       // Start webhooks before the API listens and the node joins: a new webhook misses the jobs that ended earlier.
-      try await startWebhooks(store, registry)
+      let setup = WebhookSetup(configuration: configuration, vault: secrets.vault, loop: loop, logger: logger) {
+        [weak self] in await self?.dashboardURL
+      }
+      webhooks = try await setup.start(store, registry)
       await registry.prepareDecommissioning(webhooks: webhooks) { [weak self] in try await self?.stopForGood() }
       // The guard must precede the first job. It comes no earlier, because loading it keeps a processor busy.
       do throws(UVError) { try await processes.start() } catch {
@@ -226,58 +229,6 @@ package actor Node {
       throw CommandFailure.failed("cannot recover the jobs of this node: \(error)")
     }
     return registry
-  }
-
-  /// Returns a function that lists the current webhooks. A configured one hides a stored one of the same name.
-  private func webhookSource(_ registry: RunnerRegistry) -> @Sendable () -> [Webhook] {
-    let configured = configuration.webhooks.map { hook -> Webhook in
-      var options = hook.options
-      options.secrets = hook.secrets.map { $0.reveal() }
-      return options
-    }
-    let (names, vault, overrides) = (configured.map(\.name), secrets.vault, registry.overrides)
-    let dashboard: @Sendable () async -> String? = { [weak self] in await self?.dashboardURL }
-    for (hook, _) in vault.webhooks where names.contains(hook.name) {
-      logger.warning("a configured webhook hides the stored one on this node", metadata: ["webhook": "\(hook.name)"])
-    }
-    return {
-      let stored = vault.webhooks.filter { !names.contains($0.hook.name) }.map {
-        Webhook($0.hook, revision: $0.revision)
-      }
-      return (configured + stored).map { hook -> Webhook in
-        var hook = hook
-        hook.isHeld = { overrides.isHeld }
-        hook.dashboard = dashboard
-        hook.userAgent += "/\(Program.version)"
-        return hook
-      }
-    }
-  }
-
-  /// Starts delivering to the configured and the stored webhooks.
-  private func startWebhooks(_ store: NodeStore, _ registry: RunnerRegistry) async throws(CommandFailure) {
-    let source = webhookSource(registry)
-    let hooks = source()
-    let webhooks = Webhooks(path: "\(configuration.dataDirectory)/webhooks.json", on: loop, logger: logger)
-    do throws(JobStoreError) {
-      switch store {
-      case .sqlite(let embedded): await webhooks.use(embedded)
-      case .postgres(let shared, _): try await webhooks.use(shared, for: hooks, node: configuration.nodeName)
-      }
-    } catch {
-      throw .failed("cannot read the webhook checkpoints from the database: \(error)")
-    }
-    do throws(Webhooks.Unavailable) {
-      try await webhooks.start(hooks, store.jobs, node: configuration.nodeName)
-    } catch {
-      throw .failed("webhooks need libcurl: \(error.reason)", hints: ["install the Debian package libcurl4"])
-    }
-    self.webhooks = webhooks
-    await webhooks.follow(secrets.vault.webhookChanges, wanted: source)
-    await registry.provideWebhooks {
-      await webhooks.catchUp()
-      return await webhooks.statuses
-    }
   }
 
   private func listen(
