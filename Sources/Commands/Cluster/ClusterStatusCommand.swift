@@ -43,8 +43,13 @@ struct ClusterStatusCommand: AsyncParsableCommand {
 
   /// - Returns: `nil` from an older node, or for a key that may read only the status.
   private static func problems(_ node: NodeConnection) async throws(CommandFailure) -> JSON? {
-    do throws(CommandFailure) { return try await node.call("cluster.problems", .array([]))["problems"] } catch {
+    do throws(CommandFailure) {
+      let answer = try await node.answer(to: "cluster.problems", .array([]))
+      MissingMembers(answer).warn(one: "its problems are missing", several: "their problems are missing")
+      return answer.result["problems"]
+    } catch {
       guard error.code == ErrorCode.methodNotFound || error.code == ErrorCode.unauthorized else { throw error }
+      if error.code == ErrorCode.unauthorized { StandardStreams.error("warning: this key may not list the problems\n") }
       return nil
     }
   }
@@ -70,9 +75,10 @@ struct ClusterStatusCommand: AsyncParsableCommand {
     for member in status["disks"]?.elements ?? [] { rows.append(("disk", disk(member))) }
     if status["balanced"] == .bool(false) { rows.append(("queues", "uneven; run `hero-supervisor cluster rebalance`")) }
     for link in status["links"]?.elements ?? [] { rows.append(("link", Self.link(link))) }
-    let isolations = [NodeIsolation](json: status["isolation"])
-    for member in isolations {
-      rows += member.shortfalls(among: isolations).map { ("isolation", $0) }
+    for member in status["isolation"]?.elements ?? [] {
+      rows += (member["weaker"]?.elements ?? []).map { ("isolation", $0.cell) }
+    }
+    for member in [NodeIsolation](json: status["isolation"]) {
       for name in member.exposing where member.confinesJobs && member.executors[name] == .unconfined {
         rows.append(("isolation", "\(member.node) does not confine \(name) jobs"))
       }

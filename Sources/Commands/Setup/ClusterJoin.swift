@@ -39,6 +39,11 @@ struct ClusterJoin: AsyncParsableCommand {
     if let source { plan.node.cluster.useSource(source) }
     let address = plan.node.cluster.advertise ?? plan.node.cluster.listen
     plan.confines = options.confines(byDefault: members.contains(where: \.confinesJobs))
+    if members.isEmpty, options.confine == nil {
+      StandardStreams.error(
+        "warning: the member is too old to report whether the cluster confines jobs; set jobs.confine here if it does\n"
+      )
+    }
     guard usesPostgres || plan.postgresURL == nil else {
       throw CommandFailure.usage("--postgres: this cluster uses SQLite")
     }

@@ -38,6 +38,10 @@ def test_problems_open_and_resolve(sandbox, new_store, receiver):
     assert found[unserved]["reported_by"] == ["n2"]
     assert problems(n1, key) == {unserved: found[unserved]}
     assert "start a worker for this runner" in n1.cli("cluster", "status").stdout
+    key = n1.sandbox.path / "registrar.key"
+    key.touch(0o600)
+    key.write_text(n1.call("key.create", name="registrar", scopes=["register"])["key"])
+    assert "may not list the problems" in n1.cli("cluster", "status", "--secret-file", key).stderr
     assert found[unserved] in json.loads(n1.cli("cluster", "status", "--json").stdout)["problems"]
     assert 'hero_problem{kind="queue_unserved",subject="far"} 1' in n2.http("GET", "/metrics")[1]
 
