@@ -81,11 +81,12 @@ bench-cluster: deps  ## Benchmark forwarding, idle cost and failover (about 11 m
 bench-store: deps  ## Benchmark the stores and other job queues (about 25 minutes)
 	@Benchmarks/store $(BENCH)
 
-bench-all: deps  ## Run all benchmarks and save results in .build/benchmarks (about 45 minutes)
+bench-all: deps  ## Run all benchmarks and save results in .build/benchmarks (about an hour)
 	@failed=; \
 	Benchmarks/run --record $(BENCH) calls lag profile || failed="$$failed run"; \
 	Benchmarks/cluster --record $(BENCH) || failed="$$failed cluster"; \
 	Benchmarks/store --record $(BENCH) || failed="$$failed store"; \
+	for name in services alerts records; do Benchmarks/$$name || failed="$$failed $$name"; done; \
 	[ -z "$$failed" ] || { echo "failed benchmarks:$$failed" >&2; exit 1; }
 
 python:  ## Build the Python client's wheel in .build/python
