@@ -1,9 +1,13 @@
 import JSONRPC
 import Terminal
 
-/// Several jobs that are defined together. To a node they are ordinary jobs that share a `context_id`.
+/// The jobs of one definition. To a node they are ordinary jobs that share a `context_id`.
 package enum JobGraph: Sendable {
-  case array([(number: Int, text: String)])
+  package typealias Item = (number: Int, text: String)
+
+  /// One job, which has the id of its run.
+  case job(JSONObject)
+  case array([Item])
   /// No step precedes one that it depends on.
   case pipeline([PipelineStep])
 
@@ -15,16 +19,35 @@ package enum JobGraph: Sendable {
 
     package init(prefix: String, context: String?) { (self.prefix, self.context) = (prefix, context ?? prefix) }
 
-    package func id(of name: String) -> String { "\(prefix).\(name)" }
+    package func id(of name: String) -> String { name.isEmpty ? prefix : "\(prefix).\(name)" }
   }
 
   package struct Member: Sendable {
-    /// The index or the step's name.
+    /// What follows the run's prefix in the id.
     package let name: String
+    package let step: String?
     let run: Run
     /// The members of an array share this storage.
-    package let template: JSONObject
+    package var template: JSONObject
     let variables: JSONObject
+
+    fileprivate init(_ template: JSONObject, in run: Run, step: String? = nil, item: Item? = nil) {
+      var variables = JSONObject()
+      if let step { variables["HERO_STEP"] = .string(step) }
+      if let item {
+        variables["HERO_INDEX"] = .string("\(item.number)")
+        variables["HERO_ITEM"] = .string(item.text)
+      }
+      name = GraphPosition(step: step, index: item?.number).text
+      (self.step, self.run, self.template, self.variables) = (step, run, template, variables)
+    }
+
+    /// Wraps a job that a node has expanded, or the fields of it that the node reported.
+    package init(expanded job: JSONObject, step: String?, in run: Run) {
+      let id = job["id"]?.stringValue ?? ""
+      name = String(decoding: id.utf8.dropFirst(run.prefix.utf8.count + 1), as: UTF8.self)
+      (self.step, self.run, template, variables) = (step, run, job, JSONObject())
+    }
 
     package var id: String { run.id(of: name) }
 
@@ -32,13 +55,15 @@ package enum JobGraph: Sendable {
     package var job: JSONObject {
       var job = template
       (job["id"], job["context_id"]) = (.string(id), .string(run.context))
-      job.merge(variables, into: "env_vars")
+      if !variables.isEmpty { job.merge(variables, into: "env_vars") }
       return job
     }
   }
 
   /// They are submitted in one call.
   private static let maximumSteps = 1000
+  /// How many jobs a node accepts in `after` or `input_from`.
+  package static let maximumDependencies = 1000
 
   /// Parses the field `steps`, and puts them in order.
   package static func steps(_ json: JSON?) throws(InvalidDefinition) -> [PipelineStep] {
@@ -59,6 +84,7 @@ package enum JobGraph: Sendable {
       let names = order.blocked.map { steps[$0].name }.joined(separator: ", ")
       throw InvalidDefinition("steps", "a dependency cycle blocks \(names)")
     }
+    try PipelineLinks(steps).check()
     return order.sorted.map { steps[$0] }
   }
 
@@ -66,16 +92,14 @@ package enum JobGraph: Sendable {
   /// - Parameter defaults: the fields that all jobs have, unless a step sets them.
   package func expanded(as run: Run, over defaults: JSONObject) -> [Member] {
     switch self {
-    case .array(let items):
-      items.map { index, item in
-        let variables: JSONObject = ["HERO_INDEX": .string("\(index)"), "HERO_ITEM": .string(item)]
-        return Member(name: "\(index)", run: run, template: defaults, variables: variables)
-      }
+    case .job(let fields): return [Member(defaults.overridden(by: fields), in: run)]
+    case .array(let items): return items.map { Member(defaults, in: run, item: $0) }
     case .pipeline(let steps):
-      steps.map {
-        Member(
-          name: $0.name, run: run, template: $0.job(over: defaults, in: run), variables: ["HERO_STEP": .string($0.name)]
-        )
+      let links = PipelineLinks(steps)
+      return steps.flatMap { step -> [Member] in
+        let job = step.job(over: defaults, in: run, links)
+        guard let items = step.items else { return [Member(job, in: run, step: step.name)] }
+        return items.map { Member(job, in: run, step: step.name, item: $0) }
       }
     }
   }

@@ -8,15 +8,22 @@ package struct PipelineStep: Sendable {
   package let script: String?
   package let stdin: String?
   package let inputs: [String]
-  private let after: [String]
-  private let sources: [(directory: String, step: String)]
+  /// Patterns of the files to leave out of `inputs`.
+  package let exclude: [String]
+  /// Set if the step is an array.
+  let items: [JobGraph.Item]?
+  let after: [String]
+  let sources: [(directory: String, step: String)]
 
-  /// These name local files and steps, where a job names uploads and jobs.
-  private static let ownKeys = ["file", "stdin", "inputs", "after", "input_from"]
+  /// These do not pass into the job. Where a job names uploads and jobs, they name local files and steps.
+  private static let ownKeys = ["file", "stdin", "inputs", "exclude", "after", "input_from", "array"]
   private static let jobKeys = JobField.names(in: .step).filter { !ownKeys.contains($0) }
-  private static let mergedKeys = JobField.names(of: .names)
 
   var dependencies: [String] { after + sources.map(\.step) }
+  /// The step's jobs; at least one.
+  package var members: [GraphPosition] {
+    items?.map { GraphPosition(step: name, index: $0.number) } ?? [GraphPosition(step: name)]
+  }
 
   init(_ name: String, _ value: JSON) throws(InvalidDefinition) {
     let path = "steps.\(name)"
@@ -49,7 +56,12 @@ package struct PipelineStep: Sendable {
     script = try object["file"].map { (value) throws(InvalidDefinition) in try text(value, "file") }
     stdin = try object["stdin"].map { (value) throws(InvalidDefinition) in try text(value, "stdin") }
     inputs = try texts("inputs")
+    exclude = try texts("exclude")
+    if inputs.isEmpty, !exclude.isEmpty { throw InvalidDefinition("\(path).exclude", "needs inputs") }
     after = try texts("after")
+    items = try object["array"].map { (value) throws(InvalidDefinition) in
+      try Self.arrayItems(value, at: "\(path).array")
+    }
     if let named = object["input_from"]?.objectValue {
       sources = try named.members.map { (entry) throws(InvalidDefinition) in
         (entry.key, try text(entry.value, "input_from"))
@@ -59,25 +71,45 @@ package struct PipelineStep: Sendable {
     }
   }
 
-  /// Returns the step's job. Variables and dependencies add to the defaults, and other fields replace them.
-  func job(over defaults: JSONObject, in run: JobGraph.Run) -> JSONObject {
-    var job = defaults
-    for (key, value) in fields.members {
-      if Self.mergedKeys.contains(key), let variables = value.objectValue {
-        job.merge(variables, into: key)
-      } else {
-        job[key] = value
-      }
+  private static func arrayItems(_ value: JSON, at path: String) throws(InvalidDefinition) -> [JobGraph.Item] {
+    let maximum = JobGraph.maximumDependencies
+    if let ranges = value.stringValue { return try ArrayRanges.items(ranges, atMost: maximum, at: path) }
+    let elements = value.arrayValue ?? []
+    let texts = elements.compactMap(\.stringValue)
+    guard texts.count == elements.count, (1...maximum).contains(texts.count) else {
+      throw InvalidDefinition(path, "expected ranges such as 1-20, or a list of 1 to \(maximum) strings")
     }
-    if !after.isEmpty {
-      job["after"] = .array((job["after"]?.arrayValue ?? []) + after.map { .string(run.id(of: $0)) })
-    }
-    for (directory, step) in sources { job.merge([directory: .string(run.id(of: step))], into: "input_from") }
+    return texts.enumerated().map { ($0.offset + 1, $0.element) }
+  }
+
+  /// Returns the step's job. Its dependencies add to those of the defaults.
+  func job(over defaults: JSONObject, in run: JobGraph.Run, _ links: PipelineLinks) -> JSONObject {
+    var job = defaults.overridden(by: fields)
+    let ids = links.after(self).map { JSON.string(run.id(of: $0.text)) }
+    if !ids.isEmpty { job["after"] = .array((job["after"]?.arrayValue ?? []) + ids) }
+    var results = JSONObject()
+    for (directory, member) in links.sources(of: self) { results[directory] = .string(run.id(of: member.text)) }
+    if !results.isEmpty { job.merge(results, into: "input_from") }
     return job
   }
 }
 
 extension JSONObject {
+  private static let mergedJobFields = JobField.names(of: .names)
+
+  /// Returns this job with more fields. Variables add to its own, and other fields replace them.
+  func overridden(by fields: JSONObject) -> JSONObject {
+    var job = self
+    for (key, value) in fields.members {
+      if Self.mergedJobFields.contains(key), let variables = value.objectValue {
+        job.merge(variables, into: key)
+      } else {
+        job[key] = value
+      }
+    }
+    return job
+  }
+
   /// Sets members of the nested object `field`, which is created if necessary.
   mutating func merge(_ others: JSONObject, into field: String) {
     var nested = self[field]?.objectValue ?? [:]

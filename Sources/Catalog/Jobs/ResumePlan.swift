@@ -1,0 +1,65 @@
+import JobModel
+
+/// What it takes to bring the stored jobs of a run in line with its present definition.
+package struct ResumePlan: Sendable {
+  package struct Stored: Sendable {
+    package let job: Job
+    package let status: JobStatus
+    package var startedAt: Timestamp?
+    /// When a user last retried it.
+    package var retriedAt: Timestamp?
+
+    package init(_ job: Job, _ status: JobStatus) { (self.job, self.status) = (job, status) }
+
+    /// Whether this job has not seen the dependency's latest result.
+    fileprivate func predates(_ dependency: Stored) -> Bool {
+      guard status == .completed else { return false }
+      guard dependency.status == .completed else { return true }
+      guard let startedAt, let retriedAt = dependency.retriedAt else { return false }
+      return startedAt < retriedAt
+    }
+  }
+
+  /// The plan must not be carried out while there are any.
+  package let running: [JobID]
+  /// Unchanged jobs that have completed or are still queued.
+  package private(set) var kept: [JobID] = []
+  package private(set) var submitted: [JobID] = []
+  /// Those of `submitted` that are not stored, but may have completed before.
+  package private(set) var missing: [JobID] = []
+  /// The stored jobs that the definition no longer has.
+  package let removed: [JobID]
+  /// The jobs to delete first, in stages. Dependents lead, so that an interruption leaves no outdated result behind.
+  package let deletions: [[JobID]]
+
+  /// - Parameters:
+  ///   - wanted: no job precedes one that it depends on.
+  ///   - roster: all jobs that the run had, if that is known.
+  package init(wanted: [Job], stored: [Stored], roster: Set<JobID>? = nil) {
+    let byID = Dictionary(stored.map { ($0.job.id, $0) }) { first, _ in first }
+    let known = roster ?? Set(stored.flatMap { $0.job.options?.after ?? [] })
+    var repeated: Set<JobID> = []
+    for job in wanted {
+      let dependencies = job.options?.after ?? []
+      let followsRepeat = dependencies.contains { repeated.contains($0) }
+      if let old = byID[job.id] {
+        let isStale = followsRepeat || dependencies.compactMap { byID[$0] }.contains { old.predates($0) }
+        if !isStale, old.job == job, old.status == .completed || old.status == .queued {
+          kept.append(job.id)
+          continue
+        }
+      } else if known.contains(job.id) || (roster == nil && !followsRepeat) {
+        missing.append(job.id)
+      }
+      repeated.insert(job.id)
+      submitted.append(job.id)
+    }
+    let (defined, staying) = (Set(wanted.map(\.id)), Set(kept))
+    running = stored.filter { $0.status == .running }.map(\.job.id)
+    removed = stored.map(\.job.id).filter { !defined.contains($0) }
+    let outdated: [JobOrder.Entry] = stored.filter { !staying.contains($0.job.id) }.map {
+      ($0.job.id, false, $0.job.options?.after ?? [])
+    }
+    deletions = JobOrder.dependentsFirst.stages(of: outdated).filter { !$0.isEmpty }
+  }
+}
