@@ -19,21 +19,23 @@ package struct FileScan: Sendable {
     /// Checks the file that was found and not its path, so that changing a link meanwhile gains nothing.
     func locate(_ path: String, label: String) throws(FileError) -> OpenFile {
       let file = try OpenFile(path, in: directory, flags: OpenFile.locating, label: label)
-      let (home, location) = (try directory.location(), try file.location())
-      guard RelativePath.contains(home, location) || neighbours.contains(where: { RelativePath.contains($0, location) })
-      else {
-        throw FileError("\"\(label)\" leaves \(name) through a link")
-      }
+      guard try contains(file) else { throw FileError("\"\(label)\" leaves \(name) through a link") }
       if let owner, file.status.st_uid != owner { throw FileError("\"\(label)\" does not belong to the job's user") }
       return file
+    }
+
+    func contains(_ file: OpenFile) throws(FileError) -> Bool {
+      let (home, location) = (try directory.location(), try file.location())
+      return RelativePath.contains(home, location) || neighbours.contains { RelativePath.contains($0, location) }
     }
   }
 
   typealias Locator = @Sendable () throws(FileError) -> OpenFile
 
   private let limits: FileLimits
-  /// The entries, still without their chunks.
-  private(set) var files: [FileEntry] = []
+  private let exclusions: Exclusions
+  /// The entries. They have no chunks until `nameChunks` reads them.
+  var files: [FileEntry] = []
   private var locators: [Locator] = []
   private var identities: [ExactText: [UInt]] = [:]
   private var bytes = 0
@@ -44,7 +46,9 @@ package struct FileScan: Sendable {
   /// Why artifacts were left out.
   package private(set) var problems: [String] = []
 
-  package init(limits: FileLimits) { self.limits = limits }
+  package init(limits: FileLimits, excluding exclusions: Exclusions = Exclusions()) {
+    (self.limits, self.exclusions) = (limits, exclusions)
+  }
 
   /// Adds what a user named. A path below `base` keeps its directories, any other only its last name.
   package mutating func add(inputs paths: [String], relativeTo base: String) throws(FileError) {
@@ -57,11 +61,8 @@ package struct FileScan: Sendable {
   private mutating func add(input path: String, at full: String, beside neighbours: [String]) throws(FileError) {
     let locate: Locator = { () throws(FileError) in try OpenFile(full, flags: OpenFile.locating, label: path) }
     let file = try locate()
-    var target = RelativePath.normalized(path)
-    if RelativePath.leaves(path) {
-      target = RelativePath.components(path).last { !$0.isEmpty && $0 != "." } ?? path
-      try RelativePath.check(target)
-    }
+    let target = RelativePath.ofInput(path)
+    if RelativePath.leaves(path) { try RelativePath.check(target) }
     if file.status.st_mode & S_IFMT == S_IFDIR {
       var root = Root(file, named: "the input \"\(path)\"")
       root.neighbours = neighbours
@@ -88,19 +89,28 @@ package struct FileScan: Sendable {
     try add(copy.status, as: "stdin") { copy }
   }
 
-  /// Adds a file or directory of a workspace, and returns whether it exists.
+  /// Adds a file or directory of a workspace, or else those that match `path` as a pattern. Returns whether any exists.
   ///
-  /// What cannot be sent is named in `problems`. A directory that exceeds the limits is left out whole, which leaves room
-  /// for the other artifacts.
+  /// What cannot be sent is named in `problems`. A directory or pattern that exceeds the limits is left out whole, which
+  /// leaves room for the other artifacts.
   package mutating func add(artifact path: String, in root: Root) -> Bool {
     var status = stat()
-    if fstatat(root.directory.descriptor, path, &status, AT_SYMLINK_NOFOLLOW) != 0, errno == ENOENT || errno == ENOTDIR
-    {
-      return false
-    }
+    let isMissing =
+      fstatat(root.directory.descriptor, path, &status, AT_SYMLINK_NOFOLLOW) != 0
+      && (errno == ENOENT || errno == ENOTDIR)
+    if isMissing, !PathPattern.hasWildcards(path) { return false }
     skipsProblems = true
     let before = self
-    do throws(FileError) { try walk(path, in: root, as: path, ancestors: []) } catch {
+    do throws(FileError) {
+      var matches = [path]
+      if isMissing {
+        let search = try PatternSearch(path, in: root)
+        problems += search.problems.map(\.description)
+        matches = search.outermost
+      }
+      for match in matches { try walk(match, in: root, as: match, ancestors: []) }
+      return !matches.isEmpty
+    } catch {
       self = before
       problems.append("\(error); left out \"\(path)\"")
     }
@@ -150,7 +160,13 @@ package struct FileScan: Sendable {
       if (identities.count - files.count) / 4 > max(limits.count, 10_000) {
         throw FileError("the files are in too many directories (jobs.max_files)")
       }
-      for name in try names(in: locate()) {
+      let isExcluded = { [exclusions] (name: String) -> Bool in
+        // Users may think of the path in the workspace, or of the one that they gave.
+        [target, "\(root.directory.label)/\(path)"].contains {
+          exclusions.contains("\($0)/\(name)", isDirectory: OpenFile.isDirectory("\(path)/\(name)", in: root.directory))
+        }
+      }
+      for name in try names(in: locate(), except: isExcluded) {
         let child = target.isEmpty ? name : "\(target)/\(name)"
         if try walk("\(path)/\(name)", in: root, as: child, ancestors: ancestors + [identity]) { hasChildren = true }
       }
@@ -178,13 +194,15 @@ package struct FileScan: Sendable {
     try limits.check(bytes: 0, count: problems.count)
   }
 
-  private mutating func names(in directory: OpenFile) throws(FileError) -> [String] {
+  private mutating func names(in directory: OpenFile, except isExcluded: (String) -> Bool) throws(FileError) -> [String]
+  {
     guard let stream = opendir(directory.handle) else { throw .system("list", directory.label) }
     defer { closedir(stream) }
     var names: [String] = []
     while let entry = readdir(stream) {
       let start = (UnsafeRawPointer(entry) + MemoryLayout<dirent>.offset(of: \.d_name)!).assumingMemoryBound(
         to: CChar.self)
+      if !exclusions.isEmpty, isExcluded(String(cString: start)) { continue }
       guard let name = String(validatingCString: start) else {
         let error = FileError("a file name in \"\(directory.label)\" is not UTF-8")
         try leaveOut("\(directory.label)/\(String(cString: start))", because: error)

@@ -69,14 +69,25 @@ package struct FileTree: Sendable {
     return tree
   }
 
-  /// Throws unless each file, link and link target is one of these paths, or is inside one.
+  /// Throws unless each file, link and link target matches one of these paths or patterns, or is inside a match.
   package func check(declared paths: [String]) throws(FileError) {
     let declared = Set(paths.map { ExactText($0) })
+    let patterns = paths.filter(PathPattern.hasWildcards).map { PathPattern($0) }
     let targets = links.compactMap { RelativePath.target(ofLink: $0.key.rawValue, $0.value) }
     for path in files.map(\.path) + links.keys.map(\.rawValue) + targets
     where declared.isDisjoint(with: RelativePath.lineage(path)) {
+      let names = RelativePath.components(path)
+      if patterns.contains(where: { $0.matches(names, orParent: true) }) { continue }
       throw FileError("\"\(path)\" is not among the job's declared artifacts")
     }
+  }
+
+  /// Adds the top-level names of what only a pattern declares, for clients that compare paths literally.
+  package func completing(declared paths: [String]) -> [String] {
+    guard paths.contains(where: PathPattern.hasWildcards) else { return paths }
+    let declared = Set(paths.map { ExactText($0) })
+    let matched = files.filter { declared.isDisjoint(with: RelativePath.lineage($0.path)) }
+    return paths + Set(matched.map { ExactText(RelativePath.components($0.path)[0]) }).sorted().map(\.rawValue)
   }
 
   /// The entries that no link stands for.

@@ -19,19 +19,26 @@ extension FileScan {
   /// Chunks are missing again if the runner changes its owner during an upload.
   private static let maximumRounds = 5
 
+  /// Reads and hashes the files that were added since the last call.
+  package mutating func nameChunks(on loop: EventLoop) async throws {
+    try files.checkDistinct()
+    for index in files.indices where files[index].chunks.isEmpty {
+      files[index].chunks = stride(from: 0, to: files[index].size, by: Chunk.bytes).map { _ in "" }
+    }
+    let scan = self
+    for batch in files.places.filter(\.name.isEmpty).batches {
+      let names = try await loop.blocking { try batch.map { Chunk.name(of: try scan.read($0)) } }
+      for (place, name) in zip(batch, names) { files[place.file].chunks[place.offset / Chunk.bytes] = name }
+    }
+  }
+
   /// Sends the chunks that `target` lacks, and returns the id of the file set.
   package func upload(to target: any UploadTarget, on loop: EventLoop, progress: FileProgress = { _, _ in })
     async throws -> String
   {
-    var entries = files
-    try entries.checkDistinct()
-    for index in entries.indices {
-      entries[index].chunks = stride(from: 0, to: entries[index].size, by: Chunk.bytes).map { _ in "" }
-    }
-    for batch in entries.places.batches {
-      let names = try await loop.blocking { try batch.map { Chunk.name(of: try read($0)) } }
-      for (place, name) in zip(batch, names) { entries[place.file].chunks[place.offset / Chunk.bytes] = name }
-    }
+    var named = self
+    try await named.nameChunks(on: loop)
+    let entries = named.files
     let tree = tree(of: entries)
     for _ in 0..<Self.maximumRounds {
       switch try await target.commit(tree) {

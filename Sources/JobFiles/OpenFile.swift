@@ -26,6 +26,12 @@ package final class OpenFile: Sendable {
     try OpenFile(path, flags: locating | O_DIRECTORY)
   }
 
+  /// Whether the path leads to a directory, also through a link.
+  package static func isDirectory(_ path: String, in directory: OpenFile? = nil) -> Bool {
+    var status = stat()
+    return fstatat(directory?.descriptor ?? AT_FDCWD, path, &status, 0) == 0 && status.st_mode & S_IFMT == S_IFDIR
+  }
+
   /// Opens a directory, creating it and its parents if necessary.
   package static func makingDirectory(_ path: String) throws(FileError) -> OpenFile {
     let names = RelativePath.components(path)

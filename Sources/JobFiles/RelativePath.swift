@@ -16,6 +16,11 @@ package enum RelativePath {
     leaves(path) ? path : components(path).filter { !$0.isEmpty && $0 != "." }.joined(separator: "/")
   }
 
+  /// Where a local path appears in the workspace.
+  package static func ofInput(_ path: String) -> String {
+    leaves(path) ? components(path).last { !$0.isEmpty && $0 != "." } ?? path : normalized(path)
+  }
+
   package static func check(_ path: String) throws(FileError) {
     func refusal(_ reason: String) -> FileError { FileError("the path \"\(path.shortened(toBytes: 200))\" \(reason)") }
     if path.utf8.count > maximumBytes { throw refusal("is longer than \(maximumBytes) bytes") }

@@ -16,6 +16,48 @@ extension SupervisorClient {
     try await upload(for: runner, progress) { try $0.add(inputs: paths, relativeTo: base) }
   }
 
+  /// Like `upload(inputs:relativeTo:runner:progress:)`, without the entries of directories that match a pattern, such
+  /// as `.git` or `*.o`.
+  public func upload(
+    inputs paths: [String], excluding patterns: [String], relativeTo base: String = ".", runner: String,
+    progress: FileProgress = { _, _ in }
+  ) async throws -> String {
+    try await upload(for: runner, excluding: patterns, progress) { try $0.add(inputs: paths, relativeTo: base) }
+  }
+
+  /// Returns a value of `inputs` for each path, which has that path and all of `shared`. Those are read and sent once.
+  /// - Parameter progress: counts paths.
+  package func upload(
+    each paths: [String], beside shared: [String], excluding patterns: [String], runner: String, progress: FileProgress
+  ) async throws -> [String] {
+    var common = try await scan(excluding: patterns) { try $0.add(inputs: shared, relativeTo: ".") }
+    try await common.nameChunks(on: loop)
+    let target = FileCalls(self, about: "runner", runner)
+    var ids: [String] = []
+    while ids.count < paths.count {
+      // The first goes alone, with the shared files. The others overlap, so that the store commits them together.
+      let batch = Array(paths[ids.count...].prefix(ids.isEmpty ? 1 : 16))
+      let results = await batch.concurrentMap(on: loop) { [common, loop] path -> Result<String, any Error> in
+        do {
+          let own = try await loop.blocking {
+            var own = common
+            try own.add(inputs: [path], relativeTo: ".")
+            return own
+          }
+          let id = try await own.upload(to: target, on: loop)
+          return .success(id)
+        } catch let error as FileError {
+          return .failure(FileError("cannot upload \(path): \(error)"))
+        } catch {
+          return .failure(error)
+        }
+      }
+      ids += try results.map { try $0.get() }
+      progress(ids.count, paths.count)
+    }
+    return ids
+  }
+
   /// Uploads a file, or standard input for `-`, and returns the value for the field `stdin` of the runner's jobs.
   public func upload(
     stdin path: String, relativeTo base: String = ".", runner: String, progress: FileProgress = { _, _ in }
@@ -48,15 +90,22 @@ extension SupervisorClient {
   }
 
   private func upload(
-    for runner: String, _ progress: FileProgress, _ find: @escaping @Sendable (inout FileScan) throws -> Void
+    for runner: String, excluding patterns: [String] = [], _ progress: FileProgress,
+    _ find: @escaping @Sendable (inout FileScan) throws -> Void
   ) async throws -> String {
+    try await scan(excluding: patterns, find).upload(
+      to: FileCalls(self, about: "runner", runner), on: loop, progress: progress)
+  }
+
+  private func scan(excluding patterns: [String], _ find: @escaping @Sendable (inout FileScan) throws -> Void)
+    async throws -> FileScan
+  {
     let limits = try await fileLimits()
-    let scan = try await loop.blocking {
-      var scan = FileScan(limits: limits)
+    return try await loop.blocking {
+      var scan = FileScan(limits: limits, excluding: try Exclusions(patterns))
       try find(&scan)
       return scan
     }
-    return try await scan.upload(to: FileCalls(self, about: "runner", runner), on: loop, progress: progress)
   }
 }
 

@@ -110,7 +110,8 @@ extension Job {
   /// What all members must support before the job is accepted.
   package var clusterFeatures: [ClusterFeature] {
     guard let options else { return [] }
-    return JobField.options.reduce(into: []) { features, field in
+    let byValue: [ClusterFeature] = options.features.contains(.patterns) ? [.artifactPatterns] : []
+    return JobField.options.reduce(into: byValue) { features, field in
       guard let feature = field.feature, !features.contains(feature), case .some = field.show?(options) else { return }
       features.append(feature)
     }

@@ -7,7 +7,10 @@ import Terminal
 
 extension NodeConnection {
   /// Uploads files for the job's `runner`, and sets its `inputs` and `stdin`.
-  func upload(inputs: [String], stdin: String?, relativeTo base: String = ".", into job: inout JSONObject)
+  func upload(
+    inputs: [String], excluding excluded: [String] = [], stdin: String?, relativeTo base: String = ".",
+    into job: inout JSONObject
+  )
     async throws(CommandFailure)
   {
     if inputs.isEmpty, stdin == nil { return }
@@ -17,10 +20,9 @@ extension NodeConnection {
     do {
       if !inputs.isEmpty {
         job["inputs"] = .string(
-          try await client.upload(inputs: inputs, relativeTo: base, runner: runner, progress: progress))
-        if try await !client.keepsFileMetadata() {
-          console.notice("warning: the inputs lose their times and links until every node runs 0.3.0 or later\n")
-        }
+          try await client.upload(
+            inputs: inputs, excluding: excluded, relativeTo: base, runner: runner, progress: progress))
+        try await warnIfMetadataIsLost(on: console)
       }
       if let stdin {
         job["stdin"] = .string(
@@ -28,6 +30,32 @@ extension NodeConnection {
       }
     } catch {
       throw (error as? ClientError).map { failure($0, calling: "files.commit") } ?? .usage("\(error)")
+    }
+  }
+
+  /// Uploads each path together with `--input`, and returns each job's `inputs`.
+  func upload(each paths: [String], beside files: InputFlags, runner: String) async throws(CommandFailure) -> [String] {
+    if paths.isEmpty { return [] }
+    let console = JobConsole()
+    defer { console.clearProgress() }
+    do {
+      try await warnIfMetadataIsLost(on: console)
+      return try await client.upload(each: paths, beside: files.input, excluding: files.exclude, runner: runner) {
+        console.showProgress("uploading: \($0) of \($1) files")
+      }
+    } catch {
+      throw (error as? ClientError).map { failure($0, calling: "files.commit") } ?? .usage("\(error)")
+    }
+  }
+
+  private func warnIfMetadataIsLost(on console: JobConsole) async throws {
+    if try await client.keepsFileMetadata() { return }
+    console.notice("warning: the inputs lose their times and links until every node runs 0.3.0 or later\n")
+  }
+
+  func artifacts(of id: String) async throws(CommandFailure) -> FileTree {
+    do { return try FileTree(json: await FileCalls(client, about: "job_id", id).call("job.artifacts")) } catch {
+      throw (error as? ClientError).map { failure($0, calling: "job.artifacts") } ?? .failed("job \(id): \(error)")
     }
   }
 

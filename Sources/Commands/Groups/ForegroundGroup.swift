@@ -10,15 +10,16 @@ final class ForegroundGroup: Sendable {
   private let group: JobGroup
   private let printsJSON: Bool
   private let stopsOnInterrupt: Bool
-  private let force: Bool
+  private let destination: DownloadOptions
   private let console = JobConsole()
   private let isInterrupted = Atomic(false)
 
   /// How many members' outputs are fetched and held at a time.
   private static let maximumConcurrent = 16
 
-  init(_ group: JobGroup, printsJSON: Bool, stopsOnInterrupt: Bool, force: Bool) {
-    (self.group, self.printsJSON, self.stopsOnInterrupt, self.force) = (group, printsJSON, stopsOnInterrupt, force)
+  init(_ group: JobGroup, printsJSON: Bool, stopsOnInterrupt: Bool, destination: DownloadOptions) {
+    (self.group, self.printsJSON, self.stopsOnInterrupt) = (group, printsJSON, stopsOnInterrupt)
+    self.destination = destination
   }
 
   func run() async throws {
@@ -42,7 +43,9 @@ final class ForegroundGroup: Sendable {
     defer { console.clearProgress() }
     let start = ContinuousClock.now
     var watch = ContextWatch(group.members.map(\.id), context: group.run.context, on: group.node)
-    var incomplete = 0
+    var incomplete: Set<String> = []
+    // With --flatten, nothing is saved until all are known not to clash.
+    var unsaved: [JobGraph.Member] = []
     var waiting = WaitingReason()
     while let ends = try await watch.next() {
       // `interrupt` ends the program.
@@ -58,8 +61,15 @@ final class ForegroundGroup: Sendable {
           return output
         }
         if let outage = outputs.compactMap(\.problem).first(where: { $0.status == .unreachable }) { throw outage }
-        for (end, output) in zip(part, outputs) where await !report(group.members[end.index], output) {
-          incomplete += 1
+        for (end, output) in zip(part, outputs) {
+          let member = group.members[end.index]
+          if !report(member, output) { incomplete.insert(member.id) }
+          guard member.template["artifacts"]?.elements.isEmpty == false, output.status != "deleted" else { continue }
+          if destination.flatten {
+            unsaved.append(member)
+          } else if await !saveArtifacts(of: member) {
+            incomplete.insert(member.id)
+          }
         }
       }
       guard StandardStreams.errorIsTerminal else { continue }
@@ -67,11 +77,15 @@ final class ForegroundGroup: Sendable {
       let state = "\(watch.counts), \(ProgressLine.elapsed(start.duration(to: .now)))"
       console.showProgress(reason.map { "\(state): \($0)" } ?? "\(watch.bar) \(state)")
     }
+    try await destination.refuseClashes(among: unsaved.map(\.id), on: group.node)
+    for member in unsaved where await !saveArtifacts(of: member) { incomplete.insert(member.id) }
     let total = counted(group.members.count, "job")
     if watch.failedCount > 0 {
       throw .failed("\(watch.failedCount) of \(total) failed", hints: ["retry them with \(command("retry"))"])
     }
-    if incomplete > 0 { throw .failed("the output or artifacts of \(incomplete) of \(total) are incomplete") }
+    if !incomplete.isEmpty {
+      throw .failed("the output or artifacts of \(incomplete.count) of \(total) are incomplete")
+    }
   }
 
   /// Returns the results that one page holds, by id. The others are fetched one by one.
@@ -93,8 +107,8 @@ final class ForegroundGroup: Sendable {
     return results
   }
 
-  /// - Returns: whether all of the member's output and artifacts were delivered.
-  private func report(_ member: JobGraph.Member, _ output: MemberOutput) async -> Bool {
+  /// - Returns: whether all of the member's output was delivered.
+  private func report(_ member: JobGraph.Member, _ output: MemberOutput) -> Bool {
     if printsJSON {
       console.clearProgress()
       StandardStreams.out(output.json.text + "\n")
@@ -102,18 +116,21 @@ final class ForegroundGroup: Sendable {
       if group.pipelineFile != nil { console.notice("step \(member.name): \(output.status)\n") }
       output.print(to: console)
     }
-    var problems = output.problem.map { [$0] } ?? []
-    if let declared = member.template["artifacts"]?.elements, !declared.isEmpty, output.status != "deleted" {
-      console.clearProgress()
-      do throws(CommandFailure) {
-        try await group.node.downloadArtifacts(
-          of: member.id, declared: declared.map(\.cell), to: ".", inside: member.name, force: force, console: console)
-      } catch {
-        problems.append(error)
-      }
+    if let problem = output.problem { console.notice(problem.rendered) }
+    return output.problem == nil
+  }
+
+  /// - Returns: whether all of the member's artifacts were saved.
+  private func saveArtifacts(of member: JobGraph.Member) async -> Bool {
+    console.clearProgress()
+    let declared = member.template["artifacts"]?.elements.map(\.cell)
+    do throws(CommandFailure) {
+      try await destination.save(member.id, declared: declared, inside: member.name, from: group.node, console: console)
+      return true
+    } catch {
+      console.notice(error.rendered)
+      return false
     }
-    for problem in problems { console.notice(problem.rendered) }
-    return problems.isEmpty
   }
 
   /// A second signal exits immediately.

@@ -16,8 +16,14 @@ struct GroupOptions: ParsableArguments {
     completion: .file())
   var eachLine: String?
 
+  @Option(
+    help: ArgumentHelp(
+      "Make a job for each file that matches the quoted pattern, and send it that file, named in HERO_ITEM; may be repeated.",
+      valueName: "pattern"), completion: .file())
+  var eachFile: [String] = []
+
   @Flag(help: "With --each-line: items end with NUL instead of a newline, as from find -print0.") var null = false
-  @Flag(help: "With --each-line: succeed without a job if the list is empty.") var allowEmpty = false
+  @Flag(help: "With --each-line or --each-file: succeed without a job if the list is empty.") var allowEmpty = false
 
   @Option(
     help: ArgumentHelp("Make a job for each step of a YAML file. Job options are the defaults.", valueName: "file"),
@@ -25,9 +31,15 @@ struct GroupOptions: ParsableArguments {
   var pipeline: String?
 
   func check(_ fields: JobFields) throws {
-    let count = [array, eachLine, pipeline].count { $0 != nil }
-    if count > 1 { throw ValidationError("pass only one of --array, --each-line and --pipeline") }
-    if eachLine == nil, null || allowEmpty { throw ValidationError("--null and --allow-empty need --each-line") }
+    let count = [array, eachLine, eachFile.first, pipeline].count { $0 != nil }
+    if count > 1 { throw ValidationError("pass only one of --array, --each-line, --each-file and --pipeline") }
+    if eachLine == nil, null { throw ValidationError("--null needs --each-line") }
+    if eachLine == nil, eachFile.isEmpty, allowEmpty {
+      throw ValidationError("--allow-empty needs --each-line or --each-file")
+    }
+    if !fields.files.exclude.isEmpty, fields.files.input.isEmpty, eachFile.isEmpty, pipeline == nil {
+      throw ValidationError("--exclude needs --input, --each-file or --pipeline")
+    }
     if count == 1, fields.flags.unique != nil {
       throw ValidationError("--unique would admit only one of the jobs; use --id to prevent a repeat")
     }
@@ -42,7 +54,8 @@ struct GroupOptions: ParsableArguments {
   /// Builds the jobs and uploads their files. Returns `nil` if the command is about a single job.
   func group(_ fields: JobFields, _ client: ClientOptions) async throws(CommandFailure) -> JobGroup? {
     let steps = try pipeline.map { (path) throws(CommandFailure) in try Pipeline(path) }
-    let items = try items()
+    let files = try FileItems(eachFile, excluding: fields.files.exclude, allowsEmpty: allowEmpty)
+    let items = try eachFile.isEmpty ? self.items() : files.items
     guard steps != nil || items != nil else { return nil }
     let prefix = fields.id ?? "\(steps == nil ? "array" : "pipeline")-\([UInt8].random(count: 8).hexadecimal)"
     let run = JobGraph.Run(prefix: prefix, context: fields.flags.contextID)
@@ -55,9 +68,13 @@ struct GroupOptions: ParsableArguments {
     }
     if items?.isEmpty == false { try await fields.upload(into: &template, on: node) }
     let graph = try await steps?.graph(over: template, fields, on: node)
+    var members = (graph ?? .array(items ?? [])).expanded(as: run, over: template.fields)
+    let uploads = try await node.upload(
+      each: files.paths, beside: fields.files, runner: template.fields["runner"]?.stringValue ?? "")
+    for (index, id) in uploads.enumerated() { members[index].template["inputs"] = .string(id) }
     return JobGroup(
       node: node, run: run, mayExist: fields.id != nil, pipelineFile: steps?.file.name,
-      members: (graph ?? .array(items ?? [])).expanded(as: run, over: template.fields))
+      members: members)
   }
 
   private func items() throws(CommandFailure) -> [(number: Int, text: String)]? {

@@ -48,7 +48,9 @@ struct Pipeline {
         let executor = step.fields["executor"]?.cell ?? JSON.object(template.fields)[cell: "executor"]
         step.fields["payload"] = .string(try PayloadFile.read(path, executor: executor))
       }
-      try await node.upload(inputs: step.inputs, stdin: step.stdin, relativeTo: directory, into: &step.fields)
+      try await node.upload(
+        inputs: step.inputs, excluding: options.files.exclude + step.exclude, stdin: step.stdin, relativeTo: directory,
+        into: &step.fields)
       complete.append(step)
     }
     return .pipeline(complete)

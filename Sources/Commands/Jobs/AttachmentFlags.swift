@@ -9,7 +9,9 @@ struct AttachmentFlags: ParsableArguments {
     parsing: .unconditionalSingleValue,
     help: ArgumentHelp("Pass an argument to the job as it is; may be repeated.", valueName: "value"))
   var arg: [String] = []
-  @Option(help: ArgumentHelp("Collect this file or directory when the job ends; may be repeated.", valueName: "path"))
+  @Option(
+    help: ArgumentHelp(
+      "Collect this file, directory or quoted pattern when the job ends; may be repeated.", valueName: "path"))
   var artifact: [String] = []
   @Option(help: ArgumentHelp("Set a variable to one of the runner's secrets; may be repeated.", valueName: "var=name"))
   var secretEnv: [String] = []
@@ -36,6 +38,10 @@ struct InputFlags: ParsableArguments {
     completion: .file())
   var input: [String] = []
   @Option(
+    help: ArgumentHelp(
+      "Leave matches, such as .git or '*.o', out of the inputs; may be repeated.", valueName: "pattern"))
+  var exclude: [String] = []
+  @Option(
     help: ArgumentHelp("Send this file to the job's standard input; - sends this command's.", valueName: "file"),
     completion: .file())
   var stdin: String?
@@ -45,7 +51,7 @@ struct InputFlags: ParsableArguments {
       valueName: "name=job"))
   var inputFrom: [String] = []
 
-  var isEmpty: Bool { input.isEmpty && stdin == nil && inputFrom.isEmpty }
+  var isEmpty: Bool { input.isEmpty && exclude.isEmpty && stdin == nil && inputFrom.isEmpty }
 
   func add(to job: inout JSONObject) throws(CommandFailure) {
     try job.add(inputFrom, to: "input_from", flag: "--input-from", form: "NAME=JOB")
@@ -55,7 +61,7 @@ struct InputFlags: ParsableArguments {
 extension JobFields {
   /// Uploads `--input` and `--stdin`.
   func upload(into job: inout NewJob, on node: NodeConnection) async throws(CommandFailure) {
-    try await node.upload(inputs: files.input, stdin: files.stdin, into: &job.fields)
+    try await node.upload(inputs: files.input, excluding: files.exclude, stdin: files.stdin, into: &job.fields)
   }
 }
 

@@ -10,26 +10,24 @@ struct JobArtifacts: AsyncParsableCommand {
     commandName: "artifacts", abstract: "Download the artifacts of ended jobs; prints their paths.",
     discussion: """
       With several jobs, or the context of an array or pipeline, each job gets a
-      directory named after its id, index or step.
+      directory named after its id, index or step, unless you pass --flatten.
 
       EXAMPLES
         hero-supervisor job artifacts build-1
         hero-supervisor job artifacts build-1 --list
-        hero-supervisor job artifacts array-5f2c --output results --force
+        hero-supervisor job artifacts array-5f2c --output results --flatten
       """)
 
   @OptionGroup var client: ClientOptions
   @Argument(help: "The job ids, or one context id.", completion: .jobID) var ids: [String]
-  @Option(
-    name: .shortAndLong, help: ArgumentHelp("Where to save them.", valueName: "directory"), completion: .directory)
-  var output = "."
-  @Flag(help: "Overwrite existing files.") var force = false
+  @OptionGroup var download: DownloadOptions
   @Flag(help: "List the artifacts without downloading them.") var list = false
 
   func run() async throws {
     let node = try NodeConnection.open(client)
     var rows: [JSON] = []
     let selected = try await jobs(node)
+    if !list { try await download.refuseClashes(among: selected.map(\.id), on: node) }
     var failures = 0
     for (id, name) in selected {
       do throws(CommandFailure) { rows += try await files(of: id, inside: name, node) } catch {
@@ -53,8 +51,8 @@ struct JobArtifacts: AsyncParsableCommand {
         ["job_id": .string(id), "path": $0["path"] ?? .null, "size": $0["size"] ?? .null]
       } ?? []
     }
-    let paths = try await node.downloadArtifacts(of: id, declared: nil, to: output, inside: name, force: force)
-      .map { output == "." ? $0 : "\(output)/\($0)" }
+    let paths = try await download.save(id, declared: nil, inside: name, from: node)
+      .map { download.output == "." ? $0 : "\(download.output)/\($0)" }
     if !client.json { for path in paths { StandardStreams.out(name: path) } }
     return paths.map { ["job_id": .string(id), "path": .string($0)] }
   }

@@ -9,7 +9,7 @@ struct JobRun: AsyncParsableCommand {
     discussion: """
       Streams the job's standard output and standard error. The job starts in an
       empty directory on the node or worker. Send files with --input and --stdin.
-      Each --artifact is downloaded to the current directory.
+      Each --artifact is downloaded to the current directory, or to --output.
 
       Ctrl-C stops waiting, but the job continues unless --stop-on-interrupt is
       given. If the job is retried, the new output follows the old, with a notice on
@@ -23,6 +23,7 @@ struct JobRun: AsyncParsableCommand {
         hero-supervisor job run --runner default --timeout 5m --file backup.sh
         echo 'uname -a' | hero-supervisor job run --runner default -
         hero-supervisor job run --runner default --array 1-9 'echo $HERO_INDEX'
+        hero-supervisor job run --each-file '*.txt' 'wc -w "$HERO_ITEM"'
         hero-supervisor job run --pipeline build.yaml
 
       EXIT STATUS
@@ -40,18 +41,28 @@ struct JobRun: AsyncParsableCommand {
   @OptionGroup(title: "Arrays and pipelines") var several: GroupOptions
   @Flag(help: "Stop the job on Ctrl-C, SIGTERM or SIGHUP.") var stopOnInterrupt = false
   @Flag(name: .shortAndLong, help: "Do not wait; print the job's id, as job submit does.") var detach = false
-  @Flag(help: "Let artifacts overwrite existing files.") var force = false
+  @OptionGroup(title: "Artifacts") var destination: DownloadOptions
 
   func validate() throws {
     try several.check(fields)
     if detach, stopOnInterrupt { throw ValidationError("--detach cannot be combined with --stop-on-interrupt") }
+    if detach, destination.choosesPlace {
+      throw ValidationError("--detach downloads nothing; pass --output and --flatten to `job artifacts` later")
+    }
+    if destination.choosesPlace, fields.payload != nil || fields.flags.file != nil,
+      fields.flags.attachments.artifact.isEmpty
+    {
+      throw ValidationError("--output and --flatten need --artifact; to save the job's output, redirect it with >")
+    }
   }
 
   func run() async throws {
     if let group = try await several.group(fields, client) {
       if detach { return try await group.detach(client) }
-      return try await ForegroundGroup(group, printsJSON: client.json, stopsOnInterrupt: stopOnInterrupt, force: force)
-        .run()
+      return try await ForegroundGroup(
+        group, printsJSON: client.json, stopsOnInterrupt: stopOnInterrupt, destination: destination
+      )
+      .run()
     }
     if detach { return try await fields.submit(client) }
     var job = try fields.job()
@@ -62,8 +73,8 @@ struct JobRun: AsyncParsableCommand {
     if fields.id != nil, !job.offsets.isEmpty { try await job.create(on: node) }
     let foreground = ForegroundJob(node: node, id: job.id, printsJSON: client.json, stopsOnInterrupt: stopOnInterrupt)
     func download() async throws(CommandFailure) {
-      try await node.downloadArtifacts(
-        of: job.id, declared: fields.flags.attachments.artifact, to: ".", force: force, console: foreground.console)
+      try await destination.save(
+        job.id, declared: fields.flags.attachments.artifact, inside: nil, from: node, console: foreground.console)
     }
     do { try await foreground.run("job.run", job.params) } catch let status as ExitCode {
       // A job that failed may have left a report.

@@ -109,6 +109,7 @@ package final class ClusterFiles: Sendable {
 extension RunnerRegistry {
   /// The features that every member supports.
   package var features: JobFeatures {
-    allMembersSupport(.attachments) ? .all : []
+    guard allMembersSupport(.attachments) else { return [] }
+    return allMembersSupport(.artifactPatterns) ? .all : JobFeatures.all.subtracting(.patterns)
   }
 }

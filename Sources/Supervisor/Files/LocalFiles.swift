@@ -5,6 +5,8 @@ import Logging
 
 /// The files in this node's store. With a store for each node, it copies from peers what arriving jobs need.
 struct LocalFiles: NodeComponent {
+  private static let concurrentSets = 16
+
   let services: NodeServices
 
   func using<Value>(_ body: (any FileStore) async throws -> Value) async throws(SupervisorError) -> Value {
@@ -17,9 +19,18 @@ struct LocalFiles: NodeComponent {
   /// Brings the files of these jobs into this store. A job whose files no member has fails when it starts.
   func gather(for jobs: some Sequence<Job>, from giver: NodeName? = nil) async throws(SupervisorError) {
     var seen: Set<String> = []
+    var sets: [(id: String, runner: RunnerName)] = []
     for job in jobs where job.features.contains(.files) {
       for id in job.attachments.fileSets where seen.insert(id).inserted {
-        try await gather(id, of: job.runner, from: giver)
+        sets.append((id, job.runner))
+      }
+    }
+    // The first brings the chunks that an array's members share. The others overlap, so that they share commits.
+    guard let first = sets.first else { return }
+    try await gather(first.id, of: first.runner, from: giver)
+    for start in stride(from: 1, to: sets.count, by: Self.concurrentSets) {
+      try await withEach(Array(sets[start...].prefix(Self.concurrentSets))) { (set) async throws(SupervisorError) in
+        _ = try await self.gather(set.id, of: set.runner, from: giver)
       }
     }
   }

@@ -1,4 +1,5 @@
 import Cluster
+import EventLoop
 import ExactText
 import JobFiles
 
@@ -107,7 +108,8 @@ struct RoutedAttemptFiles: AttemptFiles {
 
   func commit(_ tree: FileTree) async throws -> FileCommit {
     let own = try await running()
-    try tree.check(declared: own.attachments.artifacts)
+    // Many patterns over many files would hold up the loop.
+    try await files.router.services.loop.blocking { try tree.check(declared: own.attachments.artifacts) }
     let set = FileSet(files.keepsMetadata ? tree : FileTree(tree.files), of: own.runner)
     let missing = try await files.router.ask(own.node, "files") { try await $0.commitFiles(set) }
     guard missing.isEmpty else { return .missing(missing) }

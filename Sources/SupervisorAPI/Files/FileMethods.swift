@@ -52,8 +52,9 @@ extension SupervisorAPI {
       "job.artifacts": Method(parameters: ["params"], shorthandField: "job_id") {
         (params, call) async throws(JSONRPCError) in
         let job = try await endedJob(params, call, fields: [])
-        var listing = try await mapFileErrors { try await registry.files.artifacts(of: job).fields }
-        listing["declared"] = JSON(strings: job.attachments.artifacts)
+        let tree = try await mapFileErrors { try await registry.files.artifacts(of: job) }
+        var listing = tree.fields
+        listing["declared"] = JSON(strings: tree.completing(declared: job.attachments.artifacts))
         return .object(listing)
       },
       "work.inputs": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in

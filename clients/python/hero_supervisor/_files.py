@@ -177,8 +177,9 @@ def input_name(path: Path) -> str:
 
 
 def require_declared(entries: Iterable[Entry], declared: Sequence[str], links: Iterable[str] = ()) -> None:
+    paths = set(declared)
     for name in [*(entry["path"] for entry in entries), *links]:
-        if not any(PurePosixPath(name).is_relative_to(path) for path in declared):
+        if not _links.is_covered(name, paths):
             raise FileError(f"{name!r} is not a declared artifact")
 
 

@@ -13,6 +13,7 @@ from typing import Any, Optional
 
 from ._async.files import Caller, download, upload
 from ._files import Manifest
+from ._patterns import search
 from .errors import FileError
 from .types import LeasedJob
 
@@ -47,12 +48,10 @@ class Workspace:
         manifest = Manifest(limits, skips_problems=True)
         missing: Optional[str] = None
         for name in self._job.artifacts or ():
-            if not os.path.lexists(self._path / name):
-                missing = missing or name
-                continue
             before = manifest.copy()
             try:
-                await asyncio.to_thread(manifest.add, self._path / name, name, self._path)
+                if not await asyncio.to_thread(self._add, name, manifest):
+                    missing = missing or name
             except (FileError, OSError) as error:
                 manifest = before
                 manifest.problems.append(f'{error}; left out "{name}"')
@@ -63,6 +62,13 @@ class Workspace:
             problems.append(f"left out {more} more")
         if problems or missing:
             raise FileError("\n".join(problems) or f'artifact "{missing}" does not exist')
+
+    def _add(self, artifact: str, manifest: Manifest) -> bool:
+        """Returns whether anything matches."""
+        matches = search(artifact, self._path, manifest.problems)
+        for name in matches:
+            manifest.add(self._path / name, name, self._path)
+        return bool(matches)
 
     async def remove(self) -> None:
         await asyncio.to_thread(self._directory.cleanup)

@@ -111,7 +111,7 @@ class Job(_JobBase):
     stdin: Union[bytes, LocalPath, None] = field(default=None, metadata={"read": FileSet})
     #: Local files and directories to place in the workspace, or the result of `Client.upload`.
     inputs: Union[Sequence[LocalPath], FileSet, None] = field(default=None, metadata={"read": FileSet})
-    #: Paths in the workspace to collect at the end, for `Client.download_artifacts`.
+    #: Paths or patterns in the workspace to collect at the end, for `Client.download_artifacts`.
     artifacts: Optional[Sequence[str]] = None
     #: `{NAME: JOB_ID}` waits for that job, and provides `NAME/stdout`, `NAME/artifacts/` and a task's `NAME/result`.
     input_from: Optional[Mapping[str, str]] = None
