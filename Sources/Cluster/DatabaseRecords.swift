@@ -27,8 +27,6 @@ actor DatabaseRecords {
 
   /// Peers push their changes. Polling covers imports, and nodes that share only the database.
   private static let pollInterval = Duration.seconds(1)
-  /// Keeps an upload of large records within the database's timeout.
-  static let uploadBatch = 500
   /// In each round one of the competing nodes wins, so only a fault needs this many.
   static let maximumAttempts = 64
   static let contention = RecordsUnwritable(reason: "other nodes keep changing the same record")
@@ -62,9 +60,8 @@ actor DatabaseRecords {
 
   /// Returns once the database has each of these records, or one that overrides it.
   func save(_ records: [Record]) async throws(RecordsUnwritable) {
-    for _ in 0..<Self.maximumAttempts + records.count / Self.uploadBatch {
-      let missing = records.filter(mirror.lacks).prefix(Self.uploadBatch)
-      if missing.isEmpty { return }
+    for _ in 0..<Self.maximumAttempts + Record.batches(records).count {
+      guard let missing = Record.batches(records.filter(mirror.lacks)).first else { return }
       _ = try await exchange(missing.map { .init(record: $0, basis: $0) })
     }
     throw Self.contention

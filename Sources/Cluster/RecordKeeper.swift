@@ -297,7 +297,7 @@ public actor RecordKeeper {
     let removals = records.filter(\.isRemoved)
     if !removals.isEmpty { try await remove(removals, in: database) }
     var stored = removals.filter { map[$0.subject]?.isRemoved != false }
-    for batch in Self.batches(records.filter { !$0.isRemoved }) {
+    for batch in Record.batches(records.filter { !$0.isRemoved }) {
       let written = try await database.exchange(batch.map { .init(record: $0, basis: known[$0.subject]) })
       let own = batch.filter(written.contains)
       await announce(own)
@@ -323,13 +323,7 @@ public actor RecordKeeper {
   func attach(_ cluster: ClusterNode) { self.cluster = cluster }
 
   private func announce(_ records: [Record]) async {
-    for batch in Self.batches(records) { await cluster?.announce(batch) }
-  }
-
-  /// Splits records into parts that fit one transaction or one message.
-  private static func batches(_ records: [Record]) -> [[Record]] {
-    let size = DatabaseRecords.uploadBatch
-    return stride(from: 0, to: records.count, by: size).map { Array(records[$0...].prefix(size)) }
+    for batch in Record.batches(records) { await cluster?.announce(batch) }
   }
 
   /// Merges a record from gossip and schedules a write if it wins.

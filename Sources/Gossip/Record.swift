@@ -17,7 +17,8 @@ public struct Record: Hashable, Sendable {
   /// Longest body that travels in a packet, in bytes.
   public static let maximumBodyBytes = 1024
   /// Longest body, in bytes. A record above `maximumBodyBytes` is large: it travels by peer link, from protocol 6 on.
-  package static let maximumLargeBodyBytes = 32_768
+  /// That protocol refuses more than 32 KiB, so only the kinds of a later `ClusterFeature` may have more.
+  package static let maximumLargeBodyBytes = 1 << 20
 
   /// Determines the body's format and the `RecordRule` that applies.
   public let kind: RecordKind
@@ -30,18 +31,18 @@ public struct Record: Hashable, Sendable {
   public let author: MemberName
   /// Whether this is a tombstone, which is kept so that an older version cannot restore the fact.
   public let isRemoved: Bool
-  /// At most 32 KiB, in a form that the kind defines.
+  /// At most 1 MiB, in a form that the kind defines.
   public let body: [UInt8]
   /// Identifies this version of a large record; `nil` if the record is not large.
   package private(set) var largeID: String?
 
   /// Creates a record without publishing it.
-  /// - Precondition: the name has 1 to 128 bytes and the body at most 32 KiB.
+  /// - Precondition: the name has 1 to 128 bytes and the body at most 1 MiB.
   public init(
     kind: RecordKind, name: ExactText, version: UInt64, author: MemberName, isRemoved: Bool = false, body: [UInt8]
   ) {
     precondition((1...Self.maximumNameBytes).contains(name.rawValue.utf8.count), "a record name is empty or too long")
-    precondition(body.count <= Self.maximumLargeBodyBytes, "a record body exceeds 32 KiB")
+    precondition(body.count <= Self.maximumLargeBodyBytes, "a record body exceeds 1 MiB")
     self.kind = kind
     self.name = name
     self.version = version

@@ -32,8 +32,8 @@ extension PostgresJobStore: RecordDatabase {
   package func mergeRecords(_ records: [Record], rules: RecordRules) async throws(JobStoreError) {
     var missing = Dictionary(records.map { ($0.subject, $0) }) { rules.prefers($1, to: $0) ? $1 : $0 }
     var position: RecordChanges.Position?
-    while !missing.isEmpty {
-      let changes = try await exchange(Array(missing.values.prefix(500)), deleting: [], since: position)
+    while let batch = Record.batches(Array(missing.values)).first {
+      let changes = try await exchange(batch, deleting: [], since: position)
       for row in changes.records {
         if let record = missing[row.subject], !rules.prefers(record, to: row) { missing[row.subject] = nil }
       }

@@ -37,12 +37,19 @@ final class RecordFileTests {
     #expect(throws: (any Error).self) { try self.file.append(batch, after: extent) }
   }
 
+  @Test func `bodies on both sides of the two-byte length survive`() throws {
+    let records = [Record.maximumLargeBodyBytes, 65_534, 65_535, 65_536].map { record(ExactText("r\($0)"), bytes: $0) }
+    try file.write(records)
+    #expect(try file.read() == records)
+    #expect(Record.batches(Array(repeating: records[0], count: 9)).map(\.count) == [8, 1])
+  }
+
   @Test func `format 1 is read whole or not at all, and the first write replaces it`() throws {
     func sealed(_ head: String, _ rest: [UInt8]) -> [UInt8] {
       let bytes = Array("hero-supervisor records \(head)\n".utf8) + rest
       return bytes + SHA256.digest(bytes)
     }
-    let (small, large) = (record("a"), record("b", bytes: Record.maximumLargeBodyBytes))
+    let (small, large) = (record("a"), record("b", bytes: 32_768))
     let parts = "\(file.path).d"
     try put(sealed("1 with records.d", ["part"].wireBytes + Record.encoded([small])), at: file.path)
     #expect(throws: RecordsUnreadable.self) { try self.file.read() }

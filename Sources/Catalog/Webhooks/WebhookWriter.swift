@@ -12,6 +12,7 @@ package struct WebhookWriter: Sendable {
 
   /// Each of them reads every node's event log.
   static let maximumWebhooks = 32
+  private static let maximumBytes = 32_768
 
   package func create(_ params: Params) async throws {
     let hook = try parse(params)
@@ -74,8 +75,8 @@ package struct WebhookWriter: Sendable {
           "The limit of \(Self.maximumWebhooks) webhooks is reached; delete unused ones",
           data: ["limit": .int(Int64(Self.maximumWebhooks))])
       }
-      guard let body = hook.body(keys: keys), body.count <= Record.maximumLargeBodyBytes else {
-        throw .invalidField("params", "must take at most \(Record.maximumLargeBodyBytes) bytes when stored")
+      guard let body = hook.body(keys: keys), body.count <= Self.maximumBytes else {
+        throw .invalidField("params", "must take at most \(Self.maximumBytes) bytes when stored")
       }
       return .set(body: body)
     }
