@@ -4,7 +4,7 @@ NODES ?= 1
 # BINARIES=directory packages or installs binaries that are already built.
 PROGRAMS = $(or $(BINARIES),$(BUILD)/release)
 LLHTTP = $(if $(shell grep -sE '^(12|bookworm)' /etc/debian_version),node-llhttp,libllhttp-dev)
-PACKAGES = libuv1-dev $(LLHTTP) libsimdjson-dev libjansson-dev libssl-dev libsqlite3-dev libpq-dev libseccomp-dev libwslay-dev libyaml-dev libcctz-dev tzdata libcurl4-openssl-dev musl-dev pkg-config
+PACKAGES = libuv1-dev $(LLHTTP) libsimdjson-dev libjansson-dev libssl-dev libsqlite3-dev libpq-dev libseccomp-dev libwslay-dev libyaml-dev libpcre2-dev libcctz-dev tzdata libcurl4-openssl-dev musl-dev pkg-config
 PYTHON_SOURCES = Benchmarks/herobench Tests/Python/attack_checks.py
 BLACK = /usr/bin/black --quiet --line-length 120
 

@@ -74,6 +74,7 @@ let package = Package(
       linkerSettings: [.linkedLibrary("simdjson")]),
     // Debian's libcctz-dev, which has no file for pkg-config.
     .target(name: "CTimeZone", path: "Sources/C/CTimeZone", linkerSettings: [.linkedLibrary("cctz")]),
+    .target(name: "CPattern", path: "Sources/C/CPattern", linkerSettings: [.linkedLibrary("pcre2-8")]),
     .target(name: "CDirectories", path: "Sources/C/CDirectories"),
     .target(name: "CSpawn", path: "Sources/C/CSpawn"),
     .target(name: "CCurl", path: "Sources/C/CCurl", cSettings: [.unsafeFlags(["-std=c23"])]),
@@ -143,7 +144,8 @@ let package = Package(
     .target(
       name: "Catalog",
       dependencies: [
-        "CTimeZone", "Cluster", "EventLoop", "ExactText", "Gossip", "JobFiles", "JobModel", "JSONRPC", "TLS",
+        "CPattern", "CTimeZone", "Cluster", "EventLoop", "ExactText", "Gossip", "JobFiles", "JobModel", "JSONRPC",
+        "TLS",
         "Terminal",
         .product(name: "HeapModule", package: "swift-collections"),
       ], swiftSettings: swift),

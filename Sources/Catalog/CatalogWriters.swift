@@ -10,6 +10,7 @@ package struct CatalogWriters: Sendable {
   package let schedules: ScheduleWriter
   package let secrets: SecretWriter
   package let services: ServiceWriter
+  package let templates: TemplateWriter
   package let webhooks: WebhookWriter
 
   package init(host: any CatalogHost, records: RecordWriter, vault: SecretVault) {
@@ -18,6 +19,7 @@ package struct CatalogWriters: Sendable {
     runners = RunnerWriter(host: host, records: records, secrets: secrets)
     schedules = ScheduleWriter(host: host, records: records)
     services = ServiceWriter(host: host, records: records)
+    templates = TemplateWriter(host: host, records: records, schedules: schedules)
     webhooks = WebhookWriter(host: host, records: records, vault: vault)
   }
 

@@ -71,7 +71,7 @@ public struct SupervisorAPI: Sendable {
     let groups = [
       runnerMethods, runnerSettingMethods, jobMethods, bulkMethods, scheduleMethods, eventMethods, feedMethods,
       queryMethods, overviewMethods, clusterMethods, maintenanceMethods, keyMethods, secretMethods, backupMethods,
-      joinMethods, fileMethods, webhookMethods, serviceMethods,
+      joinMethods, fileMethods, webhookMethods, serviceMethods, templateMethods,
       workMethods, applyMethods, discover,
     ]
     // This traps if two methods have the same name.

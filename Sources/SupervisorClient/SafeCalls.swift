@@ -87,6 +87,7 @@ enum SafeCalls {
     "service.get": .reads, "service.list": .reads, "service.logs": .reads, "service.create": .idempotent,
     "service.update": .notIdempotent, "service.scale": .notIdempotent, "service.restart": .notIdempotent,
     "service.stop": .notIdempotent, "service.start": .notIdempotent, "service.delete": .notIdempotent,
+    "template.get": .reads, "template.list": .reads, "template.set": .idempotent, "template.delete": .notIdempotent,
     "token.create": .notIdempotent, "token.list": .reads, "token.revoke": .idempotent,
     "cluster.join": .idempotent,  // The same `claim` gets its name again.
     // Subscriptions need a WebSocket. Over plain HTTP requests, which this client sends, a node refuses them.

@@ -97,6 +97,7 @@ package struct ApplyPlan: Sendable {
     guard all.count <= max(kind.limit, stored.count) else {
       throw JSONRPCError.wrongState("The limit of \(kind.limit) \(kind.list) would be exceeded", data: [:])
     }
+    try await writer.checkRoom(for: changes.compactMap { $0.value as? Writer.Value })
     add(changes, of: kind)
     outcomes[kind.noun] = all
     guard let wanted = request.definitions[kind.noun] else { return }

@@ -9,7 +9,7 @@ package struct DefinitionKind: Sendable {
   /// The fields of an entry, besides `name`.
   let fields: [String]
   /// The record that holds the name under which a definition was applied.
-  let ownerRecord: RecordKind
+  package let ownerRecord: RecordKind
   /// A key needs all of these scopes to change it.
   package let scopes: [String]
   /// What all members must support before it is changed.
@@ -24,16 +24,19 @@ package struct DefinitionKind: Sendable {
   let writer: @Sendable (CatalogWriters) -> any DefinitionWriter
 
   /// A kind follows those that it refers to. They are written in this order, and deleted in reverse.
-  package static let all = [runner, schedule, webhook, service]
+  package static let all = [runner, template, schedule, webhook, service]
 
   /// Each registration is a call to the runner's owner, and its settings must follow immediately.
-  static let runner = DefinitionKind(
+  package static let runner = DefinitionKind(
     noun: "runner", fields: ["queue", "node"] + RunnerOverrides.fields, ownerRecord: .runnerOwner, scopes: ["register"],
     feature: .apply, isConfidential: false, isKnownToAllClients: true, batchSize: 1, writer: { $0.runners })
-  static let schedule = DefinitionKind(
+  package static let template = DefinitionKind(
+    noun: "template", fields: Template.fields, ownerRecord: .templateOwner, scopes: ["user"], feature: .templates,
+    limit: TemplateWriter.maximumTemplates, writer: { $0.templates })
+  package static let schedule = DefinitionKind(
     noun: "schedule", fields: ["job"] + Schedule.fields, ownerRecord: .scheduleOwner, scopes: ["user"], feature: .apply,
     isKnownToAllClients: true, limit: ScheduleWriter.maximumSchedules, writer: { $0.schedules })
-  static let webhook = DefinitionKind(
+  package static let webhook = DefinitionKind(
     noun: "webhook", fields: StoredWebhook.fields, ownerRecord: .webhookOwner, scopes: ["admin"],
     feature: .storedWebhooks,
     limit: WebhookWriter.maximumWebhooks, writer: { $0.webhooks })
@@ -72,6 +75,8 @@ protocol DefinitionWriter: Sendable {
   func authorize(_ value: Value, _ access: any CatalogAccess) throws
   /// Throws if the definition cannot be stored. Returns it as it would be.
   func check(_ value: Value, over present: Value?, in plan: inout ApplyPlan) async throws -> Value
+  /// Throws if these new or changed definitions are too large together.
+  func checkRoom(for values: [Value]) async throws
   /// Throws if the definition must stay. Returns the names of the secrets that would be deleted with it.
   func checkDeletion(of value: Value, in plan: ApplyPlan) async throws -> [String]
   func apply(_ values: [Value], _ access: any CatalogAccess) async throws
@@ -80,5 +85,6 @@ protocol DefinitionWriter: Sendable {
 }
 
 extension DefinitionWriter {
+  func checkRoom(for values: [Value]) async throws {}
   func checkDeletion(of value: Value, in plan: ApplyPlan) async throws -> [String] { [] }
 }

@@ -35,6 +35,8 @@ extension RecordKind {
   package static let serviceOwner = RecordKind(rawValue: 48)
   package static let settledRevision = RecordKind(rawValue: 49)
   package static let haltedRollout = RecordKind(rawValue: 50)
+  package static let template = RecordKind(rawValue: 51)
+  package static let templateOwner = RecordKind(rawValue: 52)
 
   /// How far a record travels beyond the members' disks.
   package enum Reach: Sendable {
@@ -84,6 +86,8 @@ extension RecordKind {
     .service: (.export, .keepingTombstones(days: 365)),
     .serviceOwner: (.export, .standard),
     .settledRevision: (.export, .standard),
+    .template: (.export, .keepingTombstones(days: 365)),
+    .templateOwner: (.export, .standard),
   ]
 
   /// The protocol floor is exported, and so is a kind that only a newer peer knows, since it may be a user's.

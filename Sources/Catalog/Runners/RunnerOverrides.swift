@@ -130,6 +130,7 @@ public final class RunnerDirectory: Sendable {
   private let state = Mutex(State())
   /// The runners' services.
   package let services = ServiceDirectory()
+  package let templates = TemplateDirectory()
 
   /// Creates an empty directory.
   public init() {}
@@ -158,6 +159,7 @@ public final class RunnerDirectory: Sendable {
   /// Applies an override record, a service's or the `RestoreHold`. Ignores records of other kinds.
   public func learn(_ record: Record) {
     services.learn(record)
+    templates.learn(record)
     if record.subject == RestoreHold.subject {
       let observer = state.withLock { state in
         state.isHeld = !record.isRemoved

@@ -55,6 +55,8 @@ extension CommandFailure {
       hints.append("`hero-supervisor schedule list` shows the existing schedules")
     case ErrorCode.notFound where data?["service"] != nil:
       hints.append("`hero-supervisor service list` shows the existing services")
+    case ErrorCode.notFound where data?["template"] != nil:
+      hints.append("`hero-supervisor template list` shows the existing templates")
     case ErrorCode.notFound where data?["webhook"] != nil:
       hints.append("`hero-supervisor webhook list` shows the webhooks of each node")
     case ErrorCode.notFound where data?["node"] != nil, ErrorCode.unreachable: hints.append(Self.seeMembers)

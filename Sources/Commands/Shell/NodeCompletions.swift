@@ -14,6 +14,22 @@ extension CompletionKind {
   /// The names of the schedules.
   static var scheduleName: CompletionKind { words(of: "schedule.list") { $0.elements.compactMap { $0["name"]?.cell } } }
   static var serviceName: CompletionKind { words(of: "service.list") { $0.elements.compactMap { $0["name"]?.cell } } }
+  static var templateName: CompletionKind {
+    words(of: "template.list") { ($0["templates"]?.elements ?? []).compactMap { $0["name"]?.cell } }
+  }
+  /// `NAME=` for each parameter of the template on the command line, or `NAME=VALUE` for each of its choices.
+  static var templateParameter: CompletionKind {
+    .names { words in
+      let parts: [String] = words.flatMap { $0.split(separator: "=").map { String($0) } }
+      guard let name = parts.drop(while: { $0 != "--template" }).dropFirst().first else { return [] }
+      let template = await NodeCompletions.ask("template.get", ["name": .string(name)], as: words)
+      var found: [String] = []
+      for (key, declaration) in template?["params"]?.objectValue?.members ?? [] {
+        for value in declaration["choices"]?.elements ?? [.string("")] { found.append("\(key)=\(value.cell)") }
+      }
+      return found
+    }
+  }
   /// The ids of the latest jobs.
   static var jobID: CompletionKind {
     // The id is always returned; asking for one short field only keeps the response small.

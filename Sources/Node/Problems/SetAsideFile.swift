@@ -75,6 +75,9 @@ actor SetAsideFile {
       return [
         "kind": "runner", "name": .string(name), "settings": .string(String(decoding: record.body, as: UTF8.self)),
       ]
+    case .template:
+      guard let template = Template(record) else { return nil }
+      return ["kind": "template", "name": .string(name), "definition": .object(template.members)]
     case .webhook: return ["kind": "webhook", "name": .string(name)]
     case .secret:
       guard let secret = StoredSecret(body: record.body) else { return nil }

@@ -30,7 +30,25 @@ extension SupervisorAPI {
       try await mapCatalogErrors { for batch in plan.batches { try await registry.require(batch.kind.feature) } }
       try await carryOut(plan, grant, params, call)
     }
-    return ["changes": .array(plan.changes.map(\.json)), "warnings": .array(plan.warnings.map { .string($0) })]
+    return report(of: plan)
+  }
+
+  /// Leaves out the largest definitions if the response would be refused, because the changes have been made by then.
+  private func report(of plan: ApplyPlan) -> JSON {
+    var (changes, warnings) = (plan.changes.map(\.json), plan.warnings)
+    let sizes: [Int] = changes.map { $0.serialized().count + 1 }
+    var total: Int = sizes.reduce(1024, +) + JSON(strings: warnings).serialized().count
+    var abridged = 0
+    for index in sizes.indices.sorted(by: { sizes[$0] > sizes[$1] }) where total > maximumResponseBytes {
+      guard var change = changes[index].objectValue else { continue }
+      for side in ["before", "after"] where change[side]?.isNull == false { change[side] = .object(JSONObject()) }
+      change["abridged"] = .bool(true)
+      changes[index] = .object(change)
+      total -= sizes[index] - changes[index].serialized().count - 1
+      abridged += 1
+    }
+    if abridged > 0 { warnings.append("the diff is too large, so it only names \(abridged) of the changes") }
+    return ["changes": .array(changes), "warnings": JSON(strings: warnings)]
   }
 
   /// Checks a key that the call is known to have.

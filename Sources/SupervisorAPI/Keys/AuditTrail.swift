@@ -92,6 +92,7 @@ public struct AuditTrail: Sendable {
     "service.scale": [(["name"], "service")], "service.restart": [(["name"], "service")],
     "service.stop": [(["name"], "service")], "service.start": [(["name"], "service")],
     "service.delete": [(["name"], "service")],
+    "template.set": [(["name"], "template")], "template.delete": [(["name"], "template")],
     "config.apply": [(["name"], "named"), (["dry_run"], "dry_run"), (["prune"], "prune")],
     "token.create": [], "token.revoke": [(["id"], "token")],
     "cluster.join": [(["node"], "node"), (["token_secret"], "token"), (["dry_run"], "dry_run")],

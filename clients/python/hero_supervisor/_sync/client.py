@@ -560,19 +560,52 @@ class Client:
         schedules: Iterable[Mapping[str, Any]] = (),
         webhooks: Optional[Iterable[Mapping[str, Any]]] = None,
         services: Optional[Iterable[Mapping[str, Any]]] = None,
+        templates: Optional[Iterable[Mapping[str, Any]]] = None,
         dry_run: bool = False,
         prune: bool = False,
     ) -> dict[str, Any]:
         """Sets definitions as `hero-supervisor apply` does. Returns the `changes` and `warnings`.
 
-        Webhooks and services are pruned only if their list is given. It does not wait for services to start.
+        Webhooks, services and templates are pruned only if their list is given. It does not wait for services to start.
         """
         lists = {"runners": [dict(item) for item in runners], "schedules": [dict(item) for item in schedules]}
         if webhooks is not None:
             lists["webhooks"] = [dict(item) for item in webhooks]
         if services is not None:
             lists["services"] = [dict(item) for item in services]
+        if templates is not None:
+            lists["templates"] = [dict(item) for item in templates]
         return dict(self.call("config.apply", {"name": name, **lists, "dry_run": dry_run, "prune": prune}))
+
+    # Templates
+
+    def set_template(
+        self,
+        name: str,
+        *,
+        job: Optional[Mapping[str, Any]] = None,
+        steps: Optional[Mapping[str, Mapping[str, Any]]] = None,
+        params: Optional[Mapping[str, Mapping[str, Any]]] = None,
+        runner: Optional[str] = None,
+        description: Optional[str] = None,
+    ) -> dict[str, Any]:
+        """Creates or replaces a template, which has either a `job` or `steps`."""
+        fields = {"job": job, "steps": steps, "params": params, "runner": runner, "description": description}
+        given = {key: value for key, value in fields.items() if value is not None}
+        return dict(self.call("template.set", {"name": name, **given}))
+
+    def template(self, name: str) -> dict[str, Any]:
+        """Returns a template with its `job` or `steps`."""
+        return dict(self.call("template.get", {"name": name}))
+
+    def templates(self) -> list[dict[str, Any]]:
+        """Returns the templates, without their `job` or `steps`."""
+        result = self.call("template.list")
+        return [dict(template) for template in result["templates"]]
+
+    def delete_template(self, name: str) -> None:
+        """Deletes a template but not its runs."""
+        self.call("template.delete", {"name": name})
 
     # Services
 

@@ -1,0 +1,83 @@
+import Cluster
+import ExactText
+import JSONRPC
+import JobModel
+
+/// A template's name: ASCII letters, digits, "_" and "-". It has none of the separators in the ids of runs and steps.
+package struct TemplateName: Name, WireValue {
+  package let rawValue: String
+  package init(trusted: String) { rawValue = trusted }
+  package static var maximumBytes: Int { 64 }
+}
+
+/// A stored job or pipeline with declared parameters. Its record holds `members` as JSON.
+package struct Template: Sendable {
+  /// The job and each step have a `runner` and a `payload`.
+  package enum Work: Sendable {
+    case job(JSONObject)
+    case steps([PipelineStep])
+  }
+
+  /// Those besides `name`.
+  package static let fields = ["description", "runner", "params", "job", "steps"]
+  /// For all values of one run. Every job has a copy.
+  private static let maximumValueBytes = 32_768
+
+  package let name: TemplateName
+  package let parameters: [TemplateParameter]
+  package let work: Work
+  /// The runner of a run as a whole, and of the steps that name none.
+  package let runner: RunnerName
+  /// Sorted, and including `runner`.
+  package let runners: [RunnerName]
+  /// The fields of `template.set`, except the name.
+  package let members: JSONObject
+
+  package var graph: JobGraph {
+    switch work {
+    case .job(let fields): .job(fields)
+    case .steps(let steps): .pipeline(steps)
+    }
+  }
+
+  /// What `template.list` shows: everything but the job or the steps.
+  package var outline: JSONObject {
+    var object: JSONObject = ["name": .string(name.rawValue)]
+    for field in ["description", "runner", "params"] { object[field] = members[field] }
+    object["runners"] = JSON(strings: runners.map(\.rawValue))
+    object["step_count"] = .int(Int64(members["steps"]?.objectValue?.count ?? 0))
+    return object
+  }
+
+  var body: [UInt8] { JSON.object(members).serialized() }
+
+  /// Checks a caller's values, and returns them with the defaults, as `env_vars`.
+  package func variables(for given: Params) throws(JSONRPCError) -> JSONObject {
+    let names = parameters.map(\.name)
+    if let unknown = given.object.keys.first(where: { !names.containsExactly($0) }) {
+      let known = names.isEmpty ? "none" : names.joined(separator: ", ")
+      throw .invalidField(
+        given.field(unknown.shortened(toBytes: 128)), "is not a parameter of template \"\(name)\", which has \(known)")
+    }
+    var variables = JSONObject()
+    var size = 0
+    for parameter in parameters {
+      let field = given.field(parameter.name)
+      guard let value = try given.optionalString(parameter.name) ?? parameter.defaultValue else {
+        throw .invalidField(field, "is required by template \"\(name)\"")
+      }
+      size += value.utf8.count
+      guard size <= Self.maximumValueBytes else {
+        throw .invalidField(field, "is too long: all values together may have \(Self.maximumValueBytes) bytes")
+      }
+      if let reason = parameter.refusal(of: value) { throw .invalidField(field, reason) }
+      variables[parameter.name] = .string(value)
+    }
+    return variables
+  }
+}
+
+extension Template: Definition {
+  var key: ExactText { ExactText(name.rawValue) }
+  var definition: JSON { .object(members) }
+}

@@ -1,0 +1,85 @@
+import ExactText
+import Gossip
+import JSONRPC
+import JobModel
+
+// Parses a template's structure, for the API, `apply` and its record.
+
+extension Template {
+  package init?(_ record: Record?) {
+    guard let record, !record.isRemoved, let object = (try? JSON.parse(record.body))?.objectValue,
+      let template = try? Template.parse(Params(object), name: TemplateName(trusted: record.name.rawValue))
+    else { return nil }
+    self = template
+  }
+
+  static func parse(_ params: Params, name: TemplateName) throws(JSONRPCError) -> Template {
+    let declared = try declarations(in: params)
+    var parameters: [TemplateParameter] = []
+    for key in declared.object.keys { parameters.append(try TemplateParameter(key, declared.params(key))) }
+
+    let isJob = params.optional("job") != nil
+    guard isJob == (params.optional("steps") == nil) else {
+      throw .invalidField(params.field("job"), isJob ? "cannot be combined with steps" : "or steps is required")
+    }
+    let given: RunnerName? = try params.optionalName("runner")
+    let (work, runner, others) = try isJob ? parseJob(params, runner: given) : parseSteps(params, runner: given)
+
+    var members = JSONObject()
+    if let text = try params.optionalString("description") { members["description"] = .string(text) }
+    members["runner"] = .string(runner.rawValue)
+    members["params"] = .object(declared.object)
+    for field in ["job", "steps"] { members[field] = params.optional(field) }
+    return Template(
+      name: name, parameters: parameters, work: work, runner: runner, runners: Set(others + [runner]).sorted(),
+      members: members)
+  }
+
+  /// Returns the field `params`, with an object for each name.
+  static func declarations(in params: Params) throws(JSONRPCError) -> Params {
+    guard params.optional("params") != nil else { return Params(JSONObject(), path: params.field("params")) }
+    let given = try params.params("params")
+    var declared = JSONObject()
+    for (key, value) in given.object.members {
+      // In YAML, a name may stand alone.
+      guard value.objectValue != nil || value.isNull || value.stringValue == "" else {
+        throw given.invalid(key, expected: "{} for a required parameter, or a mapping such as {default: VALUE}")
+      }
+      declared[key] = .object(JSONObject(members: (value.objectValue?.members ?? []).filter { !$0.value.isNull }))
+    }
+    return Params(declared, path: given.path)
+  }
+
+  private typealias ParsedWork = (work: Work, runner: RunnerName, others: [RunnerName])
+  private static let defaultRunner = RunnerName(trusted: "default")
+
+  private static func parseJob(_ params: Params, runner given: RunnerName?) throws(JSONRPCError) -> ParsedWork {
+    let job = try params.params("job")
+    let own: RunnerName? = try job.optionalName("runner")
+    if let own, let given, own != given {
+      throw .invalidField(job.field("runner"), "differs from the template's runner; set only one of them")
+    }
+    let runner = own ?? given ?? defaultRunner
+    var fields = job.object
+    fields["runner"] = .string(runner.rawValue)
+    if let path = fields["artifacts"]?.stringValue { fields["artifacts"] = JSON(strings: [path]) }
+    return (.job(fields), runner, [])
+  }
+
+  private static func parseSteps(_ params: Params, runner given: RunnerName?) throws(JSONRPCError) -> ParsedWork {
+    var steps: [PipelineStep]
+    do throws(InvalidDefinition) { steps = try JobGraph.steps(params.optional("steps")) } catch {
+      throw .invalidParams(field: params.field(error.path), expected: "valid steps", problem: error.message)
+    }
+    var named: [RunnerName] = []
+    for index in steps.indices {
+      let step = Params(steps[index].fields, path: params.field("steps.\(steps[index].name)"))
+      if let own: RunnerName = try step.optionalName("runner") {
+        named.append(own)
+      } else {
+        steps[index].fields["runner"] = .string((given ?? defaultRunner).rawValue)
+      }
+    }
+    return (.steps(steps), given ?? (named.count == steps.count ? named[0] : defaultRunner), named)
+  }
+}

@@ -1,0 +1,99 @@
+import ExactText
+import Gossip
+import JSONRPC
+import JobModel
+
+// The rules for new templates, which must not keep a stored one from loading.
+
+extension Template {
+  private static let maximumPayloadBytes = 262_144
+  /// The outlines of all templates fit one response.
+  private static let maximumOutlineBytes = 16_384
+  /// Each member of an array step has a copy of its fields.
+  private static let maximumRunBytes = 16 << 20
+  private static let maximumParameters = 100
+
+  /// The fields of jobs and steps that a template cannot have, with the reason.
+  private static let refusedFields: [(names: [String], reason: String)] = [
+    (["file"], "only the command apply reads files; send the text as payload"),
+    (["inputs", "stdin", "exclude"], "unused uploads are deleted; fetch the files in a step, and use input_from"),
+    (["run_at", "start_before"], "a fixed time suits only one run; use a schedule"),
+    (["id", "caller_id", "context_id"], "each run has its own"),
+  ]
+
+  /// Parses and checks the fields of `template.set`.
+  static func validated(_ given: Params) throws(JSONRPCError) -> Template {
+    let name: TemplateName = try given.name("name")
+    guard name.rawValue.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "_-".contains($0)) }),
+      name.rawValue.first != "-"
+    else { throw given.invalid("name", expected: #"ASCII letters, digits, "_" or "-", not starting with "-""#) }
+    let place = given.field(given.optional("steps") == nil ? "job" : "steps")
+    func require(_ size: Int, atMost limit: Int, _ what: String, at field: String) throws(JSONRPCError) {
+      if size <= limit { return }
+      throw .invalidParams(
+        field: field, expected: "at most \(limit) \(what)", problem: "\(size) \(what) exceed the limit of \(limit)")
+    }
+    let entries = writtenJobs(in: given)
+    let payloadBytes: Int = entries.compactMap { $0.optional("payload")?.stringValue?.utf8.count }.reduce(0, +)
+    try require(payloadBytes, atMost: maximumPayloadBytes, "bytes of payload", at: place)
+    let bytes = JSON.object(given.object).serialized()
+    // The record may add the runner and `params`.
+    try require(bytes.count, atMost: Record.maximumLargeBodyBytes - 1024, "bytes of JSON", at: place)
+    // Numbers take the form that they have when read from the record, so that `apply` sees no difference.
+    let params = Params((try? JSON.parse(bytes))?.objectValue ?? given.object, path: given.path)
+
+    let declared = try declarations(in: params)
+    try require(declared.object.count, atMost: maximumParameters, "parameters", at: declared.path)
+    for entry in entries { try refuseFields(of: entry, parameters: declared.object.keys) }
+    if params.optional("job") != nil {
+      let refused = refusedFields.flatMap { $0.names }
+      try params.params("job").refuseOthers(than: JobField.names(in: .schedule).filter { !refused.contains($0) })
+    }
+    let template = try parse(params, name: name)
+    try require(
+      JSON.object(template.outline).serialized().count, atMost: maximumOutlineBytes,
+      "bytes of parameters, description and runners", at: declared.path)
+    for parameter in template.parameters { try parameter.validate(declared.params(parameter.name)) }
+    let runBytes: Int = try template.samples(at: given.path).map { $0.bytes }.reduce(0, +)
+    try require(runBytes, atMost: maximumRunBytes, "bytes in the jobs of one run", at: place)
+    return template
+  }
+
+  /// Returns one job of each step, with default or empty values, and the size of all of that step's jobs.
+  func samples(at path: String = "") throws(JSONRPCError) -> [(job: Job, bytes: Int)] {
+    var variables = JSONObject()
+    for parameter in parameters { variables[parameter.name] = .string(parameter.defaultValue ?? "") }
+    let defaults: JSONObject = ["env_vars": .object(variables)]
+    let all = graph.expanded(
+      as: JobGraph.Run(prefix: name.rawValue, context: nil), over: defaults.withJobDefaults(caller: nil))
+    var counts: [String?: Int] = [:]
+    for member in all { counts[member.step, default: 0] += 1 }
+    var samples: [(job: Job, bytes: Int)] = []
+    for member in all {
+      guard let count = counts.removeValue(forKey: member.step) else { continue }
+      let place = Params(JSONObject(), path: path).field(member.step.map { "steps.\($0)" } ?? "job")
+      let fields = member.job
+      samples.append((try Params(fields, path: place).asJob(), count * JSON.object(fields).serialized().count))
+    }
+    return samples
+  }
+
+  private static func writtenJobs(in params: Params) -> [Params] {
+    if let job = params.optional("job")?.objectValue { return [Params(job, path: params.field("job"))] }
+    return (params.optional("steps")?.objectValue?.members ?? []).map { step in
+      Params(step.value.objectValue ?? JSONObject(), path: params.field("steps.\(step.key)"))
+    }
+  }
+
+  private static func refuseFields(of job: Params, parameters: [String]) throws(JSONRPCError) {
+    for (names, reason) in refusedFields {
+      guard let field = names.first(where: { job.optional($0) != nil }) else { continue }
+      throw .invalidField(job.field(field), "is not allowed in a template: \(reason)")
+    }
+    for field in ["env_vars", "secret_env"] where job.object.keys.contains(field) {
+      let variables = try job.params(field)
+      guard let clash = parameters.first(where: { variables.optional($0) != nil }) else { continue }
+      throw .invalidField(variables.field(clash), "has the name of a parameter; rename one of them")
+    }
+  }
+}

@@ -1,0 +1,141 @@
+import Cluster
+import ExactText
+import Gossip
+import JSONRPC
+import JobModel
+
+/// Makes all changes to templates. A key needs access to all runners of a template, before and after the change.
+package struct TemplateWriter: Sendable {
+  let host: any CatalogHost
+  let records: RecordWriter
+  let schedules: ScheduleWriter
+
+  static let maximumTemplates = 500
+  /// Every node holds all templates in memory, and a new member receives them in one message.
+  private static let maximumTotalBytes = 32 << 20
+
+  private var directory: TemplateDirectory { host.overrides.templates }
+
+  /// Reports a template that the key may not access as not found.
+  package func template(_ name: TemplateName, _ access: any CatalogAccess) throws(JSONRPCError) -> Template {
+    guard let found = directory[name], found.runners.allSatisfy(access.allows) else {
+      throw .notFound("template", name.rawValue)
+    }
+    return found
+  }
+
+  /// Creates or replaces a template. Repeating the call changes nothing.
+  package func set(_ params: Params, _ access: any CatalogAccess) async throws -> Template {
+    let wanted = try Template.validated(params)
+    try authorize(wanted, access)
+    try Self.requireAccess(to: directory[wanted.name], access)
+    _ = try await doubt(about: wanted) { name in
+      host.queue(of: name).map { RunnerDefinition(runner: name, queue: $0, overrides: host.overrides[name]) }
+    }
+    try await host.require(.templates, for: nil)
+    let body = wanted.body
+    try await records.change(.template, wanted.name.rawValue) { (known, all) throws(JSONRPCError) in
+      try schedules.requireIntact(wanted.name, becoming: wanted)
+      guard known?.isRemoved == false || all.liveCount(of: .template) < Self.maximumTemplates else {
+        throw .wrongState(
+          "The limit of \(Self.maximumTemplates) templates is reached; delete unused ones",
+          data: ["limit": .int(Int64(Self.maximumTemplates))])
+      }
+      try Self.requireRoom(for: [wanted.key: body.count], among: all.all(of: .template))
+      return try Self.replacing(known, with: body, access)
+    }
+    return wanted
+  }
+
+  package func delete(_ name: TemplateName, _ access: any CatalogAccess) async throws(JSONRPCError) {
+    try await records.change(.template, name.rawValue) { (_, _) throws(JSONRPCError) in
+      _ = try template(name, access)
+      try schedules.requireIntact(name, becoming: nil)
+      return .remove(body: [])
+    }
+    try await records.remove([.templateOwner], each: [ExactText(name.rawValue)])
+  }
+
+  private static func replacing(_ known: Record?, with body: [UInt8], _ access: any CatalogAccess)
+    throws(JSONRPCError) -> RecordKeeper.Change?
+  {
+    if known?.isRemoved == false, known?.body == body { return nil }
+    try requireAccess(to: Template(known), access)
+    return .set(body: body)
+  }
+
+  private static func requireAccess(to present: Template?, _ access: any CatalogAccess) throws(JSONRPCError) {
+    guard let present, !present.runners.allSatisfy(access.allows) else { return }
+    throw DefinitionKind.template.conflict(present.key, "exists for another runner")
+  }
+
+  /// Concurrent writes can exceed the limit slightly, so a change that adds nothing is always allowed.
+  private static func requireRoom(for sizes: [ExactText: Int], among stored: [Record]) throws(JSONRPCError) {
+    var (before, after) = (0, sizes.values.reduce(0, +))
+    for record in stored where record.kind == .template && !record.isRemoved {
+      before += record.body.count
+      if sizes[record.name] == nil { after += record.body.count }
+    }
+    if after <= max(before, maximumTotalBytes) { return }
+    throw .wrongState(
+      "All templates would take \(after) bytes, but the limit is \(maximumTotalBytes); delete unused ones first",
+      data: ["limit": .int(Int64(maximumTotalBytes))])
+  }
+
+  /// Throws if no node can run some step. Returns why this one cannot, if another may have other executors.
+  private func doubt(about value: Template, _ find: (RunnerName) -> RunnerDefinition?) async throws -> String? {
+    let jobs = try value.samples().map { $0.job }
+    var doubt: String?
+    for name in value.runners {
+      guard let runner = find(name) else { throw JSONRPCError.notFound("runner", name.rawValue) }
+      for job in jobs where job.runner == name {
+        if runner.overrides.executors?.contains(job.executor) == false {
+          throw DefinitionKind.template.conflict(
+            value.key, "uses executor \"\(job.executor)\", which runner \"\(name)\" excludes")
+        }
+        guard let problem = await host.problem(of: job, queue: runner.queue, overrides: runner.overrides) else {
+          continue
+        }
+        guard host.hasPeers else { throw DefinitionKind.template.conflict(value.key, "cannot run: \(problem)") }
+        doubt = problem
+      }
+    }
+    return doubt
+  }
+}
+
+extension TemplateWriter: DefinitionWriter {
+  func parse(_ entry: Params) throws -> Template { try Template.validated(entry) }
+  func stored() -> [Template] { directory.all }
+  func configured() -> [ExactText] { [] }
+
+  func authorize(_ value: Template, _ access: any CatalogAccess) throws(JSONRPCError) {
+    for runner in value.runners { try access.require(runner) }
+  }
+
+  func check(_ value: Template, over present: Template?, in plan: inout ApplyPlan) async throws -> Template {
+    let problem = try await doubt(about: value) { [plan] name in plan.outcome(.runner, ExactText(name.rawValue)) }
+    if let problem { plan.warnings.append("template \(value.name) could not run on this node: \(problem)") }
+    return value
+  }
+
+  func checkRoom(for values: [Template]) async throws {
+    guard !values.isEmpty, let keeper = records.keeper else { return }
+    let stored = await keeper.records
+    try Self.requireRoom(for: Dictionary(values.map { ($0.key, $0.body.count) }) { $1 }, among: stored)
+  }
+
+  func apply(_ values: [Template], _ access: any CatalogAccess) async throws {
+    let bodies = Dictionary(values.map { ($0.key, $0.body) }) { $1 }
+    let sizes = bodies.mapValues(\.count)
+    try await records.change([.template], each: values.map(\.key)) { (subject, known, all) throws(JSONRPCError) in
+      // Other calls may have used the room since the plan was made.
+      if subject.name == values[0].key { try Self.requireRoom(for: sizes, among: all.all(of: .template)) }
+      return try Self.replacing(known, with: bodies[subject.name]!, access)
+    }
+  }
+
+  func delete(_ values: [Template]) async throws {
+    try await records.remove([.template, .templateOwner], each: values.map(\.key))
+  }
+}
