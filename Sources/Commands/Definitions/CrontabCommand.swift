@@ -15,8 +15,9 @@ enum CrontabCommand {
     if word.hasPrefix("-") {
       throw .init(reason: "\(quoted(word)) is an option of another cron, not a command; remove it")
     }
-    let numeric = word.lowercased().replacing(/sun|mon|tue|wed|thu|fri|sat/, with: "0")
-    if word == "L" || numeric.contains(/^[0-9][-0-9,\/*#~l]*$/) {
+    let numeric = word.lowercased().replacing(
+      /(?:sun|mon|tues?|wed(?:nes)?|thu(?:rs)?|fri|sat(?:ur)?)(?:day)?/, with: "0")
+    if word == "L" || word.first == "*" || word.first == "?" || numeric.contains(/^[0-9][-0-9,\/*#~l]*$/) {
       throw .init(reason: "\(quoted(word)) looks like a sixth time field; remove the seconds or the year")
     }
   }

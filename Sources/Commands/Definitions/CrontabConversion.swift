@@ -61,11 +61,11 @@ struct CrontabConversion {
           throw Unconvertible(reason: "jobs are not delayed; set jitter_seconds")
         }
       case .entry(let fields, let rest):
+        try addSchedule(fields, command(in: rest))
         if hasUserColumn == nil, let word = CrontabCommand.possibleUser(in: rest, path: variables["PATH"]?.stringValue)
         {
           warn("line \(number): \(quoted(word)) is not a command here; pass --system if it is a user, or --no-system")
         }
-        try addSchedule(fields, command(in: rest))
       }
     } catch {
       problems.append("line \(number): \(error.reason)")
@@ -91,7 +91,7 @@ struct CrontabConversion {
     var command = rest
     let hasUserColumn = hasUserColumn == true
     let owner = hasUserColumn ? CrontabLine.takeWord(from: &command) : user
-    guard !command.isEmpty, command.first != "*", command.first != "?" else {
+    guard !command.isEmpty else {
       throw Unconvertible(reason: "expected five time fields\(hasUserColumn ? ", a user" : "") and a command")
     }
     if owner != user { try CrontabCommand.refuseOtherDialects(rest) }
