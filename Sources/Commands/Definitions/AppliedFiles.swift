@@ -16,7 +16,9 @@ struct AppliedFiles {
     for path in paths {
       var file = try DefinitionFile(path, keys: ["name"] + Self.lists)
       let full = path.hasPrefix("/") ? path : "\(DataDirectory.workingDirectory)/\(path)"
-      try file.resolveWebhooks(in: String(full[..<(full.lastIndex(of: "/") ?? full.startIndex)]))
+      let directory = String(full[..<(full.lastIndex(of: "/") ?? full.startIndex)])
+      try file.resolveWebhooks(in: directory)
+      try file.resolvePayloads(in: directory)
       files.append(file)
     }
     let named = files.filter { $0.fields["name"] != nil }

@@ -7,9 +7,10 @@ import Terminal
 /// `hero-supervisor apply`
 struct ApplyCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "apply", abstract: "Set runners, schedules, services and webhooks from a YAML file.",
+    commandName: "apply", abstract: "Set runners, templates, schedules, services and webhooks from a YAML file.",
     discussion: """
-      The file has a name, and lists of runners, schedules, services and webhooks.
+      The file has a name, and lists of runners, templates, schedules, services and
+      webhooks. In place of a payload, `file` names a script, relative to the file.
       Nothing is changed unless the whole file is valid. Several files with the same
       name are merged. The command fails if a service does not become healthy.
 
@@ -97,6 +98,11 @@ struct ApplyCommand: AsyncParsableCommand {
         printDifference(before?[key], after?[key], path: path + [key])
       }
       return
+    }
+    let (old, new) = (before?.stringValue ?? "", after?.stringValue ?? "")
+    if old.utf8.contains(0x0A) || new.utf8.contains(0x0A) {
+      StandardStreams.out("  \(old.isEmpty ? "+" : new.isEmpty ? "-" : "~") \(path.joined(separator: ".")):\n")
+      return StandardStreams.out(LineDifference.lines(from: old, to: new).map { "    \($0)\n" }.joined())
     }
     for case (let sign, let value?) in [("-", before), ("+", after)] {
       // A job's timeout of 0 would read as no limit.

@@ -7,7 +7,7 @@ import Terminal
 struct DefinitionFile {
   let name: String
   private(set) var fields = JSONObject()
-  /// The steps and runners of the file.
+  /// The steps, runners and templates of the file.
   private let definedNames: Set<String>
 
   /// The numeric fields, besides those that end in `seconds`.
@@ -17,7 +17,7 @@ struct DefinitionFile {
   private static let switches = ["allow_private", "worker"]
   private static let booleans = ["true": true, "yes": true, "on": true, "false": false, "no": false, "off": false]
   /// The fields whose keys are the user's names.
-  private static let namings = JobField.names(of: .names).union(["steps"])
+  private static let namings = JobField.names(of: .names).union(["steps", "params"])
 
   /// - Parameter keys: the valid top-level keys. Those that begin with `x-` may hold anchors, and are dropped.
   init(_ path: String, keys: [String]) throws(CommandFailure) {
@@ -35,12 +35,19 @@ struct DefinitionFile {
       throw .usage("\(input.name): expected a mapping with the keys \(keys.joined(separator: ", "))")
     }
     name = input.name
-    let runners = document["runners"]?.elements.compactMap { $0["name"]?.text } ?? []
-    definedNames = Set(runners).union(document["steps"]?.members.map(\.key) ?? [])
+    let templates = document["templates"]?.elements ?? []
+    let named = (document["runners"]?.elements ?? []) + templates
+    let steps: [String] = ([document] + templates).flatMap { $0["steps"]?.members.map(\.key) ?? [] }
+    definedNames = Set(named.compactMap { $0["name"]?.text }).union(steps)
     fields = object(members.filter { !$0.key.hasPrefix("x-") })
     do throws(InvalidDefinition) { try InvalidDefinition.refuseKeys(of: fields, otherThan: keys) } catch {
       throw problem(error.path, error.message)
     }
+  }
+
+  /// Reads the payloads that are given as `file`.
+  mutating func resolvePayloads(in directory: String) throws(CommandFailure) {
+    fields = try PayloadReferences(file: self, directory: directory).resolved()
   }
 
   /// Reads the variables and files that the webhooks refer to.
@@ -70,7 +77,7 @@ struct DefinitionFile {
   /// A field without a value counts as omitted. A name and a payload are always text, even `null`.
   private func isOmitted(_ key: String, _ value: YAMLValue) -> Bool {
     guard case .scalar(let text, true) = value, YAMLValue.nulls.contains(text) else { return false }
-    let isReference = ["runner", "after", "input_from"].contains(key) && definedNames.contains(text)
+    let isReference = ["runner", "template", "after", "input_from"].contains(key) && definedNames.contains(text)
     return text.isEmpty || !(key == "name" || key == "payload" || isReference)
   }
 
