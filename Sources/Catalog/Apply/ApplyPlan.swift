@@ -15,6 +15,7 @@ package struct ApplyPlan: Sendable {
     let after: JSON?
     /// The secrets that are deleted with it.
     package var secrets: [String] = []
+    var isPruned = false
 
     package var name: ExactText { value.key }
     package var action: String {
@@ -111,12 +112,16 @@ package struct ApplyPlan: Sendable {
     var changes: [Change] = []
     for case let value as Writer.Value in leftovers[kind.noun] ?? [] {
       for runner in value.runners { try access.require(runner) }
-      let secrets = try await writer.checkDeletion(of: value, in: self)
+      let rest = try await writer.remainder(of: value)
+      let secrets = rest == nil ? try await writer.checkDeletion(of: value, in: self) : []
+      if rest != nil {
+        warnings.append("\(kind.noun) \(value.key.rawValue) remains, as the nodes' configuration defines it")
+      }
       changes.append(
         Change(
-          noun: kind.noun, value: value, formerOwner: request.owner, before: value.definition, after: .none,
-          secrets: secrets))
-      outcomes[kind.noun]?[value.key] = nil
+          noun: kind.noun, value: value, formerOwner: request.owner, before: value.definition, after: rest?.definition,
+          secrets: secrets, isPruned: true))
+      outcomes[kind.noun]?[value.key] = rest
     }
     add(changes, of: kind)
     for (name, value) in outcomes[kind.noun, default: [:]].sorted(by: { $0.key > $1.key }) {
@@ -148,6 +153,6 @@ package struct ApplyPlan: Sendable {
 
   private func write<Writer: DefinitionWriter>(_ changes: [Change], _ writer: Writer) async throws {
     let values = changes.compactMap { $0.value as? Writer.Value }
-    if changes[0].after == nil { try await writer.delete(values) } else { try await writer.apply(values, access) }
+    if changes[0].isPruned { try await writer.delete(values) } else { try await writer.apply(values, access) }
   }
 }

@@ -79,6 +79,8 @@ protocol DefinitionWriter: Sendable {
   func checkRoom(for values: [Value]) async throws
   /// Throws if the definition must stay. Returns the names of the secrets that would be deleted with it.
   func checkDeletion(of value: Value, in plan: ApplyPlan) async throws -> [String]
+  /// What `delete` leaves of a definition that it only resets.
+  func remainder(of value: Value) async throws -> Value?
   func apply(_ values: [Value], _ access: any CatalogAccess) async throws
   /// Also removes the records of their owner.
   func delete(_ values: [Value]) async throws
@@ -87,4 +89,5 @@ protocol DefinitionWriter: Sendable {
 extension DefinitionWriter {
   func checkRoom(for values: [Value]) async throws {}
   func checkDeletion(of value: Value, in plan: ApplyPlan) async throws -> [String] { [] }
+  func remainder(of value: Value) async throws -> Value? { nil }
 }

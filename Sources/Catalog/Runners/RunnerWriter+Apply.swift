@@ -34,7 +34,17 @@ extension RunnerWriter: DefinitionWriter {
     }
   }
 
-  func configured() async throws -> [ExactText] { try await host.configuredRunners().map { ExactText($0.rawValue) } }
+  /// `cluster init` puts this runner into the configuration unasked, so a file may override its settings.
+  private static let initial = RunnerName(trusted: "default")
+
+  func configured() async throws -> [ExactText] {
+    try await host.configuredRunners().subtracting([Self.initial]).map { ExactText($0.rawValue) }
+  }
+
+  func remainder(of value: RunnerDefinition) async throws -> RunnerDefinition? {
+    guard value.runner == Self.initial, try await host.configuredRunners().contains(value.runner) else { return nil }
+    return RunnerDefinition(runner: value.runner, queue: value.queue, overrides: RunnerOverrides())
+  }
 
   func authorize(_ value: RunnerDefinition, _ access: any CatalogAccess) throws { try access.require(value.queue) }
 
@@ -63,6 +73,11 @@ extension RunnerWriter: DefinitionWriter {
 
   func delete(_ values: [RunnerDefinition]) async throws {
     for value in values {
+      if let rest = try await remainder(of: value) {
+        try await change(value.runner) { rest.overrides.paused($0.isPaused) }
+        try await records.remove([.runnerOwner], each: [value.key])
+        continue
+      }
       // One of its schedules may have fired since the plan was made.
       try await requireIdle(value.runner)
       try await remove(value.runner)
