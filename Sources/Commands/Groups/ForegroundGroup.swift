@@ -77,11 +77,19 @@ final class ForegroundGroup: Sendable {
       let state = "\(watch.counts), \(ProgressLine.elapsed(start.duration(to: .now)))"
       console.showProgress(reason.map { "\(state): \($0)" } ?? "\(watch.bar) \(state)")
     }
+    if group.source == .template {
+      // The closing job ends just after the steps, and the next command may ask about it.
+      _ = try? await group.node.call("job.result", ["job_id": .string(group.run.prefix)], timeout: .seconds(10))
+    }
     try await destination.refuseClashes(among: unsaved.map(\.id), on: group.node)
     for member in unsaved where await !saveArtifacts(of: member) { incomplete.insert(member.id) }
     let total = counted(group.members.count, "job")
     if watch.failedCount > 0 {
-      throw .failed("\(watch.failedCount) of \(total) failed", hints: ["retry them with \(command("retry"))"])
+      var hints = ["retry them with \(command("retry"))"]
+      if group.source != .array {
+        hints.append("or fix the steps and repeat the command with --resume \(shellWord(group.run.prefix))")
+      }
+      throw .failed("\(watch.failedCount) of \(total) failed", hints: hints)
     }
     if !incomplete.isEmpty {
       throw .failed("the output or artifacts of \(incomplete.count) of \(total) are incomplete")
@@ -113,7 +121,7 @@ final class ForegroundGroup: Sendable {
       console.clearProgress()
       StandardStreams.out(output.json.text + "\n")
     } else {
-      if group.pipelineFile != nil { console.notice("step \(member.name): \(output.status)\n") }
+      if member.step != nil { console.notice("step \(member.name): \(output.status)\n") }
       output.print(to: console)
     }
     if let problem = output.problem { console.notice(problem.rendered) }

@@ -30,9 +30,29 @@ struct GroupOptions: ParsableArguments {
     completion: .file())
   var pipeline: String?
 
+  @Option(help: ArgumentHelp("Run a stored template.", valueName: "name"), completion: .templateName)
+  var template: String?
+  @Option(
+    help: ArgumentHelp("With --template: set a parameter; may be repeated.", valueName: "name=value"),
+    completion: .templateParameter)
+  var param: [String] = []
+
+  @Flag(help: "Keep the completed, unchanged steps of the run whose id follows or is in --id, and rerun the rest.")
+  var resume = false
+  @Flag(help: "With --resume: run steps that are not stored without asking.") var yes = false
+
   func check(_ fields: JobFields) throws {
-    let count = [array, eachLine, eachFile.first, pipeline].count { $0 != nil }
-    if count > 1 { throw ValidationError("pass only one of --array, --each-line, --each-file and --pipeline") }
+    let count = [array, eachLine, eachFile.first, pipeline, template].count { $0 != nil }
+    if count > 1 {
+      throw ValidationError("pass only one of --array, --each-line, --each-file, --pipeline and --template")
+    }
+    if template == nil, !param.isEmpty { throw ValidationError("--param needs --template") }
+    if template != nil, let flag = fields.definingFlag {
+      throw ValidationError(
+        "\(flag) cannot be combined with --template, which defines the jobs; pass values with --param")
+    }
+    if yes, !resume { throw ValidationError("--yes needs --resume") }
+    if resume { try checkResume(fields) }
     if eachLine == nil, null { throw ValidationError("--null needs --each-line") }
     if eachLine == nil, eachFile.isEmpty, allowEmpty {
       throw ValidationError("--allow-empty needs --each-line or --each-file")
@@ -47,23 +67,44 @@ struct GroupOptions: ParsableArguments {
       throw ValidationError("only one argument can read standard input")
     }
     if pipeline != nil, fields.files.stdin == "-" { throw ValidationError("with --pipeline, --stdin needs a file") }
-    guard pipeline != nil else { return try fields.requirePayload() }
-    if fields.payload != nil || fields.flags.file != nil { throw ValidationError("--pipeline takes no payload") }
+    guard pipeline != nil || template != nil else { return try fields.requirePayload() }
+    if (fields.payload != nil && !resume) || fields.flags.file != nil {
+      throw ValidationError("\(template == nil ? "--pipeline" : "--template") takes no payload")
+    }
   }
 
-  /// Builds the jobs and uploads their files. Returns `nil` if the command is about a single job.
+  /// In `--resume ID`, the id is parsed as the payload, which pipelines and templates do not have.
+  private func runID(_ fields: JobFields) -> String? { fields.id ?? (resume ? fields.payload : nil) }
+
+  private func checkResume(_ fields: JobFields) throws {
+    guard pipeline != nil || template != nil else {
+      throw ValidationError("--resume needs --pipeline or --template; `job retry` repeats other jobs")
+    }
+    guard let id = runID(fields), fields.payload != "-", (fields.payload ?? id) == id else {
+      throw ValidationError("--resume needs the id of one run: pass --resume ID, or --id ID --resume")
+    }
+    do throws(InvalidName) { _ = try JobID(id) } catch { throw ValidationError("--resume: the id \(error.reason)") }
+  }
+
+  /// Builds the jobs and uploads their files, or starts a template. Returns `nil` for a plain job.
   func group(_ fields: JobFields, _ client: ClientOptions) async throws(CommandFailure) -> JobGroup? {
+    if let name = self.template {
+      var call = try TemplateCall(name, parameters: param, id: runID(fields), callerID: fields.flags.callerID, client)
+      if resume { try await call.prepareToResume(isConfirmed: yes) }
+      return try await call.start()
+    }
     let steps = try pipeline.map { (path) throws(CommandFailure) in try Pipeline(path) }
     let files = try FileItems(eachFile, excluding: fields.files.exclude, allowsEmpty: allowEmpty)
     let items = try eachFile.isEmpty ? self.items() : files.items
     guard steps != nil || items != nil else { return nil }
-    let prefix = fields.id ?? "\(steps == nil ? "array" : "pipeline")-\([UInt8].random(count: 8).hexadecimal)"
+    let prefix = runID(fields) ?? "\(steps == nil ? "array" : "pipeline")-\([UInt8].random(count: 8).hexadecimal)"
     let run = JobGraph.Run(prefix: prefix, context: fields.flags.contextID)
     let node = try NodeConnection.open(client)
-    var template = try fields.job()
+    var template = try fields.job(id: prefix)
+    try await NamedDependencies(node: node, context: fields.flags.contextID).expand(in: &template)
     if steps == nil { try await node.completeRunner(of: &template.fields) }
     let sample = steps?.firstStep(without: template.offsets.map(\.field)) ?? items?.first.map { "\($0.0)" }
-    if fields.id != nil, let sample, let notice = await template.adoptTimes(of: run.id(of: sample), on: node) {
+    if fields.id != nil, !resume, let sample, let notice = await template.adoptTimes(of: run.id(of: sample), on: node) {
       StandardStreams.error(notice)
     }
     if items?.isEmpty == false { try await fields.upload(into: &template, on: node) }
@@ -72,36 +113,29 @@ struct GroupOptions: ParsableArguments {
     let uploads = try await node.upload(
       each: files.paths, beside: fields.files, runner: template.fields["runner"]?.stringValue ?? "")
     for (index, id) in uploads.enumerated() { members[index].template["inputs"] = .string(id) }
-    return JobGroup(
-      node: node, run: run, mayExist: fields.id != nil, pipelineFile: steps?.file.name,
-      members: members)
+    let source = steps.map { JobGroup.Source.file($0.file.name) } ?? .array
+    var group = JobGroup(node: node, run: run, mayExist: runID(fields) != nil, source: source, members: members)
+    if resume {
+      try await group.validate()
+      let resumption = Resumption(node: node, run: run, isConfirmed: yes, ignoredFields: template.offsets.map(\.field))
+      group.kept = try await resumption.clear(for: members.map(\.job))
+    }
+    return group
   }
 
   private func items() throws(CommandFailure) -> [(number: Int, text: String)]? {
-    if let array { return try Self.indices(array).map { ($0, "\($0)") } }
+    if let array {
+      do throws(InvalidDefinition) {
+        return try ArrayRanges.items(array, atMost: ItemList.maximumItems, at: "--array")
+      } catch {
+        throw .usage("\(error.path): \(error.message)")
+      }
+    }
     guard let eachLine else { return nil }
     let list = try ItemList(eachLine, isNULSeparated: null)
     guard allowEmpty || !list.items.isEmpty else {
       throw .usage("--each-line: \(list.name) has no items; pass --allow-empty to accept that")
     }
     return list.items
-  }
-
-  private static func indices(_ text: String) throws(CommandFailure) -> [Int] {
-    func number(_ text: Substring?) -> Int? { text.flatMap { UInt32(trimmed($0)) }.map { Int($0) } }
-    var indices: [Int] = []
-    for range in text.split(separator: ",", omittingEmptySubsequences: false) {
-      let parts = range.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
-      let ends = parts[0].split(separator: "-", maxSplits: 1, omittingEmptySubsequences: false)
-      guard let first = number(ends.first), let last = number(ends.last), first <= last, parts.count <= ends.count,
-        let step = parts.count == 2 ? number(parts[1]) : 1, step > 0
-      else { throw .usage("--array: expected ascending ranges such as 1-200, 0-90:10 or 3,7-9, got \(quoted(text))") }
-      guard indices.count + (last - first) / step < ItemList.maximumItems else {
-        throw .usage("--array: an array may have at most \(ItemList.maximumItems) jobs")
-      }
-      indices += stride(from: first, through: last, by: step)
-    }
-    guard Set(indices).count == indices.count else { throw .usage("--array: the ranges \(quoted(text)) overlap") }
-    return indices
   }
 }

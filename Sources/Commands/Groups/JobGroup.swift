@@ -5,29 +5,53 @@ import Terminal
 
 /// Submits the jobs of an array or a pipeline.
 struct JobGroup: Sendable {
+  enum Source: Equatable {
+    case array
+    case file(String)
+    /// The node has submitted the jobs.
+    case template
+  }
+
   let node: NodeConnection
   let run: JobGraph.Run
   /// Whether the user chose the prefix, so that an earlier command may have submitted some of the ids.
   let mayExist: Bool
-  /// The file that defines the steps; `nil` for an array.
-  let pipelineFile: String?
+  let source: Source
   let members: [JobGraph.Member]
+  /// The ids of the members that a resumed run already has.
+  var kept: Set<String> = []
+
+  static let resumeHint =
+    "pass --resume to keep the completed, unchanged steps and rerun the rest, or choose a new --id"
 
   /// About a thousand small jobs. It also keeps a call below a node's limit of 50,000 JSON values.
   private static let batchBytes = 256 << 10
   /// How often a batch is sent during a failover or an overload, a second apart.
-  private static let maximumTries = 30
+  static let maximumTries = 30
+
+  /// Has the node check the jobs without creating any.
+  func validate() async throws(CommandFailure) {
+    let refusals: [JSON]
+    do throws(CommandFailure) { refusals = try await send(members.map { .object($0.job) }, isDryRun: true) } catch {
+      var failure = error
+      // Invalid jobs have outcomes of their own, so the node does not know `dry_run`.
+      if failure.code == ErrorCode.invalidParams { failure.message = "--resume needs a node of version 0.3.0 or later" }
+      throw failure
+    }
+    if let refusal = Self.culprit(among: refusals) { throw failure(refusal) }
+  }
 
   /// Submits the jobs in order, and those of a pipeline atomically. Returns early if the task is cancelled.
   func submit() async throws(CommandFailure) {
     if members.isEmpty { return StandardStreams.error("the list is empty; no job was submitted\n") }
     StandardStreams.error("context: \(run.context)\n")
-    var rest = members[...]
+    if source == .template { return }
+    var rest = members.filter { !kept.contains($0.id) }[...]
     var accepted = 0
     do throws(CommandFailure) {
       while !rest.isEmpty, !Task.isCancelled {
         var (jobs, bytes): ([JSON], Int) = ([], 0)
-        while bytes < Self.batchBytes || pipelineFile != nil, let member = rest.popFirst() {
+        while bytes < Self.batchBytes || source != .array, let member = rest.popFirst() {
           jobs.append(.object(member.job))
           bytes += jobs[jobs.count - 1].text.utf8.count
         }
@@ -39,7 +63,7 @@ struct JobGroup: Sendable {
       }
     } catch {
       var failure = error
-      let isChanged = mayExist && pipelineFile == nil && failure.code == ErrorCode.conflict
+      let isChanged = mayExist && source == .array && failure.code == ErrorCode.conflict
       if isChanged { failure.hints = ["--id \(run.prefix) was used for other jobs; choose a new one"] }
       if accepted > 0 {
         failure.hints.append(
@@ -53,6 +77,7 @@ struct JobGroup: Sendable {
 
   /// Submits the jobs and prints their ids.
   func detach(_ client: ClientOptions) async throws(CommandFailure) {
+    if source == .template { return client.print(id: .string(run.prefix)) }
     try await submit()
     if members.isEmpty, !client.json { return }
     guard client.json else { return StandardStreams.out(name: members.map(\.id).joined(separator: "\n")) }
@@ -60,16 +85,18 @@ struct JobGroup: Sendable {
   }
 
   /// - Returns: the outcomes of the jobs that were refused.
-  private func send(_ jobs: [JSON]) async throws(CommandFailure) -> [JSON] {
+  private func send(_ jobs: [JSON], isDryRun: Bool = false) async throws(CommandFailure) -> [JSON] {
     var tries = 0
     // If an array was edited, its items have other indices. Adding only the new indices would run some items twice.
-    var isAtomic = pipelineFile != nil || mayExist
+    var isAtomic = source != .array || mayExist
     while true {
       tries += 1
-      let result = try await node.call("jobs.submit", ["jobs": .array(jobs), "atomic": .bool(isAtomic)])
+      var params: JSONObject = ["jobs": .array(jobs), "atomic": .bool(isAtomic)]
+      if isDryRun { params["dry_run"] = true }
+      let result = try await node.call("jobs.submit", .object(params))
       guard result.elements.count == jobs.count else { throw .unexpected("jobs.submit", result) }
       let refusals = result.elements.filter { $0["error"] != nil }
-      if isAtomic, pipelineFile == nil,
+      if isAtomic, source == .array,
         Self.culprit(among: refusals)?["error"].flatMap(ErrorCause.init(of:)) == .callerLimit
       {
         // A limit on waiting jobs may admit only a part of the batch.
@@ -92,7 +119,10 @@ struct JobGroup: Sendable {
   private func failure(_ outcome: JSON) -> CommandFailure {
     let error = outcome["error"] ?? JSON.null
     var (message, data) = (error[cell: "message"], error["data"])
-    let step = pipelineFile.map { "\($0): steps\(outcome[cell: "id"].dropFirst(run.prefix.count))" }
+    var step: String?
+    if case .file(let file) = source, let name = members.first(where: { $0.id == outcome[cell: "id"] })?.step {
+      step = "\(file): steps.\(name)"
+    }
     let code = Int(error["code"]?.intValue ?? 0)
     if let (field, remark) = JSONRPCError(code: code, message: message, data: data).fault {
       // The field is `params.jobs[N].NAME` or `params.job.NAME`.
@@ -102,6 +132,7 @@ struct JobGroup: Sendable {
     }
     var failure = node.failure(.rpc(code: code, message: message, data: data), calling: "jobs.submit")
     if let step { failure.message = "\(step): \(failure.message)" }
+    if step != nil, ErrorCause(of: error) == .duplicateID { failure.hints = [Self.resumeHint] }
     return failure
   }
 }

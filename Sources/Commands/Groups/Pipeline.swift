@@ -17,9 +17,9 @@ struct Pipeline {
     }
   }
 
-  /// Returns the name of a step that takes these fields from the command's options.
+  /// Returns the name of a member that takes these fields from the command's options.
   func firstStep(without fields: [String]) -> String? {
-    steps.first { step in fields.allSatisfy { step.fields[$0] == nil } }?.name
+    steps.first { step in fields.allSatisfy { step.fields[$0] == nil } }?.members.first?.text
   }
 
   /// Gives each step its runner, reads its script and uploads its files.

@@ -47,7 +47,7 @@ struct InputFlags: ParsableArguments {
   var stdin: String?
   @Option(
     help: ArgumentHelp(
-      "Wait for a job, and provide NAME/stdout, NAME/artifacts/ and a task's NAME/result; may be repeated.",
+      "Wait for a job, and provide NAME/stdout, NAME/artifacts/ and a task's NAME/result, or NAME.*/ for an array or pipeline; may be repeated.",
       valueName: "name=job"))
   var inputFrom: [String] = []
 

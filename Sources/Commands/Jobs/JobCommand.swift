@@ -31,15 +31,20 @@ struct JobCreate: AsyncParsableCommand {
       """)
 
   @OptionGroup var client: ClientOptions
-  @OptionGroup var fields: JobFields
+  @OptionGroup var basics: JobBasics
+  @OptionGroup(title: "Job options") var flags: JobFlags
+  @OptionGroup(title: "Delays and dependencies") var timing: JobTiming
+  @OptionGroup(title: "Input files") var files: InputFlags
 
-  func validate() throws { try fields.requirePayload() }
+  private var fields: JobFields { JobFields(basics: basics, flags: flags, timing: timing, files: files) }
+
+  func validate() throws {
+    try fields.requirePayload()
+    if !files.exclude.isEmpty, files.input.isEmpty { throw ValidationError("--exclude needs --input") }
+  }
 
   func run() async throws {
-    var job = try fields.job()
-    let node = try NodeConnection.open(client)
-    try await node.completeRunner(of: &job.fields)
-    try await fields.upload(into: &job, on: node)
+    var (job, node) = try await fields.prepare(client)
     try await job.create(on: node)
     client.print(id: .string(job.id))
   }

@@ -6,8 +6,8 @@ import JSONRPC
 import Supervisor
 import Terminal
 
-/// The options that make a job; `job run` and `job create` take the same.
-struct JobFields: ParsableArguments {
+/// What a job runs, where, and under which id.
+struct JobBasics: ParsableArguments {
   @Option(
     name: .shortAndLong, help: "The runner that executes the job. (default: default)",
     completion: .runnerName)
@@ -16,31 +16,68 @@ struct JobFields: ParsableArguments {
   @Option(help: "The job id. Repeating the command with the same id creates no second job. (default: a random UUID)")
   var id: String?
 
-  @OptionGroup(title: "Job options") var flags: JobFlags
-  @OptionGroup(title: "Delays and dependencies") var timing: JobTiming
-  @OptionGroup(title: "Input files") var files: InputFlags
-
   @Argument(help: "The script or data for the executor; - reads it from standard input.")
   var payload: String?
 
-  /// Only a pipeline can do without one.
-  func requirePayload() throws { try flags.check(payload: payload, isRequired: true) }
-
   func validate() throws {
+    guard let id else { return }
+    do throws(InvalidName) { _ = try JobID(id) } catch { throw ValidationError("--id \(error.reason)") }
+  }
+}
+
+/// The options that make a job; `job run`, `job submit` and `job create` take the same.
+///
+/// Each command declares the groups itself, because every level of nested groups multiplies the time to parse them.
+struct JobFields {
+  let basics: JobBasics
+  let flags: JobFlags
+  let timing: JobTiming
+  let files: InputFlags
+
+  var id: String? { basics.id }
+  var payload: String? { basics.payload }
+
+  /// Only a pipeline or a template can do without one.
+  func requirePayload() throws {
+    try flags.check(payload: payload, isRequired: true)
     if payload == "-", files.stdin == "-" { throw ValidationError("the payload and --stdin cannot both be -") }
-    if let id {
-      do throws(InvalidName) { _ = try JobID(id) } catch { throw ValidationError("--id \(error.reason)") }
-    }
   }
 
-  /// Builds the `job` parameter of `jobs.create` and `job.run`. The API requires `created_at` and `updated_at`,
+  /// A given flag that sets a field which a template defines.
+  var definingFlag: String? {
+    let (retry, attached) = (flags.retry, flags.attachments)
+    let values: KeyValuePairs<String, String?> = [
+      "--runner": basics.runner, "--executor": flags.executor, "--timeout": flags.timeout, "--env": flags.env.first,
+      "--context-id": flags.contextID, "--file": flags.file, "--priority": flags.priority?.description,
+      "--limit": flags.limit, "--unique": flags.unique, "--max-attempts": retry.maxAttempts?.description,
+      "--retry-on": retry.retryOn, "--backoff": retry.backoff, "--arg": attached.arg.first,
+      "--artifact": attached.artifact.first, "--secret-env": attached.secretEnv.first, "--run-at": timing.runAt,
+      "--start-before": timing.startBefore, "--after": timing.after.first, "--on-failure": timing.onFailure,
+      "--input": files.input.first, "--exclude": files.exclude.first, "--stdin": files.stdin,
+      "--input-from": files.inputFrom.first,
+    ]
+    return values.first { $0.value != nil }?.key
+  }
+
+  /// Builds a single job, resolves its runner and dependencies, and uploads its files.
+  func prepare(_ client: ClientOptions) async throws(CommandFailure) -> (job: NewJob, node: NodeConnection) {
+    var job = try self.job(id: id ?? Self.randomID())
+    let node = try NodeConnection.open(client)
+    try await node.completeRunner(of: &job.fields)
+    try await NamedDependencies(node: node, context: flags.contextID).expand(in: &job)
+    try await upload(into: &job, on: node)
+    let run = JobGraph.Run(prefix: job.id, context: flags.contextID ?? "cli")
+    job.fields = JobGraph.job(job.fields).expanded(as: run, over: [:])[0].job
+    return (job, node)
+  }
+
+  /// Builds the fields for `JobGraph` to expand. The API requires `created_at` and `updated_at`,
   /// although the node sets them itself.
-  func job() throws(CommandFailure) -> NewJob {
-    let id = self.id ?? Self.randomID()
+  func job(id: String) throws(CommandFailure) -> NewJob {
     let now = JSON.string("\(Timestamp.now)")
-    let own: JSONObject = ["id": .string(id), "context_id": "cli", "payload": "", "created_at": now, "updated_at": now]
+    let own: JSONObject = ["payload": "", "created_at": now, "updated_at": now]
     var job = NewJob(id: id, fields: own.withJobDefaults(caller: "cli:\(Self.userName())"))
-    job.fields["runner"] = runner.map { .string($0) }
+    job.fields["runner"] = basics.runner.map { .string($0) }
     try timing.add(to: &job)
     try files.add(to: &job.fields)
     try flags.apply(to: &job.fields, payload: payload, sendsInput: files.stdin != nil)

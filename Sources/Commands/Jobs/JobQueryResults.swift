@@ -9,6 +9,16 @@ struct JobQueryResults {
   /// Whether the last query stopped at its limit.
   private(set) var hasMore = false
 
+  /// Throws if the list may lack a job of this array or pipeline.
+  func requireAll(of group: String) throws(CommandFailure) {
+    let problem = "cannot list all jobs of \(quoted(group))"
+    if hasMore { throw .failed("\(problem): its context has more than \(jobs.count) jobs") }
+    guard let text = missing.text(one: "try again when it is back", several: "try again when they are back") else {
+      return
+    }
+    throw CommandFailure(message: "\(problem): \(text.dropLast())", status: .unreachable)
+  }
+
   /// Appends the jobs that match `query`, until there are `limit` in all.
   mutating func fetch(_ query: JSONObject, from node: NodeConnection, limit: Int = .max) async throws(CommandFailure) {
     var query = query

@@ -1,5 +1,6 @@
 import ArgumentParser
 import JSONRPC
+import Supervisor
 import Terminal
 
 /// `hero-supervisor job run`: creates and starts a job, waits for it, and exits according to its outcome.
@@ -25,6 +26,8 @@ struct JobRun: AsyncParsableCommand {
         hero-supervisor job run --runner default --array 1-9 'echo $HERO_INDEX'
         hero-supervisor job run --each-file '*.txt' 'wc -w "$HERO_ITEM"'
         hero-supervisor job run --pipeline build.yaml
+        hero-supervisor job run --pipeline build.yaml --resume pipeline-5f2c
+        hero-supervisor job run --template report --param TENANT=acme
 
       EXIT STATUS
         0 the job completed
@@ -37,11 +40,16 @@ struct JobRun: AsyncParsableCommand {
       """)
 
   @OptionGroup var client: ClientOptions
-  @OptionGroup var fields: JobFields
-  @OptionGroup(title: "Arrays and pipelines") var several: GroupOptions
+  @OptionGroup var basics: JobBasics
+  @OptionGroup(title: "Job options") var flags: JobFlags
+  @OptionGroup(title: "Delays and dependencies") var timing: JobTiming
+  @OptionGroup(title: "Input files") var files: InputFlags
+  @OptionGroup(title: "Arrays, pipelines and templates") var several: GroupOptions
   @Flag(help: "Stop the job on Ctrl-C, SIGTERM or SIGHUP.") var stopOnInterrupt = false
   @Flag(name: .shortAndLong, help: "Do not wait; print the job's id, as job submit does.") var detach = false
   @OptionGroup(title: "Artifacts") var destination: DownloadOptions
+
+  private var fields: JobFields { JobFields(basics: basics, flags: flags, timing: timing, files: files) }
 
   func validate() throws {
     try several.check(fields)
@@ -49,7 +57,7 @@ struct JobRun: AsyncParsableCommand {
     if detach, destination.choosesPlace {
       throw ValidationError("--detach downloads nothing; pass --output and --flatten to `job artifacts` later")
     }
-    if destination.choosesPlace, fields.payload != nil || fields.flags.file != nil,
+    if destination.choosesPlace, !several.resume, fields.payload != nil || fields.flags.file != nil,
       fields.flags.attachments.artifact.isEmpty
     {
       throw ValidationError("--output and --flatten need --artifact; to save the job's output, redirect it with >")
@@ -59,24 +67,31 @@ struct JobRun: AsyncParsableCommand {
   func run() async throws {
     if let group = try await several.group(fields, client) {
       if detach { return try await group.detach(client) }
+      if let job = group.members.first, job.id == group.run.prefix {
+        let artifacts = job.template["artifacts"]?.strings ?? []
+        return try await follow(job.id, "job.result", ["job_id": .string(job.id)], artifacts: artifacts, on: group.node)
+      }
       return try await ForegroundGroup(
         group, printsJSON: client.json, stopsOnInterrupt: stopOnInterrupt, destination: destination
       )
       .run()
     }
     if detach { return try await fields.submit(client) }
-    var job = try fields.job()
-    let node = try NodeConnection.open(client)
-    try await node.completeRunner(of: &job.fields)
-    try await fields.upload(into: &job, on: node)
+    var (job, node) = try await fields.prepare(client)
     // If the command is a repeat, its relative times must become those of the existing job.
     if fields.id != nil, !job.offsets.isEmpty { try await job.create(on: node) }
-    let foreground = ForegroundJob(node: node, id: job.id, printsJSON: client.json, stopsOnInterrupt: stopOnInterrupt)
+    try await follow(job.id, "job.run", job.params, artifacts: flags.attachments.artifact, on: node)
+  }
+
+  /// Makes the call that waits for a single job, and downloads its artifacts.
+  private func follow(_ id: String, _ method: String, _ params: JSON, artifacts: [String], on node: NodeConnection)
+    async throws
+  {
+    let foreground = ForegroundJob(node: node, id: id, printsJSON: client.json, stopsOnInterrupt: stopOnInterrupt)
     func download() async throws(CommandFailure) {
-      try await destination.save(
-        job.id, declared: fields.flags.attachments.artifact, inside: nil, from: node, console: foreground.console)
+      try await destination.save(id, declared: artifacts, inside: nil, from: node, console: foreground.console)
     }
-    do { try await foreground.run("job.run", job.params) } catch let status as ExitCode {
+    do { try await foreground.run(method, params) } catch let status as ExitCode {
       // A job that failed may have left a report.
       do throws(CommandFailure) { try await download() } catch { StandardStreams.error(error.rendered) }
       throw status
@@ -96,8 +111,13 @@ struct JobSubmit: AsyncParsableCommand {
       """)
 
   @OptionGroup var client: ClientOptions
-  @OptionGroup var fields: JobFields
-  @OptionGroup(title: "Arrays and pipelines") var several: GroupOptions
+  @OptionGroup var basics: JobBasics
+  @OptionGroup(title: "Job options") var flags: JobFlags
+  @OptionGroup(title: "Delays and dependencies") var timing: JobTiming
+  @OptionGroup(title: "Input files") var files: InputFlags
+  @OptionGroup(title: "Arrays, pipelines and templates") var several: GroupOptions
+
+  private var fields: JobFields { JobFields(basics: basics, flags: flags, timing: timing, files: files) }
 
   func validate() throws { try several.check(fields) }
 
@@ -110,10 +130,7 @@ struct JobSubmit: AsyncParsableCommand {
 extension JobFields {
   /// Creates and starts a job, and prints its id.
   fileprivate func submit(_ client: ClientOptions) async throws {
-    let node = try NodeConnection.open(client)
-    var job = try self.job()
-    try await node.completeRunner(of: &job.fields)
-    try await upload(into: &job, on: node)
+    var (job, node) = try await prepare(client)
     let id = job.id
     try await job.create(on: node)
     do throws(CommandFailure) { _ = try await node.call("job.start", ["job_id": .string(id)]) } catch {

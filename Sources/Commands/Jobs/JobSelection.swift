@@ -31,10 +31,14 @@ struct JobSelection: ParsableArguments {
     }
     let calls = JobCalls(node: try NodeConnection.open(client), printsJSON: client.json)
     var filter = filter
+    let context = ids.count == 1 ? ids[0] : filter.contextID
+    let isRetry = action.method == JobAction.retry.method && !dryRun
+    let stale = await StaleSteps(context: isRetry ? context : nil, on: calls.node)
     if !ids.isEmpty {
       do throws(CommandFailure) {
-        guard dryRun else { return try await calls.apply(action, to: ids) }
-        return show(try await calls.lookUp(ids), client)
+        if dryRun { return show(try await calls.lookUp(ids), client) }
+        try await calls.apply(action, to: ids)
+        return stale.report(afterRetryOf: stale.failedSteps(ofRun: ids[0]))
       } catch {
         guard await calls.node.isGroup(ids, after: error) else { throw error }
         filter.contextID = ids[0]
@@ -55,6 +59,7 @@ struct JobSelection: ParsableArguments {
       // Queries return the newest job first, but retries should keep the order of submission.
       let ordered = action.order == .dependenciesFirst ? Array(jobs.reversed()) : jobs
       try await calls.apply(action, to: ordered.map { $0[cell: "id"] }, isFromFilter: true)
+      stale.report(afterRetryOf: ordered.map { $0[cell: "id"] })
     }
     // Fail if a member was unreachable, because its matching jobs were left out.
     if !missing.isEmpty { throw ExitCode(ExitStatus.failed.rawValue) }

@@ -13,7 +13,9 @@ struct JobTiming: ParsableArguments {
   @Option(help: ArgumentHelp("Fail the job if it has not started by this time.", valueName: "time"))
   var startBefore: String?
 
-  @Option(help: ArgumentHelp("Wait for this job to end; may be repeated.", valueName: "id"), completion: .jobID)
+  @Option(
+    help: ArgumentHelp("Wait for this job, array or pipeline to end; may be repeated.", valueName: "id"),
+    completion: .jobID)
   var after: [String] = []
 
   @Option(help: "What to do if an --after job fails: fail, run or wait. (default: fail)")

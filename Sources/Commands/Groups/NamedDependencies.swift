@@ -1,0 +1,115 @@
+import EventLoop
+import JSONRPC
+import Supervisor
+import Terminal
+
+/// Replaces the names of arrays and pipelines in `--after` and `--input-from` with their jobs.
+struct NamedDependencies: Sendable {
+  let node: NodeConnection
+  /// The value of `--context-id`, which the dependencies may share.
+  let context: String?
+
+  private enum Target: Sendable {
+    case job
+    case group([GraphPosition])
+    /// It may be created later.
+    case absent
+    case unknown(reason: String)
+  }
+
+  private static let maximum = JobGraph.maximumDependencies
+  /// A context may hold other jobs besides the members.
+  private static let maximumListed = 10_000
+
+  func expand(in job: inout NewJob) async throws(CommandFailure) {
+    let after = job.fields["after"]?.strings ?? []
+    let sources = job.fields["input_from"]?.objectValue?.members.map { ($0.key, $0.value.cell) } ?? []
+    let read = Set(sources.map(\.1))
+    // A repeated command must not find its own jobs.
+    let names = read.union(after).subtracting([job.id]).filter { (try? JobID($0)) != nil }.sorted()
+    let targets = await names.concurrentMap(atOnce: 16) { name in
+      await Result.of { () async throws(CommandFailure) in try await self.target(name, isRead: read.contains(name)) }
+    }
+    var groups: [String: [GraphPosition]] = [:]
+    for (name, target) in zip(names, targets) {
+      switch try target.get() {
+      case .job: break
+      case .group(let members):
+        groups[name] = members
+        StandardStreams.error("\(name): \(counted(members.count, "job"))\n")
+      case .absent:
+        StandardStreams.error("note: \(quoted(name)) does not exist yet; waiting for a job with that id\n")
+      case .unknown(let reason):
+        StandardStreams.error(
+          "warning: \(quoted(name)) is taken as a job's id, not as an array or pipeline: \(reason)\n")
+      }
+    }
+    if groups.isEmpty { return }
+    func ids(_ name: String) -> [String] { groups[name]?.map { "\(name).\($0.text)" } ?? [name] }
+    var results = JSONObject()
+    for (base, name) in sources {
+      let directories = groups[name].map { GraphPosition.directories(for: $0, named: base) } ?? [base]
+      for (directory, id) in zip(directories, ids(name)) {
+        guard results[directory] == nil else {
+          throw .usage("--input-from: two jobs would share the directory \(quoted(directory))")
+        }
+        results[directory] = .string(id)
+      }
+    }
+    let awaited = Set(after.flatMap(ids))
+    let count = max(awaited.union(read.flatMap(ids)).count, results.count)
+    guard count <= Self.maximum else {
+      throw .usage("--after and --input-from name \(count) jobs; a job may have \(Self.maximum) dependencies")
+    }
+    if !after.isEmpty { job.fields["after"] = JSON(strings: awaited.sorted()) }
+    if !sources.isEmpty { job.fields["input_from"] = .object(results) }
+  }
+
+  private func target(_ name: String, isRead: Bool) async throws(CommandFailure) -> Target {
+    var fallback = Target.job
+    do throws(CommandFailure) {
+      let job = try await node.call(isRead ? "job.get" : "job.status", ["job_id": .string(name)])
+      // The job that closes a template's run has no results of its own.
+      guard isRead, job["run"]?["role"] == "closing" else { return .job }
+    } catch {
+      if error.isUnsent { throw error }
+      // A key may wait for a job that it cannot read.
+      if error.status == .refused, error.code != ErrorCode.notFound, !error.isTransient { return .job }
+      if error.isTransient, Self.isGenerated(name) { throw error }
+      fallback = error.code == ErrorCode.notFound ? .absent : .unknown(reason: error.message)
+    }
+    // An array step has the context of its pipeline.
+    let pipelines = name.indices.filter { name[$0] == "." && $0 != name.startIndex }.map { String(name[..<$0]) }
+    for candidate in [name] + pipelines.suffix(2) + [context].compactMap({ $0 }) {
+      if let members = try await self.members(of: name, in: candidate) { return .group(members) }
+    }
+    // An array with a `--context-id` of its own.
+    if let first = try? await node.details(ofJob: "\(name).1"), GraphPosition(of: first, in: name) != nil,
+      let members = try await self.members(of: name, in: first[cell: "context_id"])
+    {
+      return .group(members)
+    }
+    return fallback
+  }
+
+  /// Whether the CLI chose the name for a group, so that no single job will have it.
+  private static func isGenerated(_ name: String) -> Bool {
+    ["array-", "pipeline-"].contains(name.dropLast(16)) && name.suffix(16).allSatisfy(\.isHexDigit)
+  }
+
+  /// - Returns: the members in order, or `nil` if the context has none.
+  private func members(of name: String, in context: String) async throws(CommandFailure) -> [GraphPosition]? {
+    var found = JobQueryResults()
+    try await found.fetch(
+      ["context_id": .string(context), "fields": ["env_vars"]], from: node, limit: Self.maximumListed)
+    let members = Set(found.jobs.compactMap { GraphPosition(of: $0, in: name) })
+    if members.isEmpty { return nil }
+    guard members.count <= Self.maximum else {
+      throw .usage(
+        "\(quoted(name)) has more than \(Self.maximum) jobs, which is the limit on a job's dependencies",
+        hints: ["split it, or wait for it with `hero-supervisor job wait \(shellWord(name))`"])
+    }
+    try found.requireAll(of: name)
+    return members.sorted()
+  }
+}

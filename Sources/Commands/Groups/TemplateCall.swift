@@ -1,0 +1,107 @@
+import Configuration
+import ExactText
+import JSONRPC
+import Supervisor
+import SupervisorClient
+import Terminal
+
+/// Starts a stored template. Unless it resumes, it calls only `template.run`, so a trigger-only key is enough.
+struct TemplateCall {
+  let node: NodeConnection
+  let run: JobGraph.Run
+  private let name: String
+  private var request: JSONObject
+
+  init(_ name: String, parameters: [String], id: String?, callerID: String?, _ client: ClientOptions)
+    throws(CommandFailure)
+  {
+    var values = JSONObject()
+    for text in parameters {
+      let parts = text.utf8.split(separator: UInt8(ascii: "="), maxSplits: 1, omittingEmptySubsequences: false)
+        .map { String(decoding: $0, as: UTF8.self) }
+      guard parts.count == 2, !parts[0].isEmpty else {
+        throw .usage("--param: expected NAME=VALUE, got \(quoted(text))")
+      }
+      guard values[parts[0]] == nil else { throw .usage("--param: \(quoted(parts[0])) is given twice") }
+      values[parts[0]] = .string(parts[1])
+    }
+    // With an id, the call can be repeated after a lost connection.
+    let id = id ?? "\(name):\([UInt8].random(count: 8).hexadecimal)"
+    node = try NodeConnection.open(client)
+    run = JobGraph.Run(prefix: id, context: nil)
+    self.name = name
+    request = ["name": .string(name), "params": .object(values), "id": .string(id)]
+    if let callerID { request["caller_id"] = .string(callerID) }
+  }
+
+  /// - Returns: the jobs of the run, without its closing job.
+  func start() async throws(CommandFailure) -> JobGroup {
+    let members = try await jobs(of: request).map {
+      JobGraph.Member(expanded: $0.objectValue ?? [:], step: $0["step"]?.stringValue, in: run)
+    }
+    return JobGroup(node: node, run: run, mayExist: true, source: .template, members: members)
+  }
+
+  /// Deletes the steps that must run again. The run keeps its caller and parameters, unless they were given.
+  mutating func prepareToResume(isConfirmed: Bool) async throws(CommandFailure) {
+    var resumption = Resumption(node: node, run: run, isConfirmed: isConfirmed, template: name)
+    let declared = try await node.call("template.get", ["name": .string(name)])["params"]?.objectValue?.keys ?? []
+    var former = try await node.existingJob(run.prefix)
+    if let former {
+      try resumption.requireOwn(former)
+      resumption.roster = former["after"]?.strings
+    } else {
+      let query: JSON = ["context_id": .string(run.context), "fields": ["caller_id", "env_vars"], "limit": 1]
+      former = try await node.call("jobs.query", query)["jobs"]?.elements.first
+    }
+    var values = request["params"]?.objectValue ?? [:]
+    for key in declared where values[key] == nil { values[key] = former?["env_vars"]?[key] }
+    request["params"] = .object(values)
+    if request["caller_id"] == nil { request["caller_id"] = former?["caller_id"] }
+    var trial = request
+    trial["dry_run"] = true
+    let wanted = try await jobs(of: trial).map { $0["job"]?.objectValue ?? [:] }
+    if let role = former?["run"]?["role"], (role == "job") != (wanted.first?["id"]?.stringValue == run.prefix) {
+      throw .usage("--resume: the template has changed between a single job and steps; start a new run")
+    }
+    _ = try await resumption.clear(for: wanted)
+    request["resume"] = true
+  }
+
+  private func jobs(of request: JSONObject) async throws(CommandFailure) -> [JSON] {
+    var tries = 0
+    while true {
+      tries += 1
+      do throws(ClientError) {
+        let answer = try await node.client.answer(to: "template.run", .object(request), timeout: nil)
+        MissingMembers(answer).warnOfUncheckedIDs()
+        return answer.result["jobs"]?.elements ?? []
+      } catch {
+        let failure = self.failure(error)
+        guard failure.isTransient, tries < JobGroup.maximumTries else { throw failure }
+        if tries == 1 { StandardStreams.error("warning: \(failure.message); trying again\n") }
+      }
+      try? await Task.sleep(for: .seconds(1))
+    }
+  }
+
+  private func failure(_ error: ClientError) -> CommandFailure {
+    var failure = node.failure(error, calling: "template.run")
+    if failure.isTransient || (failure.status == .unreachable && !failure.isUnsent) {
+      failure.hints.append("to run it only once, repeat the command with --id \(shellWord(run.prefix))")
+    }
+    guard case .rpc(let code, let message, let data) = error else { return failure }
+    let refusal = JSONRPCError(code: code, message: message, data: data)
+    if ErrorCause(of: refusal.json) == .duplicateID { failure.hints = [JobGroup.resumeHint] }
+    guard let (path, remark) = refusal.fault else { return failure }
+    let field = path.trimmingPrefix("params.")
+    if field.hasPrefix("params.") {
+      failure.message = "--param \(field.trimmingPrefix("params."))\(remark)"
+    } else if field == "name" {
+      failure.message = "--template\(remark)"
+    } else if field != "id", field != "caller_id" {
+      failure.message = "template \(name): \(field)\(remark)"
+    }
+    return failure
+  }
+}
