@@ -9,7 +9,7 @@ struct JobArtifacts: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "artifacts", abstract: "Download the artifacts of ended jobs; prints their paths.",
     discussion: """
-      With several jobs, or the context of an array or pipeline, each job gets a
+      With several jobs, an array, a pipeline or a template's run, each job gets a
       directory named after its id, index or step, unless you pass --flatten.
 
       EXAMPLES
@@ -70,8 +70,10 @@ struct JobArtifacts: AsyncParsableCommand {
   private func jobs(_ node: NodeConnection) async throws(CommandFailure) -> [(id: String, name: String?)] {
     guard ids.count == 1 else { return ids.map { ($0, Self.directoryName($0)) } }
     do throws(CommandFailure) {
-      _ = try await node.status(ofJob: ids[0])
-      return [(ids[0], nil)]
+      let job = try await node.details(ofJob: ids[0])
+      guard job["run"]?["role"]?.stringValue == "closing" else { return [(ids[0], nil)] }
+      // A template's run keeps its artifacts in its steps.
+      return (job["after"]?.strings ?? []).map { ($0, Self.directoryName(String($0.trimmingPrefix("\(ids[0]).")))) }
     } catch {
       guard error.code == ErrorCode.notFound else { throw error }
       var found = JobQueryResults()
