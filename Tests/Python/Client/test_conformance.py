@@ -187,6 +187,37 @@ class Cases:
         self.assertRegex(self.assert_outcome(job, "failed").result["error"], 'link.*left out "a"')
         self.assertEqual([file["path"] for file in self.client.artifacts(job)], ["b"])
 
+    def test_artifact_patterns(self):
+        # For each pattern, the files that match and those that do not.
+        cases = {
+            "*.top": ("a.top", ".b.top a.TOP z/a.top"),
+            "a/?.x": ("a/é.x", "a/ab.x"),
+            "b/[]a-c][!0-9][^x]": ("b/]ab b/bab", "b/dab b/a1b b/aax"),
+            "c/**/*.x": ("c/1.x c/d/e/2.x c/f.x/.any", "c/.git/3.x c/y"),
+            "d/[id].js": ("d/[id].js", "d/i.js"),
+            "e/*": ("e/*", "e/other"),
+            "[f]/.*": ("[f]/.a", "[f]/b f/.a"),
+            "g/**": ("g/a g/b/c", "g/.a"),
+            "h/" + "*a" * 30 + "[": ("h/" + "a" * 30 + "[", "h/" + "a" * 200),
+        }
+        code = f"""for name in {" ".join(map(" ".join, cases.values())).split()!a}:
+    (workspace / name).parent.mkdir(parents=True, exist_ok=True); (workspace / name).touch()
+(workspace / 'c/loop').symlink_to('.')"""
+        job = self.submit(code, artifacts=list(cases))
+        self.assert_outcome(job, "completed")
+        expected = [self.directory / name for matches, _ in cases.values() for name in matches.split()]
+        self.assertCountEqual(self.client.download_artifacts(job, self.directory), expected)
+
+    def test_a_pattern_follows_no_link_out_of_the_workspace(self):
+        (self.directory / "private.x").touch()
+        code = "(workspace / 'away').symlink_to(directory); (workspace / 'a').touch()"
+        job = self.submit(code, artifacts=["away/*.x", "*/*.x", "**/*.x", "*/private.x"])
+        self.assert_outcome(job, "failed", error='artifact "away/*.x" does not exist')
+        self.assertEqual(self.client.artifacts(job), [])
+        job = self.submit(code, artifacts=["a*"])
+        self.assertRegex(self.assert_outcome(job, "failed").result["error"], 'link.*left out "away"')
+        self.assertEqual([file["path"] for file in self.client.artifacts(job)], ["a"])
+
     def test_times_and_links_survive_inputs_artifacts_and_the_next_job(self):
         tree = self.directory / "in"
         (tree / "lib").mkdir(parents=True)

@@ -18,6 +18,7 @@ def node(request, new_store):
     with Sandbox() as sandbox:
         cluster = Cluster(sandbox, new_store(request.param), size=0, config={"secrets": {"keys": ["5a" * 32]}})
         config = {"runners": [{"name": "fixed"}], "schedules": [schedule("fixed", "fixed")]}
+        config["runners"].append({"name": "default", "workers": "cluster", "concurrency": 2})
         audited = {"log": {"audit_file": str(sandbox.path / "audit")}}
         cluster.start(cluster.add(config=config), node := cluster.add(config=audited))
         wait_for("the schedule", lambda: [entry["source"] for entry in node.call("schedule.list")] == ["config"])
@@ -258,3 +259,56 @@ def test_more_schedules_than_one_batch(node):
     assert len(node.call("config.apply", **file)["changes"]) == 501
     assert len(node.call("config.apply", name="many", prune=True)["changes"]) == 501
     assert not [entry for entry in node.call("schedule.list") if entry["name"].startswith("many-")]
+
+
+SCRIPTED = """
+name: scripted
+schedules:
+  - {name: scripted, cron: "@yearly", job: {runner: fixed, file: run.sh, env_vars: {file: kept}}}
+templates:
+  - {name: one, runner: fixed, params: {count: {default: 010}}, job: {file: run.sh}}
+  - {name: several, runner: fixed, steps: {file: {file: run.sh}}}
+services:
+  - {name: scripted, runner: fixed, file: run.sh}
+"""
+
+
+def test_payloads_come_from_files_and_differ_by_lines(node):
+    home = node.sandbox.path / "repository"
+    home.mkdir()
+    (home / "hero.yaml").write_text(SCRIPTED)
+    command = ["apply", "-f", "repository/hero.yaml", "--no-wait"]
+    assert "hero.yaml: schedules[0].job.file: cannot read" in node.cli(*command, check=False).stderr
+    script = "".join(f"# {number}\n" for number in range(1, 10)) + "sleep 600\n"
+    (home / "run.sh").write_text(script, encoding="utf-8-sig", newline="\r\n")
+    node.cli(*command)
+    assert node.call("schedule.get", name="scripted")["job"]["payload"] == script
+    assert node.call("template.get", name="one")["params"] == {"count": {"default": "010"}}
+    (home / "run.sh").write_text(script.replace("5", "five"))
+    lines = ["@ line 3", "  # 3", "  # 4", "- # 5", "+ # five", "  # 6", "  # 7"]
+    plan = node.cli(*command, "--dry-run").stdout
+    assert plan.count("payload:\n" + "".join(f"    {line}\n" for line in lines)) == 4 and "sleep" not in plan
+    assert "conflicts with payload" in refusal(node, SCRIPTED.replace("file: run.sh", "file: a, payload: b"))
+    node.call("config.apply", name="scripted", prune=True, templates=[], services=[])
+
+
+def test_a_file_overrides_the_configured_default_runner(node):
+    def settings_become(*values):
+        fields = "concurrency", "workers"
+        wait_for("the settings", lambda: tuple(map(node.call("runner.get", name="default").get, fields)) == values)
+
+    node.call("config.apply", name="first", runners=[{"name": "default", "concurrency": 7}])
+    settings_become(7, "cluster")
+    assert error_code(node, "config.apply", name="second", runners=[{"name": "default"}]) == -32004
+    node.call("secret.set", runner="default", name="kept", value="swordfish")
+    assert [change["action"] for change in node.call("config.apply", name="first", prune=True)["changes"]] == ["update"]
+    settings_become(2, "cluster")
+    assert [secret["name"] for secret in node.call("secret.list", runner="default")] == ["kept"]
+    assert node.call("config.apply", name="second", runners=[{"name": "default"}])["changes"][0]["action"] == "adopt"
+
+
+def test_a_sixth_crontab_field_is_not_taken_for_a_user(node):
+    fields = ["1", "MON-FRI", "2027", "*", "?", "monday"]
+    (node.sandbox.path / "table").write_text("".join(f"0 0 1 * * {field} /bin/true\n" for field in fields))
+    done = node.cli("schedule", "import-crontab", "table", "--time-zone", "UTC", check=False)
+    assert done.stderr.count("sixth time field") == len(fields) and "--system" not in done.stderr + done.stdout

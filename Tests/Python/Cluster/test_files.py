@@ -320,3 +320,56 @@ def test_the_return_value_of_a_task_flows_on(cluster, node):
     for runner in "local", "worker":
         reader = job(f"after-task-{runner}", runner, "cat a/stdout a/result", input_from={"a": "task"})
         assert node.call("job.run", job=reader) == {"success": f"log\n{value}"}
+
+
+def write_files(home, *names):
+    for name in names:
+        (home / name).parent.mkdir(parents=True, exist_ok=True)
+        (home / name).write_text(name)
+
+
+def test_each_member_gets_its_own_file_and_the_artifacts_are_gathered(node):
+    home = node.sandbox.path
+    # Together they exceed jobs.max_files, and so does the excluded directory.
+    names = sorted(["pics [1]/sub/$(id) é.png", *(f"pics [1]/{number}.png" for number in range(20))])
+    write_files(home, *names, "pics [1]/.hidden.png", "pics [1]/old/a.png", "pics [1]/folder.png/a")
+    write_files(home, "kit/old", "kit/deep/key", "kit/deep/.a.o", *(f"kit/{number}.o" for number in range(21)))
+    (home / "kit/away").symlink_to(home)
+    flags = ["-r", "peer", "--id", "each", "--each-file", "./pics [1]/**/*.png", "--input", f"{home}/kit"]
+    flags += [f"--exclude={pattern}" for pattern in ("old/", "*.o", "./kit/away", f"{home}/kit/deep/key")]
+    flags += ["--artifact", "*.out", "--artifact", "same", "--output", "gathered", "--flatten"]
+    done = node.cli("job", "run", *flags, 'find kit pics* -type f; cp "$HERO_ITEM" $HERO_INDEX.out; echo >same')
+    assert done.stdout == "".join(f"kit/old\n{name}\n" for name in names)
+    saved = {path.name: path.read_text() for path in (home / "gathered").iterdir()}
+    assert saved == {"same": "\n"} | {f"{index}.out": name for index, name in enumerate(names, 1)}
+    empty = node.cli("job", "run", "-r", "local", "--each-file", "*.none", "true", check=False)
+    assert empty.returncode == 2 and "no file matches" in empty.stderr
+
+
+def test_flatten_saves_nothing_if_artifacts_clash(node):
+    target = ["--output", "clashing", "--flatten", "--force"]
+    array = ["-r", "local", "--id", "clash", "--array", "1-2", "--artifact", "r*", "echo $HERO_INDEX >r; touch r$$"]
+    run(node, "clash-folder", "mkdir r; touch r/a", artifacts=["r"])
+    for command, other in (["run", *array], "clash.2"), (["artifacts", "clash.1", "clash-folder"], "clash-folder"):
+        done = node.cli("job", *command, *target, check=False)
+        assert done.returncode == 1 and f'clash.1 and {other} have different artifacts named "r"' in done.stderr
+    assert not (node.sandbox.path / "clashing").exists()
+
+
+def test_a_step_excludes_inputs(node):
+    write_files(node.sandbox.path, "project/src/a.c", "project/src/a.o", "project/src/.git/HEAD")
+    (node.sandbox.path / "project/p.yaml").write_text("steps: {a: {inputs: src, exclude: '*.o', payload: ls -A src}}")
+    assert node.cli("job", "run", "-r", "local", "--pipeline", "project/p.yaml", "--exclude", ".git").stdout == "a.c\n"
+
+
+def test_a_pattern_waits_for_a_worker_that_knows_patterns(cluster, node):
+    cluster.runner("aged", node, workers="remote", concurrency=2)
+    node.call("jobs.submit", jobs=[job("glob", "aged", artifacts=["*.a"]), job("name", "aged", artifacts=["[id].a"])])
+    # The next owner reads what the jobs need from its store.
+    node.call("runner.move", name="aged", node=cluster.nodes[1].name)
+    for features, expected in (["files"], "name"), (["files", "patterns"], "glob"):
+        (leased,) = node.call("work.fetch", runner="aged", worker="w", features=features, max=2, wait_seconds=30)
+        assert leased["job"]["id"] == expected
+    assert upload(node, b"x", "x.a", lease=leased["lease"])
+    for path in "x.b", ".x.a", "d/x.a":
+        assert error_code(node, "files.commit", lease=leased["lease"], files=[entry(path, b"x")]) == -32003
