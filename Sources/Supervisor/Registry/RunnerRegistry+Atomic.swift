@@ -32,6 +32,25 @@ extension RunnerRegistry {
     return errors.allSatisfy { $0 == nil } ? errors : errors.map { $0.map(router.forClient) ?? Self.refusedWithOthers }
   }
 
+  /// Validates jobs without creating any. Ids, unique keys and limits on waiting jobs are not checked.
+  /// - Returns: the error of each job that is at fault.
+  package func check(_ jobs: [Job]) async -> [SupervisorError?] {
+    let blocked = await blockedByCycle(jobs)
+    var errors = [SupervisorError?](repeating: nil, count: jobs.count)
+    var owners: [NodeName: [Int]] = [:]
+    for (index, job) in jobs.enumerated() {
+      do throws(SupervisorError) {
+        if blocked.contains(job.id) { throw Self.cycleError }
+        guard view.claim(of: job.runner) != nil else { throw .runnerNotFound(job.runner) }
+        owners[try router.owner(of: job.runner), default: []].append(index)
+      } catch {
+        errors[index] = router.forClient(error)
+      }
+    }
+    let invalid = await validate(jobs, owners)
+    return zip(errors, invalid).map { $0 ?? $1 }
+  }
+
   /// - Returns: the error of each job that is at fault.
   private func write(
     _ jobs: [Job], starts: Bool, _ store: any AtomicJobStore

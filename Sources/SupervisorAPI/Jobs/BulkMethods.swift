@@ -15,9 +15,11 @@ extension SupervisorAPI {
     [
       "jobs.submit": Method<APICall>(parameters: ["params"], tooBigHint: "submit fewer jobs in a call") {
         (params, call, bytes) async throws(JSONRPCError) in
-        let grant = try authenticator.require([.user], params, call, fields: ["secret", "jobs", "start", "atomic"])
+        let grant = try authenticator.require(
+          [.user], params, call, fields: ["secret", "jobs", "start", "atomic", "dry_run"])
         let starts = try params.bool("start", default: true)
         let isAtomic = try params.bool("atomic", default: false)
+        let isDryRun = try params.bool("dry_run", default: false)
         let elements = try params.elements("jobs", atMost: Self.maximumJobs)
         // The outcome of each element that is not a valid job, by its index.
         var invalid: [Int: JSON] = [:]
@@ -53,6 +55,7 @@ extension SupervisorAPI {
         try authenticator.countCall(creating: jobs)
         let (accepted, areAllValid) = (jobs, jobs.count == elements.count)
         let errors: [SupervisorError?] = await submitting(by: grant, call) {
+          if isDryRun { return await registry.check(accepted) }
           if !isAtomic { return await registry.submit(accepted, starts: starts) }
           guard areAllValid else { return accepted.map { _ in RunnerRegistry.refusedWithOthers } }
           return await registry.submitTogether(accepted, starts: starts)
