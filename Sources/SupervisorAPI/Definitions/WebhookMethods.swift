@@ -60,20 +60,20 @@ extension SupervisorAPI {
     let members = await registry.members().filter { $0.state == "alive" && !unreachable.contains($0.name) }.map(\.name)
     let stored = secrets.webhooks.map { $0.hook }
     let nodes = Dictionary(grouping: statuses, by: \.name).mapValues { Set($0.map(\.node)) }
-    return .array(
-      statuses.map { status -> JSON in
-        var row: JSONObject = [
-          "name": .string(status.name), "node": .string(status.node.rawValue), "server": .string(status.server),
-          "delivered": .int(Int64(status.delivered)), "failed": .int(Int64(status.failures)),
-          "given_up": .int(Int64(status.givenUp)), "waiting": .int(Int64(status.waiting)),
-          "problem": status.problem.map(JSON.string) ?? .null,
-        ]
-        let hook = stored.first { $0.name == status.name }
-        let serving = nodes[status.name] ?? []
-        row["source"] = .string(hook == nil ? "config" : "stored")
-        row["missing_on"] = JSON(strings: members.filter { !serving.contains($0) }.map(\.rawValue))
-        if let hook { row["events"] = JSON(strings: hook.events) }
-        return .object(row)
-      })
+    let rows = statuses.map { status -> JSON in
+      var row: JSONObject = [
+        "name": .string(status.name), "node": .string(status.node.rawValue), "server": .string(status.server),
+        "delivered": .int(Int64(status.delivered)), "failed": .int(Int64(status.failures)),
+        "given_up": .int(Int64(status.givenUp)), "waiting": .int(Int64(status.waiting)),
+        "problem": status.problem.map(JSON.string) ?? .null,
+      ]
+      let hook = stored.first { $0.name == status.name }
+      let serving = nodes[status.name] ?? []
+      row["source"] = .string(hook == nil ? "config" : "stored")
+      row["missing_on"] = JSON(strings: members.filter { !serving.contains($0) }.map(\.rawValue))
+      if let hook { row["events"] = JSON(strings: hook.events) }
+      return .object(row)
+    }
+    return .array(await addingOwners(.webhook, to: rows))
   }
 }

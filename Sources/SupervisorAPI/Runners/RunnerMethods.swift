@@ -44,7 +44,7 @@ extension SupervisorAPI {
         let name: RunnerName = try params.name("actor_id")
         try grant.require(name)
         let found = try await mapErrors { () async throws(SupervisorError) in try await registry.status(name) }
-        return await addingServices(of: name, to: status(found, call), call)
+        return await addingServices(of: name, to: addingOwners(.runner, to: [status(found, call)])[0], call)
       },
       "get_runner_logs": Method(parameters: ["actor_id", "lines", "follow"], byName: ["secret"]) {
         (params, call) async throws(JSONRPCError) in
@@ -52,7 +52,7 @@ extension SupervisorAPI {
       },
       "get_all_runner_status": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(.reading, params, call)
-        return .array(await statuses(call, grant).map { status($0, call) })
+        return .array(await addingOwners(.runner, to: statuses(call, grant).map { status($0, call) }))
       },
       "get_all_status": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(.reading, params, call)

@@ -5,7 +5,8 @@ extension SupervisorAPI {
   /// Returns each service's definition, state and copies.
   func describe(services: [Service], _ call: APICall) async -> [JSON] {
     if services.isEmpty { return [] }
-    return await registry.serviceStatuses(services).map { call.marking($0.json, lacking: $0.unreachable) }
+    let statuses = await registry.serviceStatuses(services).map { call.marking($0.json, lacking: $0.unreachable) }
+    return await addingOwners(.service, to: statuses)
   }
 }
 
