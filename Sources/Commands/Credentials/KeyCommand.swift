@@ -27,12 +27,13 @@ struct KeyCreate: AsyncParsableCommand {
       Prints the key to standard output; no node stores it. SCOPE is admin
       (everything), user (jobs), register (runners), read (read-only methods) or
       worker (executing jobs remotely). --runner limits the key to those runners'
-      jobs. Once the first key is created, methods that were open require a key on
-      every node.
+      jobs. --template, instead of both, creates a trigger-only key. Once the first
+      key is created, methods that were open require a key on every node.
 
       EXAMPLES
         umask 077; hero-supervisor key create ci --scope user > ci.key
         hero-supervisor key create ci --scope user --runner builds --runner tests
+        hero-supervisor key create deployer --template deploy
         hero-supervisor key create grafana --scope read --expires-in 365d
         hero-supervisor key create ops --scope admin --expires-at 2027-01-01T00:00:00Z
       """)
@@ -41,7 +42,11 @@ struct KeyCreate: AsyncParsableCommand {
   @Argument(help: "The key's name, which identifies it in logs.") var name: String
   @Option(
     help: "A scope to grant; may be repeated.", completion: .list(["admin", "user", "register", "read", "worker"]))
-  var scope: [String]
+  var scope: [String] = []
+  @Option(
+    help: "Allow only starting this template, and reading and stopping its runs; may be repeated.",
+    completion: .templateName)
+  var template: [String] = []
   @Option(
     name: .shortAndLong, help: "Restrict the key to this runner; may be repeated. (default: all)",
     completion: .runnerName)
@@ -55,6 +60,10 @@ struct KeyCreate: AsyncParsableCommand {
   var expiresIn: String?
 
   func validate() throws {
+    if scope.isEmpty && template.isEmpty { throw ValidationError("pass --scope, or --template for a trigger-only key") }
+    if !template.isEmpty && !(scope.isEmpty && runner.isEmpty) {
+      throw ValidationError("--template creates a trigger-only key; omit --scope and --runner")
+    }
     if expiresAt != nil && expiresIn != nil { throw ValidationError("pass --expires-at or --expires-in, not both") }
     if let expiresIn, Self.milliseconds(expiresIn) == nil {
       throw ValidationError(
@@ -74,6 +83,7 @@ struct KeyCreate: AsyncParsableCommand {
   func run() async throws {
     var params: JSONObject = ["name": .string(name), "scopes": .array(scope.map(JSON.string))]
     if !runner.isEmpty { params["runners"] = .array(runner.map(JSON.string)) }
+    if !template.isEmpty { params["templates"] = .array(template.map(JSON.string)) }
     if let callerID { params["caller_id"] = .string(callerID) }
     if let expiresAt { params["expires_at"] = .string(try FlagValue.time("--expires-at", expiresAt).time.description) }
     if let time = expiresIn.flatMap(Self.milliseconds) {
@@ -111,7 +121,8 @@ struct KeyList: AsyncParsableCommand {
       value?.arrayValue.map { $0.map(\.cell).joined(separator: ",") } ?? none
     }
     let rows = result.elements.map { key in
-      let access = [list(key["scopes"], none: "-"), list(key["runners"], none: "all")]
+      var access = [list(key["scopes"], none: "-"), list(key["runners"], none: "all")]
+      if let templates = key["templates"] { access = ["trigger:" + list(templates, none: ""), "-"] }
       return key.cells("name", "state") + access + key.cells("created_at", "expires_at", "created_by")
     }
     let table = Table(["NAME", "STATE", "SCOPES", "RUNNERS", "CREATED", "EXPIRES", "CREATOR"], rows: rows)

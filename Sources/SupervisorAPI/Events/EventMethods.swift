@@ -78,7 +78,7 @@ extension SupervisorAPI {
   private static let maximumDependents = 100
 
   private func details(_ params: Params, _ call: APICall) async throws(JSONRPCError) -> (job: JobDetails, Grant) {
-    let grant = try authenticator.admit(.jobReading, params, call)
+    let grant = try authenticator.admit(.jobReading, params, call, orTrigger: true)
     let id: JobID = try params.name("job_id")
     let job = try await mapErrors { () async throws(SupervisorError) in try await registry.details(id, of: grant.jobs) }
     return (job, grant)

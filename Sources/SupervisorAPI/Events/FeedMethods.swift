@@ -10,9 +10,11 @@ extension SupervisorAPI {
     // Builds the key check that `Subscriptions.methods` runs first, so that an unauthorized caller does not even learn
     // that a subscription needs a WebSocket. The closures below check the key again only to get its `Grant`; they pass
     // `isNew: false` so that the call counts once against the rate limit.
-    func admit(_ scopes: [Scope]) -> @Sendable (Params, APICall, Bool) throws(JSONRPCError) -> Void {
+    func admit(_ scopes: [Scope], orTrigger: Bool = false)
+      -> @Sendable (Params, APICall, Bool) throws(JSONRPCError) -> Void
+    {
       { (params, call, isNew) throws(JSONRPCError) in
-        _ = try authenticator.admit(scopes, params, call, isNew: isNew)
+        _ = try authenticator.admit(scopes, params, call, isNew: isNew, orTrigger: orTrigger)
       }
     }
     let events = Subscriptions.methods(
@@ -25,9 +27,11 @@ extension SupervisorAPI {
       try await feed.begin()
       return { () async throws(JSONRPCError) in try await feed.next() }
     }
-    let job = Subscriptions.methods("job", event: "job.event", parameters: ["job_id"], admit: admit(.jobReading)) {
+    let job = Subscriptions.methods(
+      "job", event: "job.event", parameters: ["job_id"], admit: admit(.jobReading, orTrigger: true)
+    ) {
       (params, call) async throws(JSONRPCError) in
-      let grant = try authenticator.admit(.jobReading, params, call, isNew: false)
+      let grant = try authenticator.admit(.jobReading, params, call, isNew: false, orTrigger: true)
       let id: JobID = try params.name("job_id")
       let feed = try await mapErrors { () async throws(SupervisorError) in
         try await JobFeed(registry, id, of: grant.jobs)

@@ -9,7 +9,7 @@ extension SupervisorAPI {
   var fileMethods: [String: Method<APICall>] {
     [
       "node.features": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
-        _ = try authenticator.admit(Scope.allCases, params, call)
+        _ = try authenticator.admit(Scope.allCases, params, call, orTrigger: true)
         let limits = registry.files.limits
         return [
           "features": JSON(strings: await registry.features.names), "max_file_bytes": .int(Int64(limits.bytes)),
@@ -74,7 +74,7 @@ extension SupervisorAPI {
   }
 
   func endedJob(_ params: Params, _ call: APICall, fields: [String]) async throws(JSONRPCError) -> JobFileState {
-    let grant = try authenticator.admit(.jobReading, params, call)
+    let grant = try authenticator.admit(.jobReading, params, call, orTrigger: true)
     try params.refuseOthers(than: ["secret", "job_id"] + fields)
     let id: JobID = try params.name("job_id")
     return try await mapFileErrors { try await registry.files.ended(id, of: grant.jobs) }

@@ -51,7 +51,7 @@ extension SupervisorAPI {
         }
         return .null
       },
-      "job.stop": authenticatedJobMethod { (id, scope) throws(SupervisorError) in
+      "job.stop": authenticatedJobMethod(orTrigger: true) { (id, scope) throws(SupervisorError) in
         try await registry.stop(id, of: scope)
       },
       "job.retry": authenticatedJobMethod(enqueues: true) { (id, scope) throws(SupervisorError) in
@@ -64,7 +64,7 @@ extension SupervisorAPI {
         parameters: ["job_id"], byName: ["secret"], tooBigHint: "use jobs.query for its status"
       ) {
         (params, call, bytes) async throws(JSONRPCError) in
-        let grant = try authenticator.admit(.jobReading, params, call)
+        let grant = try authenticator.admit(.jobReading, params, call, orTrigger: true)
         let id: JobID = try params.name("job_id")
         let job = try await summary(id, grant)
         let isWaiting = job.status == .queued
@@ -75,14 +75,14 @@ extension SupervisorAPI {
         parameters: ["job_id"], byName: ["secret", "wait_seconds"], tooBigHint: "read the output with job.logs"
       ) {
         (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.admit(.jobReading, params, call)
+        let grant = try authenticator.admit(.jobReading, params, call, orTrigger: true)
         let id: JobID = try params.name("job_id")
         let result = try await result(id, grant, within: try params.waitSeconds())
         try authenticator.recheck(params, call)
         return try await response(result, of: id)
       }
       .notified { (params, call) throws(JSONRPCError) in
-        _ = try authenticator.admit(.jobReading, params, call)
+        _ = try authenticator.admit(.jobReading, params, call, orTrigger: true)
         return .null
       },
       "job.logs": Method(parameters: ["params"], shorthandField: "job_id") {
@@ -121,6 +121,13 @@ extension SupervisorAPI {
 
   /// Returns a job's state. A job that the key may not see is reported as not found.
   func summary(_ id: JobID, _ grant: Grant) async throws(JSONRPCError) -> JobSummary {
+    if grant.templates != nil {
+      // A summary lacks the mark of a run.
+      let details = try await mapErrors { () async throws(SupervisorError) in
+        try await registry.details(id, of: grant.jobs)
+      }
+      return JobSummary(details.record)
+    }
     let job = try await mapErrors { () async throws(SupervisorError) in try await registry.summary(id) }
     guard grant.allows(job.runner) else { throw .notFound("job", id.rawValue) }
     return job
@@ -130,10 +137,11 @@ extension SupervisorAPI {
   /// - Parameter enqueues: whether `body` enqueues the job. A key that is bound to a `caller_id` may enqueue only jobs
   ///   with that `caller_id`.
   private func authenticatedJobMethod(
-    enqueues: Bool = false, _ body: @escaping @Sendable (JobID, JobScope) async throws(SupervisorError) -> Void
+    enqueues: Bool = false, orTrigger: Bool = false,
+    _ body: @escaping @Sendable (JobID, JobScope) async throws(SupervisorError) -> Void
   ) -> Method<APICall> {
     Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-      let grant = try authenticator.require([.user], params, call)
+      let grant = try authenticator.require([.user], params, call, orTrigger: orTrigger)
       try grant.refuseWorkerService()
       let id: JobID = try params.name("job_id")
       if params.optional("dry_run") == .bool(true) {

@@ -1,22 +1,28 @@
+import ExactText
 import Glibc
 import JSONRPC
 import Supervisor
 
-/// A search for a literal in the ids, payloads and errors of jobs, and for the node that executed them. It filters one
-/// ordinary page, which bounds its work.
+/// The filters of `jobs.query` that no store applies, such as a literal in the ids, payloads and errors of jobs, or the
+/// node that executed them. It filters one ordinary page, which bounds its work.
 struct JobSearch: Sendable {
   private let needle: [UInt8]
   private let site: String?
+  private let scope: JobScope
+  /// Whether to keep only the first match of each array or pipeline.
+  private let collapses: Bool
 
   /// The most jobs, and roughly the most bytes, that one call examines.
   private static let pageJobs = 1000
   static let pageBytes = 2 << 20
 
-  /// Parses the parameters `search` and `ran_on`; returns `nil` without both.
-  init?(_ params: Params) throws(JSONRPCError) {
+  /// Parses `search`, `ran_on` and `collapse`; returns `nil` if neither they nor the key call for filtering.
+  init?(_ params: Params, _ grant: Grant) throws(JSONRPCError) {
     let text = try params.optionalString("search")
     let name: WorkerName? = try params.optionalName("ran_on")
-    if text == nil, name == nil { return nil }
+    collapses = try params.bool("collapse", default: false)
+    scope = grant.jobs
+    if text == nil, name == nil, !collapses, grant.templates == nil { return nil }
     if let text, !(1...1024).contains(text.utf8.count) {
       throw params.invalid("search", expected: "1 to 1024 bytes of text")
     }
@@ -32,10 +38,24 @@ struct JobSearch: Sendable {
     if !needle.isEmpty { wide.parts.formUnion([.payload, .error]) }
     let page = try await registry.query(wide)
     let attempts = query.minimumAttempts ?? 0
-    guard let site else { return page.keeping(query.limit) { $0.attempt >= attempts && matches($0) } }
+    guard let site else { return filter(page, limit: query.limit) { $0.attempt >= attempts && matches($0) } }
     let started = page.jobs.filter { $0.attempt >= max(attempts, 1) && matches($0) }
     let found = try await registry.jobs(among: started.map(\.job.id), executedBy: site, in: page.nodes)
-    return page.keeping(query.limit) { found.contains($0.job.id) }
+    return filter(page, limit: query.limit) { found.contains($0.job.id) }
+  }
+
+  private func filter(_ page: RunnerRegistry.Page, limit: Int, where isMatch: (JobRecord) -> Bool)
+    -> RunnerRegistry.Page
+  {
+    var groups: Set<ExactText> = []
+    return page.keeping(limit) { record in
+      let job = record.job
+      guard scope.includes(job), isMatch(record) else { return false }
+      guard collapses, !job.contextID.isEmpty, job.id.rawValue.utf8.starts(with: "\(job.contextID).".utf8) else {
+        return true
+      }
+      return groups.insert(ExactText(job.contextID)).inserted
+    }
   }
 
   private func matches(_ record: JobRecord) -> Bool {

@@ -16,9 +16,9 @@ extension SupervisorAPI {
         }),
       "jobs.query": Method(parameters: ["params"], tooBigHint: "request fewer fields") {
         (params, call, bytes) async throws(JSONRPCError) in
-        let grant = try authenticator.admit(.jobReading, params, call)
+        let grant = try authenticator.admit(.jobReading, params, call, orTrigger: true).listing(params)
         let (query, view) = try params.jobQuery(grant, maximumBytes: maximumResponseBytes / 2)
-        let search = try JobSearch(params)
+        let search = try JobSearch(params, grant)
         if params.optional("view") == nil, params.optional("fields") == nil,
           try await writeFullJobsIfAllFit(query, search, call, into: &bytes)
         {
@@ -125,12 +125,13 @@ extension SupervisorAPI {
 extension Params {
   fileprivate func jobQuery(_ grant: Grant, maximumBytes: Int) throws(JSONRPCError) -> (JobQuery, JobView) {
     // A filter with a misspelled name would match everything.
-    try refuseOthers(than: Self.jobFilters + ["secret", "cursor", "limit", "view", "fields", "search", "ran_on"])
+    try refuseOthers(
+      than: Self.jobFilters + ["secret", "cursor", "limit", "view", "fields", "search", "ran_on", "collapse"])
     let view = try jobView()
     let limit = Int(try int("limit", in: 1...1000, default: 100))
     // Memory is reserved before reading. Most jobs are under 4 KiB; a page with payloads or outputs ends when it fills
     // its reservation.
-    let isSearch = optional("search") != nil || optional("ran_on") != nil
+    let isSearch = optional("search") != nil || optional("ran_on") != nil || optional("collapse") != nil
     let least = isSearch ? JobSearch.pageBytes : view.parts.isEmpty ? 0 : JobListing.pageBytes
     let reservation = max(limit * 4096, least)
     var query = try jobFilter(grant)

@@ -81,13 +81,14 @@ public final class Authenticator: Sendable {
   /// - Parameters:
   ///   - scopes: the key must have one of these, or admin.
   ///   - fields: if given, any other parameter is rejected once the key has been accepted.
-  func require(_ scopes: [Scope], _ params: Params, _ call: APICall, fields: [String]? = nil) throws(JSONRPCError)
-    -> Grant
-  {
+  ///   - orTrigger: also accepts a trigger-only key, whose grant the method must enforce.
+  func require(
+    _ scopes: [Scope], _ params: Params, _ call: APICall, fields: [String]? = nil, orTrigger: Bool = false
+  ) throws(JSONRPCError) -> Grant {
     guard let given = Self.presentedKey(try params.optionalString("secret"), call) else {
       throw .unauthorized(Self.missingKey, reason: "params.secret or the header Authorization: Bearer is missing")
     }
-    let grant = try check(given, scopes, call)
+    let grant = try check(given, scopes, call, orTrigger: orTrigger)
     if let fields { try params.refuseOthers(than: fields) }
     return grant
   }
@@ -98,10 +99,11 @@ public final class Authenticator: Sendable {
   ///   - scopes: the key must have one of these, or admin.
   ///   - params: may still contain a `secret`.
   ///   - isNew: `false` when rechecking a call that already counted against the rate limit (`CallRates`).
+  ///   - orTrigger: as for `require`.
   func admit(
-    _ scopes: [Scope], _ params: Params, _ call: APICall, isNew: Bool = true
+    _ scopes: [Scope], _ params: Params, _ call: APICall, isNew: Bool = true, orTrigger: Bool = false
   ) throws(JSONRPCError) -> Grant {
-    try admit(scopes, secret: try params.optionalString("secret"), call, isNew: isNew)
+    try admit(scopes, secret: try params.optionalString("secret"), call, isNew: isNew, orTrigger: orTrigger)
   }
 
   /// Counts a call that creates these jobs against the rate limit of each distinct `caller_id` among them.
@@ -138,8 +140,8 @@ public final class Authenticator: Sendable {
 
   /// Identifies the caller.
   /// - Throws: `unauthorized` (-32001) if the key is invalid, or is missing but required.
-  func holder(secret: String?, _ call: APICall) throws(JSONRPCError) -> Holder {
-    let grant = try admit(Scope.allCases, secret: secret, call)
+  func holder(secret: String?, _ call: APICall, orTrigger: Bool = false) throws(JSONRPCError) -> Holder {
+    let grant = try admit(Scope.allCases, secret: secret, call, orTrigger: orTrigger)
     guard let given = Self.presentedKey(secret, call), case .valid(let scopes, _, let label) = keyState(of: given)
     else {
       return Holder()
@@ -152,9 +154,11 @@ public final class Authenticator: Sendable {
   }
 
   private func admit(
-    _ scopes: [Scope], secret: String?, _ call: APICall, isNew: Bool = true
+    _ scopes: [Scope], secret: String?, _ call: APICall, isNew: Bool = true, orTrigger: Bool = false
   ) throws(JSONRPCError) -> Grant {
-    if let given = Self.presentedKey(secret, call) { return try check(given, scopes, call, isNew: isNew) }
+    if let given = Self.presentedKey(secret, call) {
+      return try check(given, scopes, call, isNew: isNew, orTrigger: orTrigger)
+    }
     if let refusal = refusal(of: call, withoutKey: Self.missingKey) { throw refusal }
     return .everything
   }
@@ -192,7 +196,7 @@ public final class Authenticator: Sendable {
   }
 
   private func check(
-    _ secret: String, _ scopes: [Scope], _ call: APICall, isNew: Bool = true
+    _ secret: String, _ scopes: [Scope], _ call: APICall, isNew: Bool = true, orTrigger: Bool = false
   ) throws(JSONRPCError) -> Grant {
     let keyState = keyState(of: secret)
     guard case .valid(let allowed, var grant, let label) = keyState else {
@@ -202,6 +206,10 @@ public final class Authenticator: Sendable {
     grant.label = label
     call.capacity?.markAuthenticated()
     if isNew, let rates, !allowed.contains(.admin) { try rates.take(from: CollectionOfOne(label)) }
+    if grant.templates != nil {
+      if orTrigger { return grant }
+      throw .unauthorized("a trigger-only key can only start its templates, and read and stop their runs")
+    }
     guard !allowed.contains(.admin), allowed.isDisjoint(with: scopes) else { return grant }
     throw .unauthorized(
       "the key does not have the scope \(scopes.map { "\"\($0.rawValue)\"" }.joined(separator: " or "))")
@@ -268,7 +276,7 @@ public final class Authenticator: Sendable {
   private func keyState(found: KeyDirectory.Finding?) -> KeyState {
     switch found {
     case .valid(let name, let key):
-      return .valid(key.scopes, Grant(runners: key.runners.map { Set($0) }, caller: key.caller), label: .created(name))
+      return .valid(key.scopes, key.grant, label: .created(name))
     case .expired(let name): return .expired(name)
     case .revoked(let name): return .revoked(name)
     case nil: return .unknown

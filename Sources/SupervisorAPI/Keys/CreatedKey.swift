@@ -31,6 +31,10 @@ struct CreatedKey: Hashable, Sendable {
   let expiresAt: Timestamp?
   /// The `caller_id` that the key's jobs must have, which subjects the key to that caller's limits; `nil` for any.
   var caller: CallerName?
+  /// The templates of a trigger-only key, whose `scopes` and `runners` are empty; `nil` for any other key.
+  var templates: [TemplateName]?
+
+  var grant: Grant { Grant(runners: runners.map { Set($0) }, caller: caller, templates: templates.map { Set($0) }) }
 
   /// When the key's record may be purged; `nil` if the key never expires. This also holds for a revoked key: by then
   /// the key has expired on every node despite clock skew, so the revocation is no longer needed.
@@ -57,33 +61,39 @@ struct CreatedKey: Hashable, Sendable {
 //   count of runners (1)  runners, each: length (1), name
 //
 // A key with a caller has format 2, which older versions refuse, and the caller at its end: length (1), name.
+// A trigger-only key has format 3, no scopes, templates in place of the runners, and a caller if bytes remain. Older
+// versions refuse both that format and a key without scopes.
 // Times are milliseconds since 1970, numbers are big-endian.
 
 extension CreatedKey {
   private static let format: UInt8 = 1
   private static let formatWithCaller: UInt8 = 2
+  private static let triggerFormat: UInt8 = 3
   private static let hashBytes = SHA256.digestBytes
   private static let fixedBytes = 1 + hashBytes + 1 + 8 + 8 + 1
 
   var body: [UInt8] {
-    var bytes = [caller == nil ? Self.format : Self.formatWithCaller] + hash
+    let format: UInt8 = templates != nil ? Self.triggerFormat : caller == nil ? Self.format : Self.formatWithCaller
+    var bytes = [format] + hash
     bytes.append(scopes.reduce(0) { $0 | $1.bit })
     for time in [createdAt.milliseconds, expiresAt?.milliseconds ?? 0] {
       withUnsafeBytes(of: time.bigEndian) { bytes.append(contentsOf: $0) }
     }
-    bytes.append(UInt8(runners?.count ?? 0))
-    for runner in runners ?? [] { bytes += [UInt8(runner.rawValue.utf8.count)] + runner.rawValue.utf8 }
+    let names: [String] = templates?.map(\.rawValue) ?? runners?.map(\.rawValue) ?? []
+    bytes.append(UInt8(names.count))
+    for name in names { bytes += [UInt8(name.utf8.count)] + name.utf8 }
     if let caller { bytes += [UInt8(caller.rawValue.utf8.count)] + caller.rawValue.utf8 }
     return bytes
   }
 
   /// - Returns: `nil` if this version cannot decode the body. The record is still kept.
   init?(body: [UInt8]) {
-    guard body.count >= Self.fixedBytes, [Self.format, Self.formatWithCaller].contains(body[0]) else { return nil }
+    guard body.count >= Self.fixedBytes, (Self.format...Self.triggerFormat).contains(body[0]) else { return nil }
+    let isTrigger = body[0] == Self.triggerFormat
     hash = Array(body[1...Self.hashBytes])
     let bits = body[1 + Self.hashBytes]
     scopes = Set(Scope.allCases.filter { bits & $0.bit != 0 })
-    guard !scopes.isEmpty, scopes.reduce(0, { $0 | $1.bit }) == bits else { return nil }
+    guard scopes.isEmpty == isTrigger, scopes.reduce(0, { $0 | $1.bit }) == bits else { return nil }
     func time(_ offset: Int) -> Int64 { body[offset..<offset + 8].reduce(0) { $0 << 8 | Int64($1) } }
     // The fixed part ends with the creation time (8 bytes), the expiry (8) and the count of runners (1).
     let (made, end) = (time(Self.fixedBytes - 17), time(Self.fixedBytes - 9))
@@ -96,12 +106,13 @@ extension CreatedKey {
       guard let name: RunnerName = Self.takeName(&rest) else { return nil }
       names.append(name)
     }
-    if body[0] == Self.formatWithCaller {
+    if body[0] == Self.formatWithCaller || (isTrigger && !rest.isEmpty) {
       guard let name: CallerName = Self.takeName(&rest) else { return nil }
       caller = name
     }
     guard rest.isEmpty else { return nil }
-    runners = names.isEmpty ? nil : names
+    runners = isTrigger ? [] : names.isEmpty ? nil : names
+    if isTrigger { templates = names.map { TemplateName(trusted: $0.rawValue) } }
   }
 
   private static func takeName<Taken: Name>(_ rest: inout ArraySlice<UInt8>) -> Taken? {

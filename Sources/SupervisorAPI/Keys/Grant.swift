@@ -10,12 +10,17 @@ struct Grant: Hashable, CatalogAccess {
   var caller: CallerName?
   /// Identifies the key; `nil` for a call without one.
   var label: Authenticator.KeyState.Label?
+  /// The templates of a trigger-only key; `nil` for any other key.
+  var templates: Set<TemplateName>?
 
   /// A grant without restrictions.
   static let everything = Grant(runners: nil)
 
-  /// The runner restriction, in the form that the registry's job operations take.
-  var jobs: JobScope { JobScope(runners: runners) }
+  /// The accessible jobs, in the form that the registry's job operations take.
+  var jobs: JobScope {
+    guard let templates else { return JobScope(runners: runners) }
+    return JobScope(runsOf: Set(templates.map { ExactText($0.rawValue) }))
+  }
 
   func allows(_ runner: RunnerName) -> Bool { runners?.contains(runner) ?? true }
 

@@ -17,7 +17,8 @@ extension SupervisorAPI {
     [
       "key.create": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.require(
-          [.admin], params, call, fields: ["secret", "name", "scopes", "runners", "expires_at", "caller_id"])
+          [.admin], params, call,
+          fields: ["secret", "name", "scopes", "runners", "templates", "expires_at", "caller_id"])
         let name: KeyName = try params.name("name")
         let secret = Authenticator.makeSecret()
         let key = try params.createdKey(hash: CreatedKey.hash(of: secret))
@@ -42,12 +43,15 @@ extension SupervisorAPI {
       },
       "key.current": Method(byName: ["secret"]) { (params, call) throws(JSONRPCError) in
         let secret = try params.optionalString("secret")
-        let holder = try authenticator.holder(secret: secret, call)
+        let holder = try authenticator.holder(secret: secret, call, orTrigger: true)
         var answer: JSONObject = [
           "name": holder.name.map(JSON.string) ?? .null,
           "scopes": .array(Scope.allCases.filter(holder.scopes.contains).map { .string($0.rawValue) }),
           "runners": holder.grant.runners.map { .array($0.sorted().map { .string($0.rawValue) }) } ?? .null,
         ]
+        if let names = holder.grant.templates {
+          answer["templates"] = .array(names.sorted().map { .string($0.rawValue) })
+        }
         if let caller = holder.grant.caller { answer["caller_id"] = .string(caller.rawValue) }
         return .object(answer)
       },
@@ -62,6 +66,10 @@ extension SupervisorAPI {
   private func create(_ name: KeyName, _ key: CreatedKey, by grant: Grant) async throws(JSONRPCError) {
     // Until it has joined the cluster, a node does not know which names are taken.
     if let reason = await registry.unreadiness { throw .unavailable(reason, retryAfterMilliseconds: 500) }
+    for template in key.templates ?? [] {
+      _ = try catalog.templates.template(template, grant)
+      try await mapCatalogErrors { try await registry.require(.templates) }
+    }
     let droppedAt = key.forgottenAt.map { UInt64(clamping: $0.milliseconds) }
     try await createCredential(CreatedKey.kind, name.rawValue, body: key.body, droppedAt: droppedAt, by: grant) {
       (known, all) throws(JSONRPCError) in
@@ -111,6 +119,7 @@ extension CreatedKey {
   fileprivate func describe(in object: inout JSONObject) {
     object["scopes"] = .array(Scope.allCases.filter(scopes.contains).map { .string($0.rawValue) })
     object["runners"] = runners.map { .array($0.map { .string($0.rawValue) }) } ?? .null
+    if let templates { object["templates"] = .array(templates.map { .string($0.rawValue) }) }
     if let caller { object["caller_id"] = .string(caller.rawValue) }
     object["created_at"] = JSON.time(createdAt)
     object["expires_at"] = JSON.time(expiresAt)
@@ -132,8 +141,15 @@ extension JSON {
 
 extension Params {
   fileprivate func createdKey(hash: [UInt8]) throws(JSONRPCError) -> CreatedKey {
-    let scopes = try scopes()
-    let runners = try runnerNames()
+    let templates: [TemplateName]? = try keyLimit("templates", ifNull: "an ordinary key")
+    for field in ["scopes", "runners"] where templates != nil {
+      if let value = optional(field), value != .array([]) {
+        throw invalid(field, expected: "no \(field), since a key with templates can only trigger them")
+      }
+    }
+    let scopes: Set<Scope> = templates == nil ? try self.scopes() : []
+    var runners: [RunnerName]? = []
+    if templates == nil { runners = try keyLimit("runners", ifNull: "all") }
     if runners != nil, scopes.contains(.admin) {
       throw invalid("runners", expected: "no runners, since the scope admin covers all runners")
     }
@@ -141,6 +157,7 @@ extension Params {
     let end = try time("expires_at")
     if let end, end <= now { throw invalid("expires_at", expected: "a time in the future") }
     var key = CreatedKey(hash: hash, scopes: scopes, runners: runners, createdAt: now, expiresAt: end)
+    key.templates = templates
     key.caller = try optionalName("caller_id")
     guard key.body.count <= Record.maximumBodyBytes else {
       throw invalid("caller_id", expected: "at most \(CreatedKey.maximumRunnerBytes) bytes together with the runners")
@@ -156,20 +173,21 @@ extension Params {
     return Set(scopes)
   }
 
-  private func runnerNames() throws(JSONRPCError) -> [RunnerName]? {
-    let expected = "a list of names of runners, at least one, or null for all"
-    guard let words = try list("runners", expected: expected, \.stringValue) else { return nil }
-    var names: Set<RunnerName> = []
+  /// Parses the runners or templates to which a key is limited.
+  private func keyLimit<Limit: Name>(_ field: String, ifNull: String) throws(JSONRPCError) -> [Limit]? {
+    let expected = "a list of names of \(field), at least one, or null for \(ifNull)"
+    guard let words = try list(field, expected: expected, \.stringValue) else { return nil }
+    var names: Set<Limit> = []
     for word in words {
-      do { names.insert(try RunnerName(word)) } catch {
-        throw invalid("runners", expected: "names of runners; one \(error.reason)")
+      do { names.insert(try Limit(word)) } catch {
+        throw invalid(field, expected: "names of \(field); one \(error.reason)")
       }
     }
-    guard !names.isEmpty else { throw invalid("runners", expected: expected) }
+    guard !names.isEmpty else { throw invalid(field, expected: expected) }
     let bytes = names.reduce(0) { $0 + 1 + $1.rawValue.utf8.count }
     guard names.count <= 255, bytes <= CreatedKey.maximumRunnerBytes else {
       throw invalid(
-        "runners",
+        field,
         expected:
           "at most 255 names, and \(CreatedKey.maximumRunnerBytes) bytes in total, counting one extra byte per name")
     }

@@ -30,6 +30,21 @@ struct CreatedKeyTests {
     }
   }
 
+  @Test("a trigger-only key is no key in any earlier format")
+  func triggerOnly() {
+    var key = CreatedKey(hash: Self.sample.hash, scopes: [], runners: [], createdAt: .now, expiresAt: nil)
+    key.templates = [TemplateName(trusted: "t")]
+    for caller in [nil, CallerName(trusted: "ci")] {
+      key.caller = caller
+      var body = key.body
+      #expect(body[0] == 3 && CreatedKey(body: body) == key)
+      for format: UInt8 in [1, 2] {
+        body[0] = format
+        #expect(CreatedKey(body: body) == nil)
+      }
+    }
+  }
+
   @Test("the largest limit fits into a record")
   func largestLimit() {
     let names = (0..<255).map { RunnerName(trusted: "\($0)") }

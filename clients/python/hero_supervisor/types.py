@@ -376,7 +376,7 @@ class Key(Record):
     #: Any of `admin`, `user`, `register`, `read` and `worker`.
     scopes: tuple[str, ...] = field(metadata={"read": tuple})
     #: The runners whose jobs it may access; `None` for all.
-    runners: Optional[tuple[str, ...]] = field(metadata={"read": lambda names: names and tuple(names)})
+    runners: Optional[tuple[str, ...]] = field(metadata={"read": lambda names: None if names is None else tuple(names)})
     created_at: Optional[datetime] = _time()
     expires_at: Optional[datetime] = _time()
     #: `valid`, `expired` or `revoked`, and the node that made or revoked it; in lists only.
@@ -388,6 +388,8 @@ class Key(Record):
     caller_id: Optional[str] = None
     #: Who created it, if known; in lists only.
     created_by: Optional[str] = None
+    #: The templates of a trigger-only key, which has no scopes and no runners.
+    templates: Optional[tuple[str, ...]] = field(default=None, metadata={"read": lambda names: names and tuple(names)})
 
 
 @dataclass(frozen=True)

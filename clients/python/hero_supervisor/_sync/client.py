@@ -745,20 +745,23 @@ class Client:
     def create_key(
         self,
         name: str,
-        scopes: Sequence[str],
+        scopes: Sequence[str] = (),
         *,
         runners: Optional[Sequence[str]] = None,
         expires_at: Union[datetime, str, None] = None,
         caller_id: Optional[str] = None,
+        templates: Optional[Sequence[str]] = None,
     ) -> Key:
         """Creates an API key. Its secret, `key`, is returned only by this call.
 
         :param scopes: any of `admin`, `user`, `register`, `read` and `worker`.
         :param runners: the runners whose jobs it may access. Defaults to all.
         :param caller_id: the caller ID that its jobs must have. Defaults to any.
+        :param templates: instead of scopes and runners: it can only start these, and read and stop their runs.
         """
         limits = {"runners": None if runners is None else _names(runners), "expires_at": write_time(expires_at)}
         limits["caller_id"] = caller_id
+        limits["templates"] = None if templates is None else _names(templates)
         return Key.read(self.call("key.create", {"name": name, "scopes": _names(scopes), **_given(limits)}))
 
     def list_keys(self) -> list[Key]:
