@@ -25,10 +25,10 @@ from selenium.webdriver.common.keys import Keys
 url, pid, key, *rest = sys.argv[1:]
 # Each view, with something that it shows only once its data has arrived.
 VIEWS = {
-    "#/": (" slots", "exit status 3", "Webhook crm", "waited up to"), "#/runners": ("other",), "#/jobs": ("etl.load",),
+    "#/": (" slots", "exit status 3", "Webhook crm", "waited up to"), "#/runners": ("other",), "#/jobs": ("3 of 3 finished",),
     "#/job/colours": ("Error 3",), "#/job/broken": ("Payload",), "#/job/soon": ("Payload",), "#/events": ("was queued",),
     "#/keys": ("No keys yet",), "#/new": ("Payload",), "#/schedules": ("nightly",), "#/newschedule": ("Payload",),
-    "#/workers": (), "#/job/etl.load": ("3 of 3 finished", "Artifacts"),
+    "#/workers": (), "#/templates": ("No templates yet",), "#/job/etl.load": ("3 of 3 finished", "Artifacts"),
 }
 
 

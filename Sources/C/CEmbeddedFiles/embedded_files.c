@@ -66,6 +66,9 @@ static const unsigned char jobfilters_js[] = {
 static const unsigned char jobform_js[] = {
 #embed "../../Dashboard/Page/jobform.js"
 };
+static const unsigned char jobpage_js[] = {
+#embed "../../Dashboard/Page/jobpage.js"
+};
 static const unsigned char jobs_js[] = {
 #embed "../../Dashboard/Page/jobs.js"
 };
@@ -86,6 +89,9 @@ static const unsigned char output_js[] = {
 };
 static const unsigned char overview_js[] = {
 #embed "../../Dashboard/Page/overview.js"
+};
+static const unsigned char parameters_js[] = {
+#embed "../../Dashboard/Page/parameters.js"
 };
 static const unsigned char plots_js[] = {
 #embed "../../Dashboard/Page/plots.js"
@@ -122,6 +128,9 @@ static const unsigned char session_js[] = {
 };
 static const unsigned char style_css[] = {
 #embed "../../Dashboard/Page/style.css"
+};
+static const unsigned char templates_js[] = {
+#embed "../../Dashboard/Page/templates.js"
 };
 static const unsigned char terminal_js[] = {
 #embed "../../Dashboard/Page/terminal.js"
@@ -165,6 +174,7 @@ const struct hero_embedded_file *hero_dashboard_files(void) {
     FILE("jobfields.js", jobfields_js),
     FILE("jobfilters.js", jobfilters_js),
     FILE("jobform.js", jobform_js),
+    FILE("jobpage.js", jobpage_js),
     FILE("jobs.js", jobs_js),
     FILE("keys.js", keys_js),
     FILE("login.js", login_js),
@@ -172,6 +182,7 @@ const struct hero_embedded_file *hero_dashboard_files(void) {
     FILE("options.js", options_js),
     FILE("output.js", output_js),
     FILE("overview.js", overview_js),
+    FILE("parameters.js", parameters_js),
     FILE("plots.js", plots_js),
     FILE("problems.js", problems_js),
     FILE("refresh.js", refresh_js),
@@ -184,6 +195,7 @@ const struct hero_embedded_file *hero_dashboard_files(void) {
     FILE("services.js", services_js),
     FILE("session.js", session_js),
     FILE("style.css", style_css),
+    FILE("templates.js", templates_js),
     FILE("terminal.js", terminal_js),
     FILE("totals.js", totals_js),
     FILE("webhooks.js", webhooks_js),

@@ -52,8 +52,8 @@ export async function stopJob(id) {
 
 export const retryJob = id => perform("job.retry", {job_id: id}, `${id} queued for retry.`);
 
-export async function deleteJob(id) {
-  const text = "This permanently deletes the job, its output and its history.";
+export async function deleteJob(id, isRun) {
+  const text = `This permanently deletes the ${isRun ? "run with all its steps" : "job"}, its output and its history.`;
   if (await ask(`Delete ${id}?`, {text, action: "Delete", danger: true})) {
     return perform("job.delete", {job_id: id}, `${id} deleted.`);
   }

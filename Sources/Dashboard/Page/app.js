@@ -21,20 +21,21 @@ import * as scheduleform from "./scheduleform.js";
 import * as schedules from "./schedules.js";
 import * as services from "./services.js";
 import {session} from "./session.js";
+import * as templates from "./templates.js";
 import * as workers from "./workers.js";
 
 const views = {
   overview, runners, workers, jobs, job, new: jobform, schedules, newschedule: scheduleform, schedule: scheduleform, events, keys,
-  services,
+  services, templates,
 };
 const titles = {
-  overview: "Overview", runners: "Runners", workers: "Workers", jobs: "Jobs", schedules: "Schedules", services: "Services",
-  events: "Events", keys: "Access",
+  overview: "Overview", runners: "Runners", workers: "Workers", jobs: "Jobs", templates: "Templates", schedules: "Schedules",
+  services: "Services", events: "Events", keys: "Access",
 };
 /** What the key must allow for a view to be offered. */
 const needs = {
   runners: "get_all_runner_status", jobs: "jobs.query", schedules: "schedule.list", events: "jobs.query",
-  workers: "jobs.query", services: "jobs.query",
+  workers: "jobs.query", services: "jobs.query", templates: "jobs.query",
 };
 /** The navigation entry of each view that has none of its own. */
 const parents = {job: "jobs", new: "jobs", newschedule: "schedules", schedule: "schedules"};

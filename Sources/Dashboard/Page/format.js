@@ -69,6 +69,14 @@ export const jobAddress = id => `#/job/${encodeURIComponent(id)}`;
 
 export const serviceAddress = name => `#/services/${encodeURIComponent(name)}`;
 
+export const templateLink = name => h("a", {href: `#/templates/${encodeURIComponent(name)}`}, name);
+
+/** What an edit of an applied definition has to say first. */
+export const applyWarning = owner => `Applied from the file named “${owner}”. Applying it again reverts edits made here.`;
+
+/** Names the applied file that owns a definition, if any. */
+export const ownerNote = ({owner}) => owner && h("small", {class: "note", title: applyWarning(owner)}, `applied from ${owner}`);
+
 export const jobLink = id => h("a", {href: jobAddress(id), class: "id"}, id);
 
 /** The table cell of a command or task name. */

@@ -1,6 +1,6 @@
 // The jobs of one context: an array as a progress bar, a pipeline also as a graph.
 
-import {actionButton} from "./actions.js";
+import {actionButton, retryJob} from "./actions.js";
 import {connection} from "./connection.js";
 import {ask, notify} from "./dialog.js";
 import {h, showList} from "./dom.js";
@@ -14,7 +14,7 @@ const MOST_STEPS = 300;
 const MOST_COUNTED = 1000000;
 
 /** The index of an array's member or the name of a pipeline's step; empty for other jobs. */
-const memberName = (id, context) => id.startsWith(`${context}.`) ? id.slice(context.length + 1) : "";
+export const memberName = (id, context) => id.startsWith(`${context}.`) ? id.slice(context.length + 1) : "";
 
 export const isGrouped = ({id, context_id: context, after, dependents}) =>
   Boolean(context && (memberName(id, context) || after?.length || dependents?.length));
@@ -66,7 +66,8 @@ export function showGroup(parent, {context, current, changed}, signal, report) {
   return refresh;
 }
 
-function progressBar(context, {counts, capped, unreachable}) {
+/** Sums up the result of `jobs.count`, as a `bar` and in `words`. */
+export function progressOf({counts, capped}) {
   const present = STATES.filter(name => counts[name]);
   const total = present.reduce((sum, name) => sum + counts[name], 0);
   const ended = counts.completed + counts.failed + counts.timeout;
@@ -75,9 +76,17 @@ function progressBar(context, {counts, capped, unreachable}) {
     part.style.flexGrow = counts[name];
     return part;
   });
-  return h("div", {},
-    h("div", {class: "progress", role: "progressbar", "aria-label": "Finished jobs", "aria-valuenow": ended, "aria-valuemax": total}, parts),
-    h("p", {class: "tally"}, h("strong", {}, `${digits(ended)} of ${digits(total)}${capped.length ? "+" : ""} finished`),
+  return {
+    present, total, words: `${digits(ended)} of ${digits(total)}${capped.length ? "+" : ""} finished`,
+    bar: h("div", {class: "progress", role: "progressbar", "aria-label": "Finished jobs", "aria-valuenow": ended, "aria-valuemax": total}, parts),
+  };
+}
+
+function progressBar(context, totals) {
+  const {counts, unreachable} = totals;
+  const {bar, words, present} = progressOf(totals);
+  return h("div", {}, bar,
+    h("p", {class: "tally"}, h("strong", {}, words),
       present.map(status => h("a", {href: address("jobs", {context_id: context, status})}, state(status), ` ${digits(counts[status])}`)),
       unreachable && h("span", {class: "warning"}, `Omits jobs on unreachable nodes: ${unreachable.join(", ")}.`)));
 }
@@ -85,6 +94,9 @@ function progressBar(context, {counts, capped, unreachable}) {
 async function retryFailed(context) {
   const text = "Jobs that failed or timed out run again, including those whose dependency failed. Completed jobs are kept.";
   if (!await ask(`Retry the failed jobs of ${context}?`, {text, action: "Retry"})) return;
+  // A run's closing job is outside its context, and must be retried too.
+  const closing = await connection.call("job.get", [context]).catch(() => null);
+  if (closing?.run?.role === "closing" && closing.completed_at) return retryJob(context);
   try {
     const {ids, refused, more, unreachable} = await connection.call("jobs.retry", {filter: {context_id: context}});
     const skipped = new Set(refused.map(job => job.id));

@@ -5,7 +5,7 @@ import {describeArtifacts} from "./artifacts.js";
 import {connection} from "./connection.js";
 import {cell, h, showList, table} from "./dom.js";
 import {follow} from "./feed.js";
-import {ago, firstLine, plainReason, preciseSpan, size, state, took} from "./format.js";
+import {ago, firstLine, jobLink, plainReason, preciseSpan, size, state, templateLink, took} from "./format.js";
 import {isGrouped, showGroup} from "./group.js";
 import {Output} from "./output.js";
 import {describeOptions, isTimed, timedStart} from "./options.js";
@@ -15,6 +15,11 @@ import {session} from "./session.js";
 import {plainText} from "./terminal.js";
 
 const ENDED = ["completed", "failed", "timeout"];
+
+/** Whether a job stands for a run with steps. It executes nothing itself. */
+const isClosing = job => job.run?.role === "closing";
+/** A closing job is queued while the steps run. */
+const RUN_STATES = {created: "queued", queued: "running"};
 
 export function show(main, {name: id}, signal, report) {
   // Screen readers announce state changes, but not every update of the elapsed time.
@@ -27,8 +32,9 @@ export function show(main, {name: id}, signal, report) {
   const attempts = table("Attempts", ["Attempt", "Ran on", "Outcome", "Reason", "Started", "Duration", "CPU time", "Peak memory"]);
   const [group, artifacts] = [h("div"), h("div")];
   const timeline = h("ol", {class: "events"});
+  const execution = h("div", {}, output.element, artifacts, h("h2", {}, "Attempts"), attempts);
   main.append(h("h1", {class: "id"}, id), h("p", {class: "summary"}, status, " ", summary), reason, buttons,
-    group, output.element, artifacts, h("h2", {}, "Attempts"), attempts, details, h("h2", {}, "Timeline"), timeline);
+    group, execution, details, h("h2", {}, "Timeline"), timeline);
 
   let shown = "";
   /** The end of the attempt whose artifacts are shown. */
@@ -40,21 +46,23 @@ export function show(main, {name: id}, signal, report) {
     // The runner may have been removed, or be unreachable.
     if (!job.timeout && runner === undefined) runner = await connection.call("runner.get", [job.runner]).catch(() => null);
     if (signal.aborted) return;
-    if (job.status !== "created" && job.status !== "queued") output.follow(job.attempt);
-    showList(status, [job.status], () => "state", state);
+    execution.hidden = isClosing(job);
+    if (!isClosing(job) && job.status !== "created" && job.status !== "queued") output.follow(job.attempt);
+    showList(status, [(isClosing(job) && RUN_STATES[job.status]) || job.status], () => "state", state);
     summary.replaceChildren(...summarize(job));
     const pace = ENDED.includes(job.status) ? "final" : "changing";
     const text = JSON.stringify([job, history]);
     if (text === shown) return pace;
     refreshGroup?.();
-    if (isGrouped(job)) refreshGroup ??= showGroup(group, {context: job.context_id, current: id, changed: refresh}, signal, report);
+    const context = isClosing(job) ? id : isGrouped(job) && job.context_id;
+    if (context) refreshGroup ??= showGroup(group, {context, current: id, changed: refresh}, signal, report);
     // The summary already shows the start time, in the user's local time.
     const isTold = isTimed(job) && job.waiting?.endsWith(job.not_before);
     const words = job.result?.error ?? (isTold ? "" : job.waiting ?? "");
     reason.textContent = plainText(words);
     reason.hidden = !words;
     reason.className = ENDED.includes(job.status) ? "reason error" : "reason";
-    showList(buttons, [{status: job.status, isTimed: isTimed(job)}], () => "actions", state =>
+    showList(buttons, [{status: job.status, isTimed: isTimed(job), run: job.run}], () => "actions", state =>
       h("p", {class: "actions"}, actions(id, state, refresh)));
     showList(details, [job], () => "details", () => h("div", {}, describe(job, runner)));
     showList(attempts.tBodies[0], job.attempts, attempt => attempt.attempt, attemptRow);
@@ -74,6 +82,10 @@ export function show(main, {name: id}, signal, report) {
 const executedBy = ({node, worker}) => worker ? `worker ${worker}` : node;
 
 function summarize(job) {
+  if (isClosing(job)) {
+    const end = job.completed_at;
+    return end ? ["Ended ", ago(end), ` after ${took(job.created_at, end)}.`] : ["Created ", ago(job.created_at), "."];
+  }
   const place = executedBy(job.attempts.at(-1) ?? job);
   const when = {
     created: ["Created ", ago(job.created_at), ", not started."],
@@ -88,9 +100,10 @@ function summarize(job) {
   return [...when, job.attempt > 1 ? ` Attempt ${job.attempt}.` : ""];
 }
 
-function actions(id, {status, isTimed}, refresh) {
+function actions(id, {status, isTimed, run}, refresh) {
   const then = action => async () => { if (await action()) refresh(); };
   const hasEnded = ENDED.includes(status);
+  const again = run ? address(`templates/${run.template}`, {copy: id}) : address("new", {copy: id});
   const startJob = () => perform("job.start", {job_id: id}, `${id} queued.`);
   return [
     isTimed && actionButton("job.start", "Start now", then(() =>
@@ -98,9 +111,9 @@ function actions(id, {status, isTimed}, refresh) {
     status === "created" && actionButton("job.start", "Start", then(startJob)),
     !hasEnded && actionButton("job.stop", "Stop …", then(() => stopJob(id)), {danger: true}),
     hasEnded && actionButton("job.retry", "Retry", then(() => retryJob(id))),
-    session.may("jobs.create") && h("a", {class: "button", href: address("new", {copy: id})}, "Run again with changes"),
+    session.may("jobs.create") && h("a", {class: "button", href: again}, "Run again with changes"),
     status !== "running" && actionButton("job.delete", "Delete …", async () => {
-      if (await deleteJob(id)) location.hash = "#/jobs";
+      if (await deleteJob(id, run?.role === "closing")) location.hash = "#/jobs";
     }, {danger: true}),
   ];
 }
@@ -116,7 +129,11 @@ function describeTimeout(job, runner) {
 
 function describe(job, runner) {
   const variables = Object.entries(job.env_vars ?? {});
-  const facts = [
+  const origin = [
+    ["Template", job.run && templateLink(job.run.template)],
+    ["Run", job.run?.role === "step" && jobLink(job.run.id)],
+  ];
+  const facts = isClosing(job) ? [["Caller", job.caller_id], ["Created", ago(job.created_at)]] : [
     ["Runner", h("a", {href: address("jobs", {runner: job.runner})}, job.runner)],
     ["Executor", job.executor],
     ["Context", job.context_id && h("a", {href: address("jobs", {context_id: job.context_id})}, job.context_id)],
@@ -128,10 +145,11 @@ function describe(job, runner) {
   ];
   return [
     h("h2", {}, "Details"),
-    h("dl", {}, facts.filter(([, value]) => value).map(([name, value]) =>
+    h("dl", {}, [...origin, ...facts].filter(([, value]) => value).map(([name, value]) =>
       h("div", {}, h("dt", {}, name), h("dd", {}, value)))),
-    ...longText("Payload", job.payload ?? "Too large to display."),
-    ...(variables.length ? longText("Environment", variables.map(([name, value]) => `${name}=${value}`).join("\n")) : []),
+    ...(isClosing(job) ? [] : longText("Payload", job.payload ?? "Too large to display.")),
+    ...(variables.length ? longText(isClosing(job) ? "Parameters" : "Environment",
+      variables.map(([name, value]) => `${name}=${value}`).join("\n")) : []),
   ];
 }
 

@@ -6,7 +6,7 @@ import {localTime} from "./format.js";
 import {address} from "./route.js";
 
 const BOUNDS = {created_from: "From", created_before: "Before"};
-const NAMES = ["search", "status", "runner", "context_id", "caller_id", "last", ...Object.keys(BOUNDS)];
+const NAMES = ["search", "status", "runner", "context_id", "caller_id", "last", "each", ...Object.keys(BOUNDS)];
 const RANGES = new Map([
   ["15m", ["last 15 minutes", 900]], ["1h", ["last hour", 3600]], ["24h", ["last 24 hours", 86400]], ["7d", ["last 7 days", 604800]],
 ]);
@@ -15,6 +15,7 @@ export const readFilters = query => Object.fromEntries(NAMES.map(name => [name, 
 
 /** The parameters of `jobs.query`, with a relative range counted from now. */
 export function parametersOf({last, ...filters}) {
+  delete filters.each;
   if (!last) return filters;
   if (!RANGES.has(last)) throw new Error(`Unknown time range "${last}"; use ${[...RANGES.keys()].join(", ")}.`);
   return {...filters, created_from: new Date(Date.now() - RANGES.get(last)[1] * 1000).toISOString()};
@@ -37,7 +38,7 @@ export function filterForm(filters, refresh) {
   showBounds();
   const form = h("form", {class: "filters", role: "search", onsubmit: event => {
     event.preventDefault();
-    const chosen = {status: filters.status, ...Object.fromEntries(new FormData(form)), ...(isCustom() && {last: ""})};
+    const chosen = {status: filters.status, each: filters.each, ...Object.fromEntries(new FormData(form)), ...(isCustom() && {last: ""})};
     // In UTC, so that a shared link means the same in every time zone.
     for (const name of Object.keys(BOUNDS)) chosen[name] &&= new Date(chosen[name]).toISOString();
     const target = address("jobs", chosen);

@@ -2,9 +2,10 @@
 
 import {connection} from "./connection.js";
 import {cell, h, showList, table} from "./dom.js";
-import {ago, command, digits, jobLink, state, took} from "./format.js";
-import {showGroup} from "./group.js";
+import {ago, command, digits, jobLink, state, templateLink, took} from "./format.js";
+import {memberName, progressOf, showGroup} from "./group.js";
 import {filterForm, parametersOf, readFilters} from "./jobfilters.js";
+import {addProgress, listMembers, loadPage} from "./jobpage.js";
 import {isTimed, timedStart} from "./options.js";
 import {keepFresh, REGULARLY} from "./refresh.js";
 import {address, showLinks} from "./route.js";
@@ -12,14 +13,12 @@ import {Selection} from "./selection.js";
 import {session} from "./session.js";
 
 const STATES = ["created", "queued", "running", "completed", "failed", "timeout"];
-const FIELDS = [
-  "command", "status", "runner", "context_id", "caller_id", "created_at", "started_at", "completed_at", "attempt", "not_before",
-];
-const PAGE = 50;
+/** A group has the first of these states that a member has. */
+const GROUP_STATES = ["running", "queued", "created", "failed", "timeout", "completed"];
 /** Where counting stops for filters that have no stored totals. */
 const MOST_COUNTED = 100;
-/** How many calls a search makes before it asks whether to continue. Each examines a bounded number of jobs. */
-const SEARCH_CALLS = 20;
+/** A page that takes many calls, to skip a large array, is kept this long for each of them. */
+const KEPT_MS_PER_CALL = 400;
 
 export function show(main, {query}, signal, report) {
   const filters = readFilters(query);
@@ -32,8 +31,16 @@ export function show(main, {query}, signal, report) {
   const tabs = h("nav", {class: "tabs", "aria-label": "States"});
   const [group, exact] = [h("div"), h("div")];
   const pages = h("nav", {class: "pages", "aria-label": "Pages"});
-  const changed = () => refresh();
-  const selection = new Selection(changed);
+  const canGroup = !filters.search && !filters.context_id;
+  let [page, keptUntil, rows] = [null, 0, []];
+  const changed = () => {
+    keptUntil = 0;
+    refresh();
+  };
+  const selection = new Selection(changed, key => {
+    const {job, group: name, closing} = rows.find(each => each.key === key);
+    return !name ? job.id : closing ? name : listMembers(name, parametersOf(filters));
+  });
   jobs.tHead.rows[0].cells[0].append(selection.all);
   main.append(
     h("div", {class: "bar title"}, h("h1", {}, "Jobs"),
@@ -49,39 +56,34 @@ export function show(main, {query}, signal, report) {
 
   const refresh = keepFresh(async () => {
     const parameters = parametersOf(filters);
-    const [page, totals] = await Promise.all([
-      loadPage(parameters, cursor, signal),
+    if (performance.now() >= keptUntil) {
+      page = await loadPage(parameters, cursor, canGroup && !filters.each, signal);
+      keptUntil = canGroup && page.calls > 10 ? performance.now() + page.calls * KEPT_MS_PER_CALL : 0;
+    }
+    const [totals, ...loaded] = await Promise.all([
       filters.search ? null : connection.call("jobs.count", {...parameters, status: undefined, limit: MOST_COUNTED}),
+      ...page.rows.map(addProgress),
     ]);
+    rows = loaded;
     showTabs(tabs, filters, totals);
     gaps.hidden = !page.unreachable.size;
     gaps.textContent = `This list omits jobs on unreachable nodes: ${[...page.unreachable].join(", ")}.`;
-    none.hidden = page.jobs.length > 0;
+    none.hidden = rows.length > 0;
     none.textContent = page.next ? "No matches so far. Older jobs have not been searched yet." : "No matching jobs.";
-    jobs.hidden = !page.jobs.length;
-    selection.keep(page.jobs.map(job => job.id));
-    showList(jobs.tBodies[0], page.jobs, job => job.id, job => row(job, selection));
+    jobs.hidden = !rows.length;
+    selection.keep(rows.map(({key}) => key));
+    showList(jobs.tBodies[0], rows, ({key}) => key, item =>
+      h("tr", {}, h("td", {class: "choice"}, selection.box(item.key)), item.group ? groupCells(item, filters) : jobCells(item.job)));
     showLinks(pages, [
       cursor && {text: "Newest", href: address("jobs", filters)},
       page.next && {text: filters.search ? "Search older jobs" : "Older", href: address("jobs", {...filters, cursor: page.next})},
+      canGroup && {text: filters.each ? "Group arrays and runs" : "List every job", href: address("jobs", {...filters, each: !filters.each})},
     ]);
     return filters.search && "final";
   }, signal, error => {
     report(error);
     if (error) none.hidden = true;
   }, REGULARLY);
-}
-
-async function loadPage(parameters, cursor, signal) {
-  const page = {jobs: [], next: cursor ?? undefined, unreachable: new Set()};
-  for (let calls = parameters.search ? SEARCH_CALLS : 1; calls > 0 && !signal.aborted; calls--) {
-    const part = await connection.call("jobs.query", {...parameters, cursor: page.next, limit: PAGE - page.jobs.length, fields: FIELDS});
-    page.jobs.push(...part.jobs);
-    page.next = part.next;
-    for (const node of part.unreachable ?? []) page.unreachable.add(node);
-    if (!page.next || page.jobs.length >= PAGE) break;
-  }
-  return page;
 }
 
 function showTabs(tabs, filters, totals) {
@@ -96,10 +98,26 @@ function showTabs(tabs, filters, totals) {
 const filterLink = (job, name) =>
   job[name] ? h("a", {class: "line", title: job[name], href: address("jobs", {[name]: job[name]})}, job[name]) : null;
 
-function row(job, selection) {
-  return h("tr", {},
-    h("td", {class: "choice"}, selection.box(job.id)), cell("", h("span", {class: "line", title: job.id}, jobLink(job.id))),
-    command(job.command), cell("", state(job.status), isTimed(job) && h("small", {}, ", ", timedStart(job))),
-    cell("on", filterLink(job, "runner")), cell("context", filterLink(job, "context_id")), cell("caller", filterLink(job, "caller_id")),
-    cell("", ago(job.created_at)), cell("took", job.completed_at && took(job.started_at, job.completed_at)));
+const jobCells = job => [
+  cell("", h("span", {class: "line", title: job.id}, jobLink(job.id))),
+  command(job.command), cell("", state(job.status), isTimed(job) && h("small", {}, ", ", timedStart(job))),
+  ...originCells(job), cell("took", job.completed_at && took(job.started_at, job.completed_at)),
+];
+
+const originCells = job => [
+  cell("on", filterLink(job, "runner")), cell("context", filterLink(job, "context_id")), cell("caller", filterLink(job, "caller_id")),
+  cell("", ago(job.created_at)),
+];
+
+function groupCells({job, group, totals, closing}, filters) {
+  const {bar, words, total} = progressOf(totals);
+  if (total <= 1 && !closing) return jobCells(job);
+  const link = closing ? jobLink(group) : h("a", {class: "id", href: address("jobs", {...filters, context_id: group})}, group);
+  const kind = job.run ? ["run of ", templateLink(job.run.template)] : /^\d+$/.test(memberName(job.id, group)) ? "array" : "pipeline";
+  const status = closing?.completed_at ? closing.status : GROUP_STATES.find(name => totals.counts[name]) ?? job.status;
+  return [
+    cell("", h("span", {class: "line", title: group}, link)),
+    h("td", {class: "command"}, h("span", {class: "line"}, kind, " ", h("small", {}, words)), bar), cell("", state(status)),
+    ...originCells({...job, context_id: group}), cell("took", closing?.completed_at && took(closing.created_at, closing.completed_at)),
+  ];
 }

@@ -30,7 +30,8 @@ export function show(main, {query}, signal, report) {
     keys.hidden = !all.length;
     showList(keys.tBodies[0], page.items, key => key.name, key => h("tr", {},
       h("th", {scope: "row"}, key.name), cell("", state(key.state)),
-      cell("scopes", key.scopes.join(", ") + (key.caller_id ? `, caller ${key.caller_id}` : "")),
+      cell("scopes", (key.templates ? `trigger ${key.templates.join(", ")}` : key.scopes.join(", ")) +
+        (key.caller_id ? `, caller ${key.caller_id}` : "")),
       cell("runners", key.runners?.join(", ") ?? "all"), cell("created", ago(key.created_at)),
       cell("expires", key.expires_at ? new Date(key.expires_at).toLocaleString() : "never")));
     showLinks(pages, page.links);

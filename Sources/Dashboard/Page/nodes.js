@@ -3,14 +3,14 @@
 import {actionButton, perform} from "./actions.js";
 import {ask} from "./dialog.js";
 import {cell, h, number, showList, table} from "./dom.js";
-import {ago, nodeLink, state} from "./format.js";
+import {ago, nodeLink, size, state} from "./format.js";
 import {address, pageOf, showLinks} from "./route.js";
 
 const STATES = ["failed", "suspect", "left", "alive"];
 const MOST_LARGE_CARDS = 21;
 
 export class Nodes {
-  #table = table("Nodes", ["Node", "State", "Since", "Runners", "Running", "Queued", "Zone", "Labels", "Version", "API", ""]);
+  #table = table("Nodes", ["Node", "State", "Since", "Runners", "Running", "Queued", "Reserved", "Zone", "Labels", "Version", "API", ""]);
   #pages = h("nav", {class: "pages", "aria-label": "Pages"});
   /** Every node in brief, for the first screen. */
   slots = h("ul", {class: "slots", "aria-label": "Used slots"});
@@ -28,6 +28,7 @@ export class Nodes {
     const page = pageOf(sorted, "overview", query);
     const items = page.items.map(member => ({
       ...member, running: usage.get(member.name)?.used ?? 0, queued: backlog(runners.filter(runner => runner.node === member.name)),
+      resources: usage.get(member.name)?.resources, isEnforced: usage.get(member.name)?.memory_enforced,
     }));
     showList(this.#table.tBodies[0], items, member => member.name, member => row(member, refresh));
     showLinks(this.#pages, page.links);
@@ -50,9 +51,17 @@ const backlog = runners =>
 const row = (member, refresh) => h("tr", {},
   h("th", {scope: "row"}, member.name), cell("", state(conditionOf(member))),
   cell("since", ago(member.since)), number("runners", member.runners, address("runners", {node: member.name})),
-  number("running", member.running), number("queued", member.queued),
+  number("running", member.running), number("queued", member.queued), cell("", reserved(member)),
   cell("zone", member.zone), cell("labels", labels(member)), cell("version", member.version), cell("API", nodeLink(member.api)),
   h("td", {class: "actions"}, actions(member, refresh)));
+
+/** How much of each resource the node's jobs and services hold. */
+const reserved = ({name: node, resources, isEnforced}) => resources && h("div", {class: "resources"},
+  Object.entries(resources).map(([name, {used, total}]) => [
+    h("span", {}, name), h("progress", {value: used, max: total || 1, "aria-label": `Reserved ${name} of ${node}`}),
+    h("span", {}, [used, total].map(amount => name === "memory" && amount ? size(amount) : amount).join(" / "),
+      name === "memory" && used > 0 && isEnforced === false && h("small", {}, " not enforced")),
+  ]));
 
 /** A member's labels, except the built-in `node` and `zone`. */
 const labels = member => (member.labels ?? []).filter(label => !/^(node|zone)(=|$)/.test(label)).join(", ");

@@ -5,7 +5,7 @@ import {connection} from "./connection.js";
 import {ask, field} from "./dialog.js";
 import {cell, h, number, showList, table} from "./dom.js";
 import {watchCluster} from "./feed.js";
-import {ago, state} from "./format.js";
+import {ago, ownerNote, state} from "./format.js";
 import {keepFresh} from "./refresh.js";
 import {address, pageOf, showLinks} from "./route.js";
 import {changeSettings} from "./runnersettings.js";
@@ -77,7 +77,7 @@ function row(runner, refresh) {
   const jobs = status => address("jobs", {runner: name, status});
   return h("tr", {},
     h("th", {scope: "row"}, h("a", {href: address("jobs", {runner: name})}, name),
-      queue !== name && h("small", {}, ` queue ${queue}`)),
+      queue !== name && h("small", {}, ` queue ${queue}`), ownerNote(runner)),
     cell("", states(runner)),
     cell("node", node, epoch > 1 && h("small", {title: "Number of moves between nodes"}, ` moved ${epoch - 1}×`)),
     number("queued", runner.queued, jobs("queued"), runner.waiting_since && h("small", {}, " oldest ", ago(runner.waiting_since))),
@@ -91,7 +91,7 @@ function row(runner, refresh) {
 const states = ({paused, state: name}) =>
   [paused && state("paused"), paused && " ", (!paused || name !== "running") && state(name)];
 
-function buttons({name, state, node, paused}, refresh) {
+function buttons({name, state, node, paused, owner}, refresh) {
   const run = async (method, params, done) => { if (await perform(method, params, done)) refresh(); };
   const isStopped = state === "stopped" || state === "stopping";
   return [
@@ -100,7 +100,7 @@ function buttons({name, state, node, paused}, refresh) {
         {label: `Resume ${name}`})
       : actionButton("runner.pause", "Pause", () =>
         run("runner.pause", {name}, `${name} paused. New jobs will wait in its queue.`), {label: `Pause ${name}`}),
-    actionButton("runner.update", "Settings …", async () => { if (await changeSettings(name)) refresh(); },
+    actionButton("runner.update", "Settings …", async () => { if (await changeSettings(name, owner)) refresh(); },
       {label: `Settings for ${name}`}),
     isStopped && actionButton("start_runner", "Start", () =>
       run("start_runner", {actor_id: name}, `${name} started.`), {label: `Start ${name}`}),

@@ -4,6 +4,7 @@ import {perform} from "./actions.js";
 import {connection} from "./connection.js";
 import {ask, field, notify} from "./dialog.js";
 import {h} from "./dom.js";
+import {applyWarning} from "./format.js";
 import {conditionsText, readConditions, retryFields} from "./options.js";
 
 const rateText = rate => rate ? `${rate.starts}/${rate.seconds}` : "";
@@ -15,15 +16,26 @@ function readRate(text) {
 
 const labels = [words => words.join(", "), text => text.split(/[\s,]+/).filter(Boolean)];
 
+const exactSize = bytes => bytes % 2 ** 30 === 0 ? `${bytes / 2 ** 30}GiB` : bytes % 2 ** 20 === 0 ? `${bytes / 2 ** 20}MiB` : bytes;
+
+const resourcesText = resources =>
+  Object.entries(resources ?? {}).map(([name, amount]) => `${name}=${name === "memory" ? exactSize(amount) : amount}`).join(", ");
+
+const readResources = text => Object.fromEntries(labels[1](text).map(pair => pair.split("="))
+  .map(([name, amount]) => [name, Number.isFinite(Number(amount)) ? Number(amount) : amount]));
+
 /** How settings that are no numbers are written in a field, and read from it. */
-const TEXTS = {retry_on: [conditionsText, readConditions], rate: [rateText, readRate], require: labels, prefer: labels};
+const TEXTS = {
+  retry_on: [conditionsText, readConditions], rate: [rateText, readRate], require: labels, prefer: labels,
+  resources: [resourcesText, readResources],
+};
 
 const labelField = (words, name, settings, hint) => field(words, h("input", {
   name, value: labels[0](settings[name] ?? []), autocomplete: "off", title: "labels such as gpu, !spot or arch=arm64",
 }), hint);
 
 /** Asks for changes, and carries them out. Answers whether there were any. */
-export async function changeSettings(name) {
+export async function changeSettings(name, owner) {
   let settings;
   try {
     settings = await connection.call("runner.get", [name]);
@@ -34,6 +46,7 @@ export async function changeSettings(name) {
   const answer = await ask(`Settings for ${name}`, {
     text: "Changes apply immediately and survive restarts. Empty fields use the configured value.",
     fields: [
+      owner && h("p", {class: "warning"}, applyWarning(owner)),
       field("Concurrency",
         h("input", {name: "concurrency", type: "number", min: 1, max: 10000, value: settings.concurrency})),
       field("Rate limit", h("input", {
@@ -45,6 +58,10 @@ export async function changeSettings(name) {
         name: "default_timeout_seconds", type: "number", min: 0, max: 31536000, step: "any",
         value: settings.default_timeout_seconds,
       }), "For jobs that set no timeout. 0 means no limit."),
+      field("Resources of each job", h("input", {
+        name: "resources", value: resourcesText(settings.resources), autocomplete: "off",
+        pattern: String.raw`\s*([^\s,=]+=[^\s,=]+([\s,]+|$))*`, title: "name=amount, separated by commas",
+      }), "For example cpus=4, memory=8GiB, gpus=1."),
       labelField("Required node labels", "require", settings, "For example gpu, !spot or arch=arm64."),
       labelField("Preferred node labels", "prefer", settings),
     ],

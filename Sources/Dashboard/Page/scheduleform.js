@@ -3,7 +3,9 @@
 import {connection} from "./connection.js";
 import {field, notify} from "./dialog.js";
 import {h} from "./dom.js";
+import {applyWarning, templateLink} from "./format.js";
 import {jobFields, keptNote, onSubmit, otherFields, readJob} from "./jobfields.js";
+import {parameterFields, readParameters} from "./parameters.js";
 
 /** What becomes of a firing while the job before has not ended. */
 const OVERLAPS = {
@@ -12,19 +14,20 @@ const OVERLAPS = {
 
 const BLANK = {overlap: "queue", job: {caller_id: ""}};
 
-export async function show(main, {name}, signal, report) {
+export async function show(main, {name, query}, signal, report) {
   main.append(h("h1", {}, name ? `Edit ${name}` : "New schedule"));
   try {
     const [runners, schedule] = await Promise.all([
-      connection.call("list_runners"), name ? connection.call("schedule.get", {name}) : BLANK,
+      connection.call("list_runners"), name ? connection.call("schedule.get", {name}) : {...BLANK, template: query.get("template")},
     ]);
-    if (!signal.aborted) main.append(scheduleForm(runners, schedule));
+    const template = schedule.template && await connection.call("template.get", {name: schedule.template});
+    if (!signal.aborted) main.append(scheduleForm(runners, schedule, template));
   } catch (error) {
     report(error);
   }
 }
 
-function scheduleForm(runners, schedule) {
+function scheduleForm(runners, schedule, template) {
   const cron = h("input", {name: "cron", required: true, autocomplete: "off", value: schedule.cron ?? "0 3 * * *"});
   const zone = h("input", {
     name: "time_zone", required: true, list: "zones",
@@ -52,25 +55,35 @@ function scheduleForm(runners, schedule) {
   return onSubmit(h("form", {class: "job"},
     schedule.source === "config" &&
       h("p", {class: "warning"}, "This schedule is defined in the configuration. The next node start reverts changes made here."),
+    schedule.owner && h("p", {class: "warning"}, applyWarning(schedule.owner)),
+    !schedule.name && !template &&
+      h("p", {class: "none"}, "To schedule a stored job or pipeline, start from its ", h("a", {href: "#/templates"}, "template"), "."),
     !schedule.name && field("Name", h("input", {name: "name", required: true, maxlength: 128, autocomplete: "off"}),
       "Job IDs consist of this name and the scheduled time."),
     h("fieldset", {class: "pairs"}, h("legend", {}, "Timing"), field("Type", kind), byCron, byInterval,
       field("If the previous job has not finished", h("select", {name: "overlap"},
         Object.entries(OVERLAPS).map(([value, text]) => h("option", {value, selected: value === schedule.overlap}, text)))),
       h("datalist", {id: "zones"}, Intl.supportedValuesOf("timeZone").map(value => h("option", {value})))),
-    jobFields(schedule.job, runners), keptNote(otherFields(schedule.job)),
-    h("p", {class: "buttons"}, h("button", {class: "primary"}, schedule.name ? "Save" : "Create"))), data => save(data, schedule));
+    template
+      ? h("fieldset", {class: "pairs"}, h("legend", {}, "Template ", templateLink(template.name)), parameterFields(template, schedule.params))
+      : [jobFields(schedule.job, runners), keptNote(otherFields(schedule.job))],
+    h("p", {class: "buttons"}, h("button", {class: "primary"}, schedule.name ? "Save" : "Create"))), data => save(data, schedule, template));
 }
 
-async function save(data, schedule) {
+function readWork(data, schedule, template) {
+  if (template) return {template: template.name, params: readParameters(data, template, schedule.params)};
   const {caller_id: caller, ...job} = readJob(data);
+  return {job: {...otherFields(schedule.job), ...job, ...(caller && {caller_id: caller})}};
+}
+
+async function save(data, schedule, template) {
   const times = data.get("kind") === "cron"
     ? {cron: data.get("cron"), time_zone: data.get("time_zone")} : {every_seconds: Number(data.get("every_seconds"))};
   try {
     const {name, next} = await connection.call(schedule.name ? "schedule.update" : "schedule.create", {
       name: schedule.name ?? data.get("name"), ...times,
       ...(data.get("overlap") !== schedule.overlap && {overlap: data.get("overlap")}),
-      job: {...otherFields(schedule.job), ...job, ...(caller && {caller_id: caller})},
+      ...readWork(data, schedule, template),
     });
     location.hash = "#/schedules";
     notify(next.length ? `${name} runs next at ${new Date(next[0]).toLocaleString()}.` : `${name} has no upcoming runs.`);

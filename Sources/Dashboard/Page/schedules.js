@@ -4,7 +4,8 @@ import {actionButton, perform} from "./actions.js";
 import {connection} from "./connection.js";
 import {ask} from "./dialog.js";
 import {cell, h, showList, table} from "./dom.js";
-import {ago, command, jobAddress, jobLink, span, state, until} from "./format.js";
+import {ago, command, jobAddress, jobLink, ownerNote, span, state, templateLink, until} from "./format.js";
+import {parametersText} from "./parameters.js";
 import {keepFresh} from "./refresh.js";
 import {address, pageOf, showLinks} from "./route.js";
 import {session} from "./session.js";
@@ -33,14 +34,19 @@ export function show(main, {query}, signal, report) {
 }
 
 const row = (schedule, refresh) => {
-  const {name, cron, overlap, next, job} = schedule;
+  const {name, cron, overlap, next, job, template} = schedule;
   return h("tr", {},
-    h("th", {scope: "row"}, name, h("small", {}, "on ", h("a", {href: address("jobs", {runner: job.runner})}, job.runner))),
-    command(schedule.command), cell("", health(schedule)), cell("", timing(schedule), h("small", {}, `overlap: ${overlap}`)),
+    h("th", {scope: "row"}, name,
+      !template && h("small", {}, "on ", h("a", {href: address("jobs", {runner: job.runner})}, job.runner)), ownerNote(schedule)),
+    template ? templateCell(schedule) : command(schedule.command),
+    cell("", health(schedule)), cell("", timing(schedule), h("small", {}, `overlap: ${overlap}`)),
     cell("next", next.length > 0 && [until(next[0]), cron && h("small", {}, shortTime(next[0]))]),
     cell("", outcomes(schedule)),
     h("td", {class: "actions"}, buttons(schedule, refresh)));
 };
+
+const templateCell = ({template, params}) => h("td", {class: "command"}, "template ", templateLink(template),
+  h("code", {class: "line", title: parametersText(params)}, parametersText(params)));
 
 /** A mark for each run, the newest on the right, and the last run in words. */
 function outcomes({runs, unreachable}) {

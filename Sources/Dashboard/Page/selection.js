@@ -1,7 +1,7 @@
 // Several jobs at once.
 
 import {actionButton, performAll} from "./actions.js";
-import {ask} from "./dialog.js";
+import {ask, notify} from "./dialog.js";
 import {h} from "./dom.js";
 import {count, someOf} from "./format.js";
 
@@ -12,8 +12,13 @@ export class Selection {
   #chosen = new Set();
   #boxes = new Map();
   #refresh;
+  #expand;
 
-  constructor(refresh) { this.#refresh = refresh; }
+  /** @param expand returns the IDs of the jobs that a row stands for. */
+  constructor(refresh, expand) {
+    this.#refresh = refresh;
+    this.#expand = expand;
+  }
 
   box(id) {
     const box = h("input", {type: "checkbox", "aria-label": `Select ${id}`, onchange: () => {
@@ -60,7 +65,8 @@ export class Selection {
   }
 
   async #act(method, verb, done) {
-    const ids = [...this.#chosen];
+    const ids = await Promise.all([...this.#chosen].map(this.#expand)).then(lists => lists.flat(), error => notify(error.message, true));
+    if (!ids) return;
     const options = {text: someOf(ids), action: verb, danger: method !== "job.retry"};
     if (!await ask(`${verb} ${count(ids.length, "job")}?`, options)) return;
     await performAll(method, ids, done);

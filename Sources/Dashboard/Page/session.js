@@ -20,6 +20,7 @@ const actions = {
   "job.retry": {scopes: ["user"]},
   "jobs.retry": {scopes: ["user"]},
   "job.delete": {scopes: ["user"]},
+  "template.run": {scopes: ["user"]},
   "schedule.create": {scopes: ["user"]},
   "schedule.update": {scopes: ["user"]},
   "schedule.pause": {scopes: ["user"]},
@@ -64,6 +65,7 @@ class Session {
     connection.open(key);
     try {
       await this.#identify();
+      if (this.holder.templates) throw new Error("A trigger-only key cannot log in. Use it with: hero-supervisor job run --template");
     } catch (error) {
       this.disconnect();
       await this.identifyIfAllowed();

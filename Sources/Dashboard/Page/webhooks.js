@@ -1,6 +1,7 @@
 // The table of webhooks, where there are any.
 
 import {cell, h, number, showList, table} from "./dom.js";
+import {ownerNote} from "./format.js";
 
 export class Webhooks {
   #table = table("Webhooks", ["Webhook", "Node", "Source", "Server", "Delivered", "Waiting", "Problem"]);
@@ -18,6 +19,6 @@ export class Webhooks {
   }
 }
 
-const row = ({name, node, source, server, delivered, waiting, problem}) => h("tr", {},
-  h("th", {scope: "row"}, name), cell("node", node), cell("source", source ?? "config"), cell("server", server),
+const row = ({name, owner, node, source, server, delivered, waiting, problem}) => h("tr", {},
+  h("th", {scope: "row"}, name, ownerNote({owner})), cell("node", node), cell("source", source ?? "config"), cell("server", server),
   number("delivered", delivered), number("waiting", waiting), cell("problem", problem ?? ""));

@@ -202,3 +202,76 @@ def test_a_service_shows_its_copies_and_log(node, page):
     page.click("Stop …")
     page.confirm("Stop")
     page.sees("web stopped.", "0 of 0")
+
+
+def test_a_template_is_run_and_scheduled(node, page):
+    params = {"TENANT": {"pattern": "[a-z<>]+"}, "FORMAT": {"default": "pdf", "choices": ["pdf", "csv"]}}
+    steps = {"build": {"payload": 'echo "$TENANT.$FORMAT"'}, "send": {"payload": "true", "after": ["build"]}}
+    node.call("template.set", name="report", runner="default", params=params, steps=steps)
+    page.go("#/templates")
+    page.click("report")
+    page.fill(**{"id": "first", "param-TENANT": "1" + Keys.ENTER})
+    page.find("//*[@class='notice error'][contains(., 'TENANT')]")
+    page.fill(**{"param-TENANT": "<b>" + Keys.ENTER})
+    page.sees("2 of 2 finished")
+    assert node.call("job.result", job_id="first.build") == {"success": "<b>.pdf\n"}
+    page.click("Run again with changes")
+    assert page.find("//input[@name='param-TENANT']").get_property("value") == "<b>"
+    page.find("//table[@aria-label='Recent runs']//tr[td='first'][contains(., 'TENANT=<b>')]")
+    page.click("Schedule …")
+    page.fill(**{"name": "acme", "cron": "0 0 29 2 *", "param-TENANT": "acme" + Keys.ENTER})
+    page.click("Edit", "//tr[contains(., 'template report')][contains(., 'TENANT=acme')]")
+    page.fill(**{"param-TENANT": "other" + Keys.ENTER})
+    page.sees("TENANT=other")
+    assert node.call("schedule.get", name="acme")["params"] == {"TENANT": "other"}
+
+
+def test_a_run_or_array_is_one_row_across_pages(node, page):
+    def create(ids, context=""):
+        jobs = [
+            {"id": each, "runner": "default", "payload": "", "context_id": context, "caller_id": "rows"} for each in ids
+        ]
+        node.call("jobs.submit", jobs=jobs, start=False)
+
+    def rows():
+        script = "return [...document.querySelectorAll('.jobs a.id')].map(link => link.textContent)"
+        return page.until("the rows", lambda: page.browser.execute_script(script))
+
+    singles = [f"single-{number}" for number in range(49)]
+    node.call("template.set", name="pair", runner="default", steps={"a": {"payload": "true"}, "b": {"payload": "true"}})
+    create(["wide.0"], "wide")
+    node.call("template.run", name="pair", id="pair:1", caller_id="rows")
+    create(singles)
+    create([f"wide.{number}" for number in range(1, 60)], "wide")
+    page.go("#/jobs?caller_id=rows")
+    assert rows() == ["wide", *reversed(singles)]
+    page.sees("0 of 60 finished")
+    page.click("Older")
+    assert rows() == ["pair:1"]
+    page.click("Newest")
+    page.find("//input[@aria-label='Select wide.*']").click()
+    page.click("Delete …")
+    page.confirm("Delete")
+    page.sees("60 jobs deleted.")
+
+
+def test_applied_definitions_name_their_file_and_nodes_their_resources(node, page, gates):
+    work = {"runner": "sized", "payload": "true"}
+    hook = {"name": "chat", "url": f"https://{node.address}/", "events": ["job.timeout"], "signing_secret": "s" * 32}
+    node.call(
+        "config.apply",
+        name="shop",
+        runners=[{"name": "sized", "resources": {"cpus": 0.5}}],
+        templates=[{"name": "owned", "job": work}],
+        schedules=[{"name": "owned", "cron": "0 0 29 2 *", "template": "owned"}],
+        services=[{"name": "owned", "count": 0, **work}],
+        webhooks=[hook | {"allow_private": True}],
+    )
+    submit(node, "sized", gates.job("sized", "")["payload"], runner="sized")
+    gates.wait_for_start("sized")
+    for view in "runners", "templates", "schedules", "services", "":
+        page.go(f"#/{view}")
+        page.sees("applied from shop")
+    page.find("//progress[@aria-label='Reserved cpus of n1'][@value='0.5']")
+    gates.open("sized")
+    node.call("job.result", job_id="sized")
