@@ -67,16 +67,24 @@ struct NamedDependencies: Sendable {
 
   private func target(_ name: String, isRead: Bool) async throws(CommandFailure) -> Target {
     var fallback = Target.job
+    var stepCount: Int?
     do throws(CommandFailure) {
       let job = try await node.call(isRead ? "job.get" : "job.status", ["job_id": .string(name)])
       // The job that closes a template's run has no results of its own.
       guard isRead, job["run"]?["role"] == "closing" else { return .job }
+      stepCount = job["after"]?.elements.count
     } catch {
       if error.isUnsent { throw error }
       // A key may wait for a job that it cannot read.
       if error.status == .refused, error.code != ErrorCode.notFound, !error.isTransient { return .job }
       if error.isTransient, Self.isGenerated(name) { throw error }
       fallback = error.code == ErrorCode.notFound ? .absent : .unknown(reason: error.message)
+    }
+    if let stepCount {
+      guard let steps = try await members(of: name, in: name), steps.count == stepCount else {
+        throw .failed("--input-from: steps of \(quoted(name)) were deleted, so its results are incomplete")
+      }
+      return .group(steps)
     }
     // An array step has the context of its pipeline.
     let pipelines = name.indices.filter { name[$0] == "." && $0 != name.startIndex }.map { String(name[..<$0]) }

@@ -132,6 +132,8 @@ def test_invalid_input_submits_nothing(node):
     for step, message in [
         ("b: {payload: x, after: [b]}", "cycle blocks b"),
         ("b: {payload: x, after: [nothing]}", 'unknown step "nothing"'),
+        ("b: {payload: x, array: [x]}\n  b.1: {payload: x}", 'also has a job named "b.1"'),
+        ("b: {payload: x, array: 1-1000}\n  c: {payload: x, after: [a, b]}", "limit of 1000 dependencies"),
         ("b: {paylod: x}", 'did you mean "payload"'),
         ("../b: {payload: x}", "a name has"),
         ("b: {payload: x, priority: 500}", "bad.yaml: steps.b.priority"),
@@ -170,11 +172,15 @@ def test_outputs_are_collected_across_a_restart(sandbox, new_store):
     assert (client.returncode, len(output)) == (0, 20 * 9000)
 
 
-def test_unchecked_ids_are_reported(sandbox, new_store):
+def test_incomplete_listings_and_unchecked_ids_are_reported(sandbox, new_store):
     cluster = Cluster(sandbox, new_store("sqlite"), size=2)
     owner, other = cluster.nodes
     cluster.runner("r", owner)
+    owner.call("jobs.submit", jobs=members("wide", range(1001)) + members("few", [1]), start=False)
+    assert "more than 1000 jobs" in run(owner, "--after", "wide", "true", check=False).stderr
     cluster.kill(other)
+    assert "cannot list all jobs" in run(owner, "--after", "few", "true", check=False).stderr
+    run(owner, "--detach", "--after", "future", "true")
     for arguments in [[], ["--detach"], ["--array", "1-2"]]:
         assert run(owner, *arguments, "true").stderr.count("n2 cannot be reached; job ids") == 1
 
@@ -250,3 +256,98 @@ def test_an_empty_list(node):
 def test_a_list_is_refused_at_the_first_line_over_a_limit(node):
     assert "line 100001 exceeds the limit" in each_line(node, b"a\n" * 100_001 + b"\xff").stderr
     assert "line 2 is longer" in each_line(node, b"a\n" + b"b" * 140_000 + b"\xff").stderr
+
+
+class Steps:
+    """A pipeline file or a template whose steps log each execution."""
+
+    def __init__(self, node, kind):
+        self.node, self.kind, self.log = node, kind, node.sandbox.path / f"{kind}.log"
+        self.steps = {}
+
+    def set(self, name, script="", **fields):
+        self.steps[name] = {"payload": f"echo $HERO_STEP$HERO_INDEX >>{self.log}; {script}", **fields}
+
+    def run(self, *flags):
+        """Returns the finished command and the steps that it executed."""
+        self.log.write_text("")
+        if self.kind == "template":
+            self.node.call("template.set", name="steps", runner="r", steps=self.steps, params={"P": {"default": "d"}})
+        else:
+            (self.node.sandbox.path / "steps").write_text(json.dumps({"runner": "r", "steps": self.steps}))
+        done = self.node.cli("job", "run", f"--{self.kind}", "steps", *flags, check=False)
+        return done, sorted(self.log.read_text().split())
+
+
+@pytest.mark.parametrize("kind", ["pipeline", "template"])
+def test_fix_and_resume(node, kind):
+    steps, gate = Steps(node, kind), node.sandbox.path / f"{kind}.gate"
+    steps.set("part", "echo $HERO_INDEX", array="9-10", backoff={"seconds": 2}, limit={"key": "k"})
+    steps.set("merge", "false", input_from=["part"])
+    steps.set("report", after=["merge"], on_failure="run")
+    steps.set("dropped", "false")
+    assert steps.run("--id", kind, *(["--param", "P=given"] if kind == "template" else []))[0].returncode == 1
+
+    del steps.steps["dropped"]
+    steps.set("merge", f"cat part.*/stdout; test -e {gate}", input_from=["part"])
+    done, executed = steps.run("--id", kind)
+    assert (done.returncode, executed) == (4, []) and "--resume" in done.stderr
+    done, executed = steps.run("--resume", kind)
+    assert (done.stdout, executed) == ("9\n10\n" * 2, ["merge", "report"]), done.stderr
+    assert len(node.jobs(context_id=kind)) == 4
+
+    gate.touch()
+    assert f"stale: {kind}.report\n" in node.cli("job", "retry", kind).stderr
+    node.call("job.result", job_id=f"{kind}.merge")
+    done, executed = steps.run("--id", kind, "--resume")
+    assert (done.returncode, executed) == (0, ["report"]), done.stderr
+
+    node.call("job.delete", job_id=f"{kind}.part.9")
+    assert "--yes" in steps.run("--resume", kind)[0].stderr and len(node.jobs(context_id=kind)) == 3
+    assert steps.run("--resume", kind, "--yes")[1] == ["merge", "part9", "report"]
+
+
+def test_resume_compares_contents_and_checks_before_it_deletes(node):
+    steps, path = Steps(node, "pipeline"), node.sandbox.path
+    for name in ["touched", "rewritten"]:
+        (path / name).write_text("old")
+        steps.set(name, inputs=[name])
+    steps.set("busy", "sleep 600", after=["touched", "rewritten"])
+    steps.run("--id", "contents", "--detach")
+    wait_for("the last step", lambda: node.jobs(context_id="contents", status="running", search="sleep"))
+    os.utime(path / "touched", (0, 0))
+    (path / "rewritten").write_text("new")
+    assert "a step is running: busy" in steps.run("--resume", "contents")[0].stderr
+    node.call("job.stop", job_id="contents.busy")
+    node.call("job.result", job_id="contents.busy")
+    steps.set("busy", executor="unheard-of")
+    assert "steps.busy" in steps.run("--resume", "contents")[0].stderr and len(node.jobs(context_id="contents")) == 3
+    steps.set("busy")
+    assert steps.run("--resume", "contents")[1] == ["busy", "rewritten"]
+
+
+def members(name, indices):
+    job = {"runner": "r", "context_id": name, "executor": "echo"}
+    return [job | {"id": f"{name}.{n}", "payload": f"{n},", "env_vars": {"HERO_INDEX": str(n)}} for n in indices]
+
+
+def test_dependencies_by_name(node):
+    plain = {"runner": "r", "payload": "printf job"}
+    lookalike = plain | {"id": "future.1", "context_id": "future"}
+    node.call("jobs.submit", jobs=[*members("fan", [10, 9]), *members("both", [1]), plain | {"id": "both"}, lookalike])
+    flags = ["--input-from", "a=fan", "--input-from", "b=both", "--after", "fan", "--after", "future"]
+    notices = run(node, "--detach", "--id", "merged", *flags, "cat a.*/stdout b/stdout").stderr
+    assert "fan: 2 jobs" in notices and '"future" does not exist yet' in notices
+    assert sorted(node.call("job.get", job_id="merged")["after"]) == ["both", "fan.10", "fan.9", "future"]
+    node.call("jobs.submit", jobs=[plain | {"id": "future"}])
+    assert node.call("job.result", job_id="merged") == {"success": "9,10,job"}
+
+
+def test_a_template_of_one_job(node):
+    job = {"payload": 'printf %s "$A$B" | tee made', "artifacts": ["made"]}
+    node.call("template.set", name="one", runner="r", job=job, params={"A": {}, "B": {"default": "b"}})
+    command = ["job", "run", "--template", "one"]
+    assert node.cli(*command, "--param", "A=$(id)=", "--param", "B=").stdout == "$(id)="
+    assert (node.sandbox.path / "made").read_text() == "$(id)="
+    assert "--param A" in node.cli(*command, check=False).stderr
+    assert "--env cannot be combined" in node.cli(*command, "--env", "A=1", check=False).stderr

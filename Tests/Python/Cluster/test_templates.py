@@ -42,7 +42,7 @@ INVALID = [
     ("steps.a.stdin", steps(a={"stdin": "x"})),
     ("steps.b.timeout", steps(a={}, b={"timeout": -1})),
     ("steps.a", steps(a={"after": ["b"]})),
-    ("steps", steps(a={"array": "1-100", "payload": "x" * 200_000})),
+    ("steps.a", steps(a={"array": "1-100", "payload": "x" * 200_000})),
     *[(f"params.{name}", {"params": {name: {}}}) for name in ("HERO_ITEM", "a-b", "1A", "PWD", "PATH", "LD_PRELOAD")],
     ("params.A", {"params": {"A": "pdf"}}),
     ("params.A.type", {"params": {"A": {"type": "int"}}}),
@@ -119,7 +119,7 @@ templates:
       timeout: {default: 007}
       worker: {default: no, choices: [yes, no]}
       count: {default: 1.10, pattern: 1.10}
-      steps: {default: null}
+      steps: {default: "null"}
       TEXT:
     job:
       timeout: 1m

@@ -75,6 +75,7 @@ def upgrade(store):
                 calls.old_python(node)
                 features.use(node, OLD_BINARY)
                 features.use(cluster.nodes[-1], BINARY)
+                features.store_template(node, OLD_BINARY)
                 features.page_through_all_nodes()
                 versions = {member["name"]: member["version"] for member in node.call("cluster.members")}
                 print(f"{store}: replaced {node.name}, versions {versions}", flush=True)

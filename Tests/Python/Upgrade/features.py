@@ -76,6 +76,16 @@ class Features:
         assert json.dumps(f"{name}.d") in run("store", "export", "--cluster")
         expect(len(json.loads(run("cluster", "top", "--json"))), 3)
 
+    def store_template(self, entry, old_binary):
+        """A template is refused until all members are upgraded. Then the old command line does not prune it."""
+        template = {"name": "t", "runner": "applied", "job": {"payload": "#" * 100_000}}
+        response = entry.respond("config.apply", {"name": "upgrade", "templates": [template]})
+        if any(node.binary == old_binary for node in self.nodes):
+            assert "a template is not supported by" in response["error"]["message"], response
+        else:
+            self.apply(entry, old_binary, next(self.numbers))
+            expect(entry.call("template.get", name="t")["job"], template["job"])
+
     def page_through_all_nodes(self):
         listed, cursor = [], None
         for node in itertools.islice(itertools.cycle(self.nodes), 4):

@@ -1,0 +1,39 @@
+import Catalog
+import JobModel
+import Testing
+
+struct ResumePlanTests {
+  private func job(_ id: String, after: [String] = [], payload: String = "") -> Job {
+    var options = JobOptions()
+    options.after = after.map { JobID(trusted: $0) }
+    return Job(
+      id: JobID(trusted: id), callerID: "", contextID: "", payload: payload, runner: RunnerName(trusted: "r"),
+      executor: .shell, options: options)
+  }
+
+  private func names(_ ids: [JobID]) -> [String] { ids.map(\.rawValue) }
+
+  @Test func `a change reruns its dependents, which are deleted first`() {
+    let old = [job("a"), job("b", after: ["a"]), job("c", after: ["b"]), job("gone", after: ["c"])]
+    let plan = ResumePlan(
+      wanted: [old[0], job("b", after: ["a"], payload: "new"), old[2]], stored: old.map { .init($0, .completed) })
+    #expect(names(plan.kept) == ["a"])
+    #expect(names(plan.submitted) == ["b", "c"])
+    #expect(names(plan.removed) == ["gone"])
+    #expect(plan.deletions.map(names) == [["gone"], ["c"], ["b"]])
+  }
+
+  @Test func `a queued step stays, but not a result that predates it`() {
+    let jobs = [job("a"), job("report", after: ["a"])]
+    let plan = ResumePlan(wanted: jobs, stored: [.init(jobs[0], .queued), .init(jobs[1], .completed)])
+    #expect(names(plan.kept) == ["a"])
+    #expect(names(plan.submitted) == ["report"])
+  }
+
+  @Test func `an absent step needs consent unless it is new or would run anyway`() {
+    let jobs = [job("a"), job("b", after: ["a"]), job("c")]
+    let stored = [ResumePlan.Stored(jobs[0], .failed)]
+    #expect(names(ResumePlan(wanted: jobs, stored: stored).missing) == ["c"])
+    #expect(names(ResumePlan(wanted: jobs, stored: stored, roster: [jobs[0].id, jobs[1].id]).missing) == ["b"])
+  }
+}
