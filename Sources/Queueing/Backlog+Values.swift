@@ -18,6 +18,7 @@ extension Backlog {
     /// The sites that must not take the job; `ReadyJobs` sets it.
     var avoided: Rare<AvoidedSites> = .none
 
+    var closesRun: Bool { timing.value?.closesRun ?? false }
     var priority: Int { timing.value?.priority ?? 0 }
     var needs: Needs { Needs(executor: executor, features: timing.value?.features ?? []) }
     /// The jobs that must end before this one may start.

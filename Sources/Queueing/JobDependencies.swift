@@ -20,11 +20,13 @@ package actor JobDependencies {
     case narrowed(JobID, to: [JobID])
     case met(JobID)
     case failed(JobID, dependency: JobID)
+    /// All steps of a closing job have ended. Those that are named have failed or were deleted.
+    case stepsEnded(JobID, unsuccessful: [JobID])
 
     /// The dependent job.
     package var job: JobID {
       switch self {
-      case .partlyMet(let id), .narrowed(let id, _), .met(let id), .failed(let id, _): id
+      case .partlyMet(let id), .narrowed(let id, _), .met(let id), .failed(let id, _), .stepsEnded(let id, _): id
       }
     }
 
@@ -36,7 +38,11 @@ package actor JobDependencies {
         self = .failed(ticket.id, dependency: failed)
         return
       }
-      let unmet = ticket.dependencies.filter { policy == .run ? end($0) == nil : end($0) != true }
+      let unmet = ticket.dependencies.filter { policy == .run && !ticket.closesRun ? end($0) == nil : end($0) != true }
+      if ticket.closesRun, unmet.allSatisfy({ end($0) == false }) {
+        self = .stepsEnded(ticket.id, unsuccessful: unmet)
+        return
+      }
       guard unmet.count < ticket.dependencies.count else { return nil }
       self = unmet.isEmpty ? .met(ticket.id) : .narrowed(ticket.id, to: unmet)
     }
@@ -50,6 +56,8 @@ package actor JobDependencies {
     let runner: RunnerName
     let policy: DependencyPolicy
     var unmet: Set<JobID>
+    /// The steps that have failed or were deleted; `nil` unless it is a closing job.
+    var unsuccessful: [JobID]?
   }
   private var waiting: [JobID: Waiting] = [:]
   /// The keys of `waiting`, by group.
@@ -112,6 +120,9 @@ package actor JobDependencies {
   /// Returns a job's unmet dependencies, sorted.
   package func unmet(for id: JobID) -> [JobID] { (waiting[id]?.unmet ?? []).sorted() }
 
+  /// Like `unmet`, with the unsuccessful steps of a closing job. They stay on record, since they decide its outcome.
+  func unmetToStore(for id: JobID) -> [JobID] { unmet(for: id) + (waiting[id]?.unsuccessful ?? []) }
+
   /// Returns the first of these watched dependencies that does not exist.
   package func firstMissing(of ids: [JobID]) -> JobID? { ids.first { watches[$0]?.isMissing == true } }
 
@@ -131,7 +142,8 @@ package actor JobDependencies {
   {
     guard let timing = ticket.timing.value, waiting[ticket.id] == nil else { return }
     waiting[ticket.id] = Waiting(
-      group: group, handler: handler, runner: ticket.runner, policy: timing.onFailure, unmet: Set(timing.after))
+      group: group, handler: handler, runner: ticket.runner, policy: timing.onFailure, unmet: Set(timing.after),
+      unsuccessful: timing.closesRun ? [] : nil)
     groups[group, default: []].insert(ticket.id)
     for id in timing.after {
       watches[id, default: Watch(state: .paused(until: .now))].dependents.insert(ticket.id)
@@ -177,6 +189,13 @@ package actor JobDependencies {
   package func noteEnded(_ record: JobRecord) {
     noteChanged(record.job.id)
     for handler in endObservers.values { handler(record.job.id, record.status == .completed) }
+  }
+
+  /// Releases the dependents of a job whose success is yet to be committed, so that they can start in the same commit.
+  /// The store must have checked that step, and must commit no later one without it.
+  package func noteAcceptedSuccess(of id: JobID) {
+    // Parked jobs learn of an end only after the commit.
+    if endObservers.isEmpty, case .awaiting? = watches[id]?.state { applyEnd(id, isSuccess: true) }
   }
 
   // MARK: Jobs that are not watched
@@ -264,6 +283,8 @@ package actor JobDependencies {
     } else if status != nil {
       if accounts[runner]!.waits < Self.maximumWaits { return beginWait(id, for: runner) }
       if !watches[id]!.isInOverflow { addToOverflow(id, of: runner) }
+    } else if isMissing {
+      applyDeletion(id)
     }
     guard let pause = watches[id]?.pause else { return }
     let next = ContinuousClock.now + pause
@@ -282,16 +303,30 @@ package actor JobDependencies {
     accounts[runner]!.overflow.removeAll { [watches] in watches[$0] == nil || !seen.insert($0).inserted }
   }
 
+  /// A closing job is queued only when all its steps exist, so a missing one will not appear.
+  private func applyDeletion(_ id: JobID) {
+    for dependent in watches[id]?.dependents ?? [] where waiting[dependent]?.unsuccessful != nil {
+      meet(id, for: dependent, isSuccess: false)
+    }
+    if watches[id]?.dependents.isEmpty == true { removeWatch(id) }
+  }
+
+  private func meet(_ id: JobID, for dependent: JobID, isSuccess: Bool) {
+    watches[id]!.dependents.remove(dependent)
+    waiting[dependent]!.unmet.remove(id)
+    if !isSuccess { waiting[dependent]!.unsuccessful?.append(id) }
+    let job = waiting[dependent]!
+    guard job.unmet.isEmpty else { return job.handler(.partlyMet(dependent)) }
+    forget(dependent)
+    job.handler(job.unsuccessful.map { Outcome.stepsEnded(dependent, unsuccessful: $0) } ?? .met(dependent))
+  }
+
   /// Applies a dependency's end to its dependents, and removes its watch if none is left.
   private func applyEnd(_ id: JobID, isSuccess: Bool) {
     for dependent in watches[id]?.dependents ?? [] {
       guard let (policy, handler) = waiting[dependent].map({ ($0.policy, $0.handler) }) else { continue }
       if isSuccess || policy == .run {
-        watches[id]!.dependents.remove(dependent)
-        waiting[dependent]!.unmet.remove(id)
-        let isMet = waiting[dependent]!.unmet.isEmpty
-        if isMet { forget(dependent) }
-        handler(isMet ? .met(dependent) : .partlyMet(dependent))
+        meet(id, for: dependent, isSuccess: isSuccess)
       } else if policy == .fail {
         forget(dependent)
         handler(.failed(dependent, dependency: id))

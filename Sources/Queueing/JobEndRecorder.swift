@@ -24,7 +24,23 @@ package final class JobEndRecorder: Sendable {
   /// - Returns: the store's error if it has refused the step.
   @discardableResult
   package func fail(_ id: JobID, _ reason: String, _ cause: EndCause) async -> JobStoreError? {
-    let step = JobTransition.finish(.failed, .error(reason), nil, at: .now)
+    await end(id, by: .finish(.failed, .error(reason), nil, at: .now), reason, cause)
+  }
+
+  /// Ends a closing job. Its error names the first unsuccessful step, which cannot have failed because of another.
+  func closeRun(_ id: JobID, unsuccessful: Set<JobID>, isStopped: Bool) async {
+    guard let some = unsuccessful.min() else {
+      await end(id, by: .finish(.completed, .success(""), nil, at: .now), nil, nil)
+      return
+    }
+    let steps = (try? await store.jobs.record(id))?.job.steps ?? []
+    let first = steps.first { unsuccessful.contains($0) } ?? some
+    let others = unsuccessful.count > 1 ? " and \(unsuccessful.count - 1) more" : ""
+    await fail(id, isStopped ? "stopped" : "step \(first)\(others) did not complete", isStopped ? .stopped : .dependency)
+  }
+
+  @discardableResult
+  private func end(_ id: JobID, by step: JobTransition, _ reason: String?, _ cause: EndCause?) async -> JobStoreError? {
     let record: JobRecord
     do { record = try await store.transition(id, step, ending: EndDetails(cause)) } catch { return error }
     logEnd(of: record, reason: reason)

@@ -211,6 +211,9 @@ public actor JobQueue {
     return backlog.withdraw(id)
   }
 
+  /// Notes that a client is about to stop the steps of a closing job.
+  package func expectStop(of id: JobID) { outcomes.assumeIsolated { $0.expectStop(of: id) } }
+
   /// Withdraws a blocked job that has ended. A read may have brought it into memory while its end was being written.
   package func withdrawBlocked(_ record: JobRecord) {
     if let ticket = backlog.waiting.dependent(record.job.id), ticket.position == record.position { withdraw(ticket.id) }

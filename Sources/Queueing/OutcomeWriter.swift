@@ -12,6 +12,11 @@ actor OutcomeWriter {
   /// The outcomes that are not stored yet, and the task that stores them.
   private var outcomes = DependencyOutcomes()
   private var outcomeWriting: Task<Void, Never>?
+  /// The closing jobs whose progress is stored when `progressTimer` ends. A write for each step would take quadratic time.
+  private var progressed: Set<JobID> = []
+  private var progressTimer: Task<Void, Never>?
+  /// The closing jobs whose steps a client is stopping.
+  private var stopping: Set<DependencyOutcomes.Place> = []
 
   init(_ live: LiveBacklog, store: any JobStore, dependencies: JobDependencies, ends: JobEndRecorder) {
     self.live = live
@@ -22,6 +27,7 @@ actor OutcomeWriter {
 
   func close() {
     outcomeWriting?.cancel()
+    progressTimer?.cancel()
     dependencies.assumeIsolated { $0.forget(group: ObjectIdentifier(self)) }
   }
 
@@ -42,6 +48,24 @@ actor OutcomeWriter {
   /// Takes the outcome of a job's dependencies, and has it stored.
   func handle(_ outcome: JobDependencies.Outcome) {
     guard let ticket = live.backlog.waiting.dependent(outcome.job) else { return }
+    guard ticket.closesRun, case .partlyMet = outcome else { return add(outcome, of: ticket) }
+    progressed.insert(ticket.id)
+    if progressTimer == nil { progressTimer = Task(executorPreference: live.loop) { await self.storeProgressLater() } }
+  }
+
+  private func storeProgressLater() async {
+    guard (try? await live.loop.sleep(for: .milliseconds(250))) != nil else { return }
+    for ticket in progressed.compactMap({ live.backlog.waiting.dependent($0) }) { add(.partlyMet(ticket.id), of: ticket) }
+    (progressed, progressTimer) = ([], nil)
+  }
+
+  /// Makes a closing job end as stopped, unless all its steps complete.
+  func expectStop(of id: JobID) {
+    stopping = stopping.filter { dependent(at: $0) != nil }
+    if let ticket = live.backlog.waiting.dependent(id) { stopping.insert(DependencyOutcomes.Place(ticket)) }
+  }
+
+  private func add(_ outcome: JobDependencies.Outcome, of ticket: Backlog.Ticket) {
     outcomes.add(outcome, of: ticket)
     guard outcomeWriting == nil else { return }
     // Clear the origin, which may be the client that named the dependency.
@@ -54,7 +78,8 @@ actor OutcomeWriter {
   private func storeOutcomes() async {
     while !outcomes.isEmpty, !live.isClosed {
       let batch = outcomes.take(Self.outcomesPerBatch)
-      let stored = await batch.concurrentMap(on: live.loop) { await self.write($0.outcome, at: $0.place) }
+      let isAlone = batch.count == 1
+      let stored = await batch.concurrentMap(on: live.loop) { await self.write($0.outcome, at: $0.place, isAlone: isAlone) }
       for ((place, outcome), isStored) in zip(batch, stored) where dependent(at: place) != nil {
         if case .met = outcome { live.backlog.admit(place.id, isStored: isStored) }
       }
@@ -66,10 +91,14 @@ actor OutcomeWriter {
 
   /// Fails a job, or records which dependencies it still waits for. Waits while the store is unavailable.
   /// - Returns: whether the store has recorded the unmet dependencies.
-  private func write(_ outcome: JobDependencies.Outcome, at place: DependencyOutcomes.Place) async -> Bool {
+  private func write(_ outcome: JobDependencies.Outcome, at place: DependencyOutcomes.Place, isAlone: Bool) async -> Bool {
     guard let ticket = dependent(at: place) else { return false }
     var unmet: [JobID] = []
+    var accepted: (@Sendable () -> Void)?
     switch outcome {
+    case .stepsEnded(_, let unsuccessful):
+      await closeRun(at: place, unsuccessful: unsuccessful)
+      return false
     case .failed(let id, let dependency):
       live.backlog.withdraw(id)
       if live.backlog.has(ticket.runner) {
@@ -77,15 +106,16 @@ actor OutcomeWriter {
       }
       return false
     case .partlyMet(let id):
-      unmet = await dependencies.unmet(for: id)
+      unmet = await dependencies.unmetToStore(for: id)
       // The job is no longer watched. If that is because of another outcome, a later batch has it.
       if unmet.isEmpty { return false }
     case .narrowed(_, let rest): unmet = rest
-    case .met: break
+    case .met:
+      if isAlone, case .embedded = store.kind { accepted = { [self] in assumeIsolated { $0.admitIfItStarts(at: place) } } }
     }
     while live.backlog.has(ticket.runner), dependent(at: place) != nil, !live.isClosed {
       do throws(JobStoreError) {
-        _ = try await store.transition(ticket.id, .narrowDependencies(to: unmet, at: .now))
+        _ = try await store.transition(ticket.id, .narrowDependencies(to: unmet, at: .now), accepted: accepted)
         return true
       } catch {
         guard case .unavailable = error else { break }
@@ -93,6 +123,33 @@ actor OutcomeWriter {
       }
     }
     return false
+  }
+
+  /// Admits a job before its outcome is committed, so that the next job of a chain starts in the same commit. Such a job
+  /// cannot be evicted from memory, so there must be a slot for it.
+  private func admitIfItStarts(at place: DependencyOutcomes.Place) {
+    guard let ticket = dependent(at: place), ticket.limitGroups.isEmpty, ticket.timing.value?.notBefore == nil,
+      live.inspect({ $0.waiting.hasNoneReady && $0.hasRoom(for: ticket.runner, at: .now) })
+    else { return }
+    live.backlog.admit(place.id, isStored: false)
+    live.changed()
+  }
+
+  /// Ends a closing job, unless one of its unsuccessful steps was retried and is unfinished again.
+  private func closeRun(at place: DependencyOutcomes.Place, unsuccessful: [JobID]) async {
+    // Other outcomes wait meanwhile.
+    let found = await live.loop.withTimeout(.seconds(2)) { [dependencies] in await dependencies.statuses(of: unsuccessful) }
+    let statuses = found ?? [:]
+    guard var ticket = dependent(at: place), !live.isClosed else { return }
+    let failed = Set(unsuccessful.filter { statuses[$0] != .completed })
+    var timing = ticket.timing.value
+    timing?.after.removeAll { !failed.contains($0) }
+    ticket.timing = Rare(timing)
+    guard statuses.values.allSatisfy(\.isFinal) else { return watch(ticket) }
+    let isStopped = stopping.remove(place) != nil
+    live.backlog.withdraw(ticket.id)
+    guard live.backlog.has(ticket.runner) else { return }
+    await ends.closeRun(ticket.id, unsuccessful: failed, isStopped: isStopped)
   }
 
   /// Returns the job's ticket, unless it was withdrawn or retried since.

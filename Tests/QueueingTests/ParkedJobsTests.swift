@@ -174,6 +174,7 @@ private struct ParkingModel {
       return true
     }
     switch outcome {
+    case .stepsEnded(let id, _): Issue.record("\(id) closes no run")
     case .failed(let id, let dependency):
       if row.options.onFailure != .fail || !row.options.after.contains(dependency) || ends[dependency] == nil {
         violations.append("\(id) failed because of \(dependency)")

@@ -324,6 +324,8 @@ public struct JobTiming: Hashable, Sendable {
   public package(set) var isBlocked: Bool
   /// What a worker must support to be offered the job.
   package let features: JobFeatures
+  /// Whether it is a closing job, which ends with its dependencies and never starts.
+  package let closesRun: Bool
 
   /// Extracts a job's scheduling constraints; `nil` if only its position matters.
   /// - Parameter unmet: `JobRecord.unmetDependencies`.
@@ -334,6 +336,7 @@ public struct JobTiming: Hashable, Sendable {
   package init?(_ options: JobOptions?, notBefore: Timestamp?, unmet: [JobID]?, features: JobFeatures) {
     guard options != nil || notBefore != nil || !features.isEmpty else { return nil }
     self.features = features
+    closesRun = options?.runMark?.role == .closing
     priority = options?.priority ?? 0
     self.notBefore = notBefore
     startBefore = options?.startBefore

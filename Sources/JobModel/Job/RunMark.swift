@@ -14,18 +14,20 @@ package struct RunMark: Hashable, Sendable {
   /// The id of the run's only job, or of its closing job.
   package let run: JobID
   package let role: Role
+  /// For a closing job, a hash of its steps. Two runs are thus equal if their closing jobs are.
+  private let digest: String
 
-  package init(template: ExactText, run: JobID, role: Role) {
-    (self.template, self.run, self.role) = (template, run, role)
+  package init(template: ExactText, run: JobID, role: Role, digest: String = "") {
+    (self.template, self.run, self.role, self.digest) = (template, run, role, digest)
   }
 
   /// The value in `JobOptions.text`.
-  var text: String { [role.rawValue, template.rawValue, run.rawValue].map(JobOptions.encoded).joined(separator: ",") }
+  var text: String { [role.rawValue, template.rawValue, run.rawValue, digest].filter { !$0.isEmpty }.map(JobOptions.encoded).joined(separator: ",") }
 
   init?(text: String) {
     let parts = text.fields(separatedBy: ",").map { JobOptions.decoded($0.utf8) }
     guard parts.count >= 3, let role = Role(exactly: parts[0]) else { return nil }
-    self.init(template: ExactText(parts[1]), run: JobID(trusted: parts[2]), role: role)
+    self.init(template: ExactText(parts[1]), run: JobID(trusted: parts[2]), role: role, digest: parts.count > 3 ? parts[3] : "")
   }
 }
 

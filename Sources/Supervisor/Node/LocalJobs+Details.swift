@@ -28,6 +28,8 @@ extension LocalJobs {
   func reasonForWaiting(_ record: JobRecord, besides ignored: ExactText? = nil) async -> String? {
     let name = record.job.runner
     switch record.status {
+    case .created where record.job.runMark != nil:
+      return "its run is being created, or waits for its schedule's jitter or previous run"
     case .created: return "not started (call job.start)"
     case .queued: break
     default: return nil

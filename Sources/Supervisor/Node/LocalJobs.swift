@@ -57,27 +57,30 @@ actor LocalJobs: NodeActor {
 
   func start(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
     try services.lifecycle.refuseIfStopping()
-    let record = try await record(id)
+    let record = try await ordinaryRecord(id, scope)
     try await start(record, by: runner(of: record, scope))
   }
 
   /// Like `start`, but also cancels the wait for the job's scheduled time (`runAt`) or for the end of a backoff.
   func startNow(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
     try services.lifecycle.refuseIfStopping()
-    let record = try await record(id)
+    let record = try await ordinaryRecord(id, scope)
     let runner = try await runner(of: record, scope)
     if record.job.takesKeyAtStart { try await start(record, by: runner) }
     try await runner.startNow(id)
   }
 
   func stop(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
-    try await runner(ofJob: id, scope).stop(id)
+    try await runner(of: ordinaryRecord(id, scope), scope).stop(id)
   }
 
   /// Deletes a job that is not running, even if its runner is gone.
   func delete(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
-    let record = try await record(id)
-    try scope.check(record.job)
+    try await delete(ordinaryRecord(id, scope))
+  }
+
+  private func delete(_ record: JobRecord) async throws(SupervisorError) {
+    let id = record.job.id
     if let runner = await local.runners[record.job.runner] { return try await runner.delete(id) }
     try await refuseIfMoving(record)
     try await mappingStoreErrors(await services.store.delete(id))
@@ -86,9 +89,8 @@ actor LocalJobs: NodeActor {
   /// Requeues a finished job, and transfers it if another node owns its runner.
   func retry(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
     try services.lifecycle.refuseIfStopping()
-    let record = try await record(id)
+    let record = try await ordinaryRecord(id, scope)
     let job = record.job
-    try scope.check(job)
     if record.status.isFinal, let deadline = job.options?.startBefore, deadline <= services.store.time.now {
       throw .nodeUnavailable(nil, "the start_before of job \"\(id)\" (\(deadline)) has passed; submit a new job")
     }
@@ -100,6 +102,28 @@ actor LocalJobs: NodeActor {
     if let runner = await local.runners[job.runner] { return try await runner.retry(job.id) }
     try await local.uniqueKeys.unlessDuplicate(job, isRetry: true) { () async throws(SupervisorError) in
       try await self.ownership.retryForOwner(job)
+    }
+  }
+
+  /// - Throws: `closesRun` for a closing job, whose steps may be on other nodes.
+  private func ordinaryRecord(_ id: JobID, _ scope: JobScope) async throws(SupervisorError) -> JobRecord {
+    let record = try await record(id)
+    try scope.check(record.job)
+    guard record.job.steps == nil else { throw .closesRun }
+    return record
+  }
+
+  /// Changes a closing job, and none of its steps.
+  func change(closingJob id: JobID, _ change: ClosingChange) async throws(SupervisorError) {
+    if change == .start || change == .retry { try services.lifecycle.refuseIfStopping() }
+    let record = try await record(id)
+    guard record.job.steps != nil else { throw .outOfScope(id) }
+    switch change {
+    case .start: try await runner(of: record, .all).start(id)
+    case .expectStop: try await runner(of: record, .all).queue.expectStop(of: id)
+    case .stop: try await runner(of: record, .all).stop(id)
+    case .retry: try await retry(record.job)
+    case .delete: try await delete(record)
     }
   }
 
@@ -219,10 +243,6 @@ actor LocalJobs: NodeActor {
   }
 
   /// Returns the runner responsible for a local job; throws `wrongState` for a finished job whose runner is gone.
-  private func runner(ofJob id: JobID, _ scope: JobScope) async throws(SupervisorError) -> Runner {
-    try await runner(of: record(id), scope)
-  }
-
   private func runner(of record: JobRecord, _ scope: JobScope) async throws(SupervisorError) -> Runner {
     let id = record.job.id
     try scope.check(record.job)

@@ -21,6 +21,9 @@ extension RunnerRegistry {
     await carryOut(starts ? .createAndStart : .create, with: jobs)
   }
 
+  /// Queues created jobs in order. Their payloads are not needed.
+  func start(created jobs: [Job]) async -> [SupervisorError?] { await carryOut(.start, with: jobs) }
+
   /// Yields the event loop once every `batchJobs` elements, so that working through a long list does not hold up other
   /// clients.
   /// - Parameter index: the position of the element that the caller is about to handle.
@@ -114,7 +117,7 @@ extension RunnerRegistry {
 
   /// Deletes those of the jobs that are still in the `created` state.
   /// - Returns: one entry per job: its error, or `nil` if it was deleted or left alone.
-  private func rollBack(_ jobs: [Job]) async -> [SupervisorError?] {
+  func rollBack(_ jobs: [Job]) async -> [SupervisorError?] {
     await failures(of: jobs, atOnce: Self.maximumConcurrentCalls) { (job) async throws(SupervisorError) in
       try await self.routing.askStore(of: job) {
         guard try await $0.summary(job.id).status == .created else { return }

@@ -21,30 +21,45 @@ extension RunnerRegistry {
   /// Enqueues a created job. Has no effect if it is already queued or running.
   public func start(_ id: JobID, of scope: JobScope = .all) async throws(SupervisorError) {
     try context.lifecycle.requireOpen()
-    do { try await routing.start(id, of: scope) } catch { throw router.forClient(error) }
+    do throws(SupervisorError) { try await routing.start(id, of: scope) } catch {
+      guard error == .closesRun else { throw router.forClient(error) }
+      try await runs.start(id, of: scope)
+    }
   }
 
   /// Queues an ended job for another attempt.
   public func retry(_ id: JobID, of scope: JobScope = .all) async throws(SupervisorError) {
     try context.lifecycle.requireOpen()
-    do { try await routing.retry(id, of: scope) } catch { throw router.forClient(error) }
+    do throws(SupervisorError) { try await routing.retry(id, of: scope) } catch {
+      guard error == .closesRun else { throw router.forClient(error) }
+      try await runs.retry(id, of: scope)
+    }
   }
 
   /// Like `start`, but also skips any remaining `runAt` delay or retry backoff.
   public func startNow(_ id: JobID, of scope: JobScope = .all) async throws(SupervisorError) {
     try context.lifecycle.requireOpen()
-    try await routing.askHolder(of: id) { try await $0.startNow(id, of: scope) }
+    do throws(SupervisorError) { try await routing.askHolder(of: id) { try await $0.startNow(id, of: scope) } } catch {
+      guard error == .closesRun else { throw error }
+      try await runs.start(id, of: scope)
+    }
   }
 
   /// Ends an unfinished job as `failed`, and returns once that is on disk.
   public func stop(_ id: JobID, of scope: JobScope = .all) async throws(SupervisorError) {
     // No timeout: stopping a job may take the whole kill grace period.
-    try await routing.askHolder(of: id, within: nil) { try await $0.stop(id, of: scope) }
+    do throws(SupervisorError) { try await routing.askHolder(of: id, within: nil) { try await $0.stop(id, of: scope) } } catch {
+      guard error == .closesRun else { throw error }
+      try await runs.stop(id, of: scope)
+    }
   }
 
   /// Deletes a job that is not running, even if its runner no longer exists.
   public func delete(_ id: JobID, of scope: JobScope = .all) async throws(SupervisorError) {
-    try await routing.askHolder(of: id) { try await $0.delete(id, of: scope) }
+    do throws(SupervisorError) { try await routing.askHolder(of: id) { try await $0.delete(id, of: scope) } } catch {
+      guard error == .closesRun else { throw error }
+      try await runs.delete(id, of: scope)
+    }
     await routing.forget(id)
   }
 

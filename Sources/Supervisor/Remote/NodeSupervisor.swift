@@ -438,6 +438,12 @@ public distributed actor NodeSupervisor {
     try await maintenance.changingFinishedJob { [jobs] in try await jobs.retry(id, of: scope) }
   }
 
+  /// Changes a closing job, and none of its steps.
+  distributed func change(closingJob id: JobID, _ change: ClosingChange) async throws {
+    guard change == .retry || change == .delete else { return try await jobs.change(closingJob: id, change) }
+    try await maintenance.changingFinishedJob { [jobs] in try await jobs.change(closingJob: id, change) }
+  }
+
   /// A job with its history, and why it waits.
   distributed func details(_ id: JobID, of scope: JobScope) async throws -> JobDetails {
     try await jobs.details(id, of: scope)

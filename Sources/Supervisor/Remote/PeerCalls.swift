@@ -195,6 +195,7 @@ enum PeerCalls {
     query("countJobs(_:)", "jobs.count") { try await $0.countJobs($1.value()) },
     query("diskSpace()", "node.space") { node, _ in try await node.diskSpace() },
     query("neededJobs(among:)", "jobs.needed") { try await $0.neededJobs(among: $1.value()) },
+    command("change(closingJob:_:)", "runs.change") { try await $0.change(closingJob: $1.value(), $1.value()) },
     query("oldestWait(of:)", "queues.oldest") { try await $0.oldestWait(of: $1.value()) },
     query("scheduledJobs(of:limit:)", "schedules.jobs") {
       try await $0.scheduledJobs(of: $1.value(), limit: $1.value())

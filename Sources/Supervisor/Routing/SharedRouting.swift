@@ -56,6 +56,7 @@ actor SharedRouting: NodeActor, JobRouting {
       guard error.isUnreachable else { throw error }
       let record = try await mappingStoreErrors(await shared.record(id))
       try scope.check(record.job)
+      guard record.job.steps == nil else { throw .closesRun }
       try await enqueue(record)
     }
   }

@@ -57,7 +57,7 @@ extension Runner {
     let returns = !step.isEnd && attempt.stop == nil
     let reason = report.summary ?? attempt.stop?.reason
     var accepted: (@Sendable () -> Void)?
-    if !returns { accepted = { [self] in assumeIsolated { $0.releaseSlots(of: id) } } }
+    if !returns { accepted = { [self] in assumeIsolated { $0.noteAccepted(step, of: id) } } }
     let written = await ClusterSystem.$origin.withValue(attempt.stoppedBy ?? ClusterSystem.origin) {
       await self.recorder.end(record, by: step, ending, reason: reason, accepted: accepted)
     }
@@ -69,6 +69,13 @@ extension Runner {
       running[id]?.phase = .requeued(ticket.withoutDependencies)
     }
     return true
+  }
+
+  private func noteAccepted(_ end: JobTransition, of id: JobID) {
+    releaseSlots(of: id)
+    // A shared store may still refuse the step.
+    guard case .finish(.completed, _, _, _) = end, case .embedded = store.kind else { return }
+    dependencies.assumeIsolated { $0.noteAcceptedSuccess(of: id) }
   }
 
   /// Turns a failed or declined start into a release, if another node or worker may be able to start the job.

@@ -180,6 +180,7 @@ extension Runner {
 
   /// Validates a submitted job and returns its executor, or `nil` if only a peer or remote worker could run it.
   func check(_ job: Job) throws(SupervisorError) -> Executor? {
+    if job.steps != nil { return nil }
     if mayLease(job.executor), !mayUse(job.executor) || execution.executors[job.executor] == nil { return nil }
     guard mayUse(job.executor), let executor = execution.executors[job.executor] else {
       throw .executorNotAllowed(job.executor, name, allowed: executors)
