@@ -45,6 +45,8 @@ extension ConfigurationChecks {
         findings.warning("schedules[\(index)].\(field)", message, findings.source(of: "schedules"))
       }
       if case .cron(let cron, _) = schedule.timing, let warning = cron.warning { warn("cron", warning) }
+      // Templates are not part of the configuration.
+      if schedule.template != nil { continue }
       let (name, executor) = (schedule.job.runner.rawValue, schedule.job.executor.rawValue)
       guard let runner = runners.first(where: { $0.name == schedule.job.runner }) else {
         let hint = didYouMean(name, among: runners.map(\.name.rawValue)) ?? "the schedule fails until it is registered"

@@ -55,7 +55,9 @@ actor OutcomeWriter {
 
   private func storeProgressLater() async {
     guard (try? await live.loop.sleep(for: .milliseconds(250))) != nil else { return }
-    for ticket in progressed.compactMap({ live.backlog.waiting.dependent($0) }) { add(.partlyMet(ticket.id), of: ticket) }
+    for ticket in progressed.compactMap({ live.backlog.waiting.dependent($0) }) {
+      add(.partlyMet(ticket.id), of: ticket)
+    }
     (progressed, progressTimer) = ([], nil)
   }
 
@@ -79,7 +81,9 @@ actor OutcomeWriter {
     while !outcomes.isEmpty, !live.isClosed {
       let batch = outcomes.take(Self.outcomesPerBatch)
       let isAlone = batch.count == 1
-      let stored = await batch.concurrentMap(on: live.loop) { await self.write($0.outcome, at: $0.place, isAlone: isAlone) }
+      let stored = await batch.concurrentMap(on: live.loop) {
+        await self.write($0.outcome, at: $0.place, isAlone: isAlone)
+      }
       for ((place, outcome), isStored) in zip(batch, stored) where dependent(at: place) != nil {
         if case .met = outcome { live.backlog.admit(place.id, isStored: isStored) }
       }
@@ -91,7 +95,9 @@ actor OutcomeWriter {
 
   /// Fails a job, or records which dependencies it still waits for. Waits while the store is unavailable.
   /// - Returns: whether the store has recorded the unmet dependencies.
-  private func write(_ outcome: JobDependencies.Outcome, at place: DependencyOutcomes.Place, isAlone: Bool) async -> Bool {
+  private func write(_ outcome: JobDependencies.Outcome, at place: DependencyOutcomes.Place, isAlone: Bool) async
+    -> Bool
+  {
     guard let ticket = dependent(at: place) else { return false }
     var unmet: [JobID] = []
     var accepted: (@Sendable () -> Void)?
@@ -111,7 +117,9 @@ actor OutcomeWriter {
       if unmet.isEmpty { return false }
     case .narrowed(_, let rest): unmet = rest
     case .met:
-      if isAlone, case .embedded = store.kind { accepted = { [self] in assumeIsolated { $0.admitIfItStarts(at: place) } } }
+      if isAlone, case .embedded = store.kind {
+        accepted = { [self] in assumeIsolated { $0.admitIfItStarts(at: place) } }
+      }
     }
     while live.backlog.has(ticket.runner), dependent(at: place) != nil, !live.isClosed {
       do throws(JobStoreError) {
@@ -129,7 +137,7 @@ actor OutcomeWriter {
   /// cannot be evicted from memory, so there must be a slot for it.
   private func admitIfItStarts(at place: DependencyOutcomes.Place) {
     guard let ticket = dependent(at: place), ticket.limitGroups.isEmpty, ticket.timing.value?.notBefore == nil,
-      live.inspect({ $0.waiting.hasNoneReady && $0.hasRoom(for: ticket.runner, at: .now) })
+      live.inspect({ $0.isFree(for: ticket.runner) })
     else { return }
     live.backlog.admit(place.id, isStored: false)
     live.changed()
@@ -138,7 +146,9 @@ actor OutcomeWriter {
   /// Ends a closing job, unless one of its unsuccessful steps was retried and is unfinished again.
   private func closeRun(at place: DependencyOutcomes.Place, unsuccessful: [JobID]) async {
     // Other outcomes wait meanwhile.
-    let found = await live.loop.withTimeout(.seconds(2)) { [dependencies] in await dependencies.statuses(of: unsuccessful) }
+    let found = await live.loop.withTimeout(.seconds(2)) { [dependencies] in
+      await dependencies.statuses(of: unsuccessful)
+    }
     let statuses = found ?? [:]
     guard var ticket = dependent(at: place), !live.isClosed else { return }
     let failed = Set(unsuccessful.filter { statuses[$0] != .completed })

@@ -69,7 +69,8 @@ public struct SupervisorAPI: Sendable {
       }
     ]
     let groups = [
-      runnerMethods, runnerSettingMethods, jobMethods, bulkMethods, scheduleMethods, eventMethods, feedMethods,
+      runnerMethods, runnerSettingMethods, jobMethods, bulkMethods, scheduleMethods, templateRunMethods, eventMethods,
+      feedMethods,
       queryMethods, overviewMethods, clusterMethods, maintenanceMethods, keyMethods, secretMethods, backupMethods,
       joinMethods, fileMethods, webhookMethods, serviceMethods, templateMethods,
       workMethods, applyMethods, discover,

@@ -42,6 +42,8 @@ enum SafeCalls {
     // A queued or running job is unaffected, and a finished one is rejected, never run again.
     "job.start": .idempotent,
     "jobs.submit": .idempotent, "jobs.start": .idempotent,
+    // Without an id, a repeat would start another run.
+    "template.run": .notIdempotent, "template.runs": .reads,
     "config.apply": .idempotent,
     "register_runner": .idempotent,  // Repeating it with the same name and queue changes nothing.
 

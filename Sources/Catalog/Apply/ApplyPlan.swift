@@ -45,7 +45,7 @@ package struct ApplyPlan: Sendable {
   private(set) var users: [RunnerName: String] = [:]
   private let request: ApplyRequest
   private let catalog: CatalogWriters
-  private let access: any CatalogAccess
+  let access: any CatalogAccess
   /// By noun and name: the stored definitions, overlaid with the wanted ones.
   private var outcomes: [String: [ExactText: any Definition]] = [:]
   /// By noun: what was applied under this name and is no longer wanted.
@@ -61,6 +61,17 @@ package struct ApplyPlan: Sendable {
       for value in leftovers[kind.noun] ?? [] where !prunes && value.runners.allSatisfy(access.allows) {
         warnings.append("\(kind.noun) \(value.key.rawValue) is no longer in the file; it remains until it is pruned")
       }
+    }
+    try checkScheduledTemplates()
+  }
+
+  /// Checks the schedules that remain, whoever has defined them, against the templates that change.
+  private func checkScheduledTemplates() throws(JSONRPCError) {
+    let changed = Set(changes.filter { $0.noun == DefinitionKind.template.noun && $0.before != nil }.map(\.name))
+    let schedules = outcomes[DefinitionKind.schedule.noun, default: [:]].values.compactMap { $0 as? Schedule }
+    for schedule in schedules.sorted(by: { $0.name < $1.name }) {
+      guard let name = schedule.template.map({ ExactText($0.name.rawValue) }), changed.contains(name) else { continue }
+      try schedule.requireIntact(with: outcome(.template, name))
     }
   }
 
@@ -125,7 +136,7 @@ package struct ApplyPlan: Sendable {
     }
     add(changes, of: kind)
     for (name, value) in outcomes[kind.noun, default: [:]].sorted(by: { $0.key > $1.key }) {
-      for runner in value.runners { users[runner] = "\(kind.noun) \"\(name.rawValue)\"" }
+      for runner in value.neededRunners { users[runner] = "\(kind.noun) \"\(name.rawValue)\"" }
     }
   }
 

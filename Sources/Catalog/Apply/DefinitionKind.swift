@@ -56,10 +56,16 @@ package struct DefinitionKind: Sendable {
 protocol Definition: Sendable {
   /// Its name.
   var key: ExactText { get }
-  /// The runners to which a key needs access, and which cannot be pruned while this remains.
+  /// The runners to which a key needs access.
   var runners: [RunnerName] { get }
+  /// Those that cannot be pruned while this remains.
+  var neededRunners: [RunnerName] { get }
   /// What `apply` compares and shows.
   var definition: JSON { get }
+}
+
+extension Definition {
+  var neededRunners: [RunnerName] { runners }
 }
 
 /// What differs between the kinds. `ApplyPlan` adds ownership, the diff and pruning.

@@ -68,6 +68,8 @@ public struct Schedule: Hashable, Sendable {
   public private(set) var createdAt: Int64
   /// The job template. Each firing replaces its id.
   public var job: Job
+  /// What the schedule runs instead of `job`, which is then a placeholder.
+  package var template: ScheduledTemplate?
 
   /// Returns this schedule as the replacement for `present`. It keeps the paused state and, if the timing is unchanged,
   /// the creation time, so that the firings continue without a gap. A default overlap policy does not replace another.
@@ -83,7 +85,7 @@ public struct Schedule: Hashable, Sendable {
   package func repeats(_ present: Schedule) -> Bool {
     var next = following(present)
     next.hasDefaultOverlap = present.hasDefaultOverlap
-    return next == present
+    return next.bound(to: nil) == present.bound(to: nil)
   }
 
   func created(at time: Int64) -> Schedule {
@@ -93,7 +95,7 @@ public struct Schedule: Hashable, Sendable {
   }
 
   /// Whether its jobs must run one at a time.
-  var isSerial: Bool { overlap == .queue || overlap == .skip }
+  package var isSerial: Bool { overlap == .queue || overlap == .skip }
 
   /// The limit key that keeps its jobs from overlapping.
   package var limitKey: ExactText { ExactText("schedule:\(name)") }
@@ -167,11 +169,13 @@ extension Schedule {
 
   /// The version of the record body's encoding.
   private static let format: UInt8 = 1
+  /// The same, with a template in place of the job.
+  private static let templateFormat: UInt8 = 2
 
   /// The schedule encoded as a record body, without its name.
   public var body: [UInt8] {
     var writer = WireWriter()
-    writer.addInteger(Self.format)
+    writer.addInteger(template == nil ? Self.format : Self.templateFormat)
     switch timing {
     case .cron(let expression, let zone):
       writer.add(expression.text)
@@ -186,7 +190,7 @@ extension Schedule {
     writer.add(catchUp.rawValue)
     writer.add(isPaused)
     writer.addInteger(createdAt)
-    writer.add(job)
+    if let template { writer.add(template) } else { writer.add(job) }
     // Version 0.1.0 says "queue" for `allow`, and ignores what follows the job: here, whether the jobs wait. Its default
     // stays without that byte.
     let isFormerDefault = hasDefaultOverlap && overlap == .allow
@@ -204,7 +208,8 @@ extension Schedule {
   public init?(name: ScheduleName, body: [UInt8]) {
     var reader = WireReader(body)
     do {
-      guard try reader.integer(UInt8.self) == Self.format else { return nil }
+      let format = try reader.integer(UInt8.self)
+      guard format == Self.format || format == Self.templateFormat else { return nil }
       let (text, rest): (String, String) = (try reader.value(), try reader.value())
       if text.isEmpty {
         guard let seconds = Int64(rest), Self.intervals.contains(seconds) else { return nil }
@@ -219,7 +224,12 @@ extension Schedule {
       isPaused = try reader.value()
       createdAt = try reader.integer()
       guard Self.dates.contains(createdAt), Self.jitters.contains(Int64(jitterSeconds)) else { return nil }
-      job = try reader.value()
+      if format == Self.templateFormat {
+        let template: ScheduledTemplate = try reader.value()
+        (self.template, job) = (template, template.placeholder(for: name))
+      } else {
+        job = try reader.value()
+      }
       hasDefaultOverlap = overlap == .queue && reader.remaining == 0
       let waits: Bool = reader.remaining == 0 ? false : try reader.value()
       if overlap == .queue, !waits { self.overlap = .allow }

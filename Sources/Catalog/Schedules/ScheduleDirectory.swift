@@ -22,6 +22,9 @@ public final class ScheduleDirectory: Sendable {
     var lateness: [ScheduleName: String] = [:]
     var problems: [ScheduleName: String] = [:]
     var observer: (@Sendable (ScheduleName) -> Void)?
+    var bindings: [TemplateName: ScheduledTemplate.Binding] = [:]
+
+    func bound(_ schedule: Schedule) -> Schedule { schedule.bound(to: schedule.template.flatMap { bindings[$0.name] }) }
   }
   // Needs a lock: at startup, `RecordKeeper` calls `learn` for the records on disk from outside the event loop.
   private let state = Mutex(State())
@@ -69,15 +72,37 @@ public final class ScheduleDirectory: Sendable {
     return Entry(schedule: schedule, last: last?.firing, author: last?.author)
   }
 
-  /// Applies a schedule, firing or note record. Ignores records of other kinds.
+  /// Returns a schedule with the runners of its current template, if it has one.
+  func bound(_ schedule: Schedule) -> Schedule { state.withLock { $0.bound(schedule) } }
+
+  private func learn(template record: Record) {
+    let (name, binding) = (
+      TemplateName(trusted: record.name.rawValue), Template(record).map(ScheduledTemplate.Binding.init)
+    )
+    let changed = state.withLock { state -> [ScheduleName] in
+      state.bindings[name] = binding
+      let users = state.schedules.values.filter { $0.template?.name == name }
+      for schedule in users {
+        state.schedules[schedule.name] = schedule.bound(to: binding)
+        state.firingErrors[schedule.name] = nil
+      }
+      return users.map(\.name)
+    }
+    let observer = state.withLock { $0.observer }
+    for name in changed { observer?(name) }
+  }
+
+  /// Applies a schedule, firing, note or template record. Ignores records of other kinds.
   public func learn(_ record: Record) {
+    if record.kind == .template { return learn(template: record) }
     guard
       record.kind == Schedule.kind || record.kind == Schedule.firingKind || ScheduleNotes.kinds.contains(record.kind),
       let name = try? ScheduleName(record.name.rawValue)
     else { return }
     let observer = state.withLock { state in
       if record.kind == Schedule.kind {
-        state.schedules[name] = record.isRemoved ? nil : Schedule(name: name, body: record.body)
+        let schedule = record.isRemoved ? nil : Schedule(name: name, body: record.body)
+        if let schedule { state.schedules[name] = state.bound(schedule) } else { state.schedules[name] = nil }
         state.firingErrors[name] = nil
       } else if record.kind != Schedule.firingKind {
         state.notes[name, default: ScheduleNotes()].learn(record)
@@ -86,10 +111,12 @@ public final class ScheduleDirectory: Sendable {
       }
       return state.observer
     }
-    if record.kind == Schedule.kind || record.kind == .scheduleProblem { observer?(name) }
+    if record.kind == Schedule.kind || record.kind == .scheduleProblem || record.kind == .scheduleTriggers {
+      observer?(name)
+    }
   }
 
-  /// - Parameter observer: called whenever a schedule or its problem has changed.
+  /// - Parameter observer: called whenever a schedule, its problem or its triggers have changed.
   package func observe(_ observer: @escaping @Sendable (ScheduleName) -> Void) {
     state.withLock { $0.observer = observer }
   }

@@ -18,12 +18,16 @@ extension Schedule {
 
   /// The fields that a call may set besides `name` and `job`.
   package static let fields = [
-    "cron", "every_seconds", "time_zone", "jitter_seconds", "overlap", "catch_up", "late_after_seconds",
+    "cron", "every_seconds", "time_zone", "jitter_seconds", "overlap", "catch_up", "late_after_seconds", "template",
+    "params",
   ]
 
   /// - Throws: -32602 (invalid params) if the schedule and its job do not fit in a record.
   func checkedBody() throws(JSONRPCError) -> [UInt8] {
     let body = body
+    if template != nil, body.count > Self.maximumBodyBytes {
+      throw .invalidParams(field: "params", expected: "at most \(Self.maximumPayloadBytes) bytes of names and values")
+    }
     for (size, limit, what) in [
       (job.payload.utf8.count, Self.maximumPayloadBytes, "of payload"),
       (body.count, Self.maximumBodyBytes, "with its schedule"),
@@ -41,12 +45,20 @@ extension Params {
   /// - Parameter present: the existing schedule, which supplies the omitted fields.
   func schedule(named name: ScheduleName, over present: Schedule?, at now: Int64) throws(JSONRPCError) -> Schedule {
     let job: Job
-    if let present, optional("job") == nil { job = present.job } else { job = try params("job").scheduledJob(name) }
+    let template = try scheduledTemplate(over: present?.template)
+    if let template {
+      job = template.placeholder(for: name)
+    } else if let present, optional("job") == nil {
+      job = present.job
+    } else {
+      job = try params("job").scheduledJob(name)
+    }
     let timing = try timing(over: present?.timing)
     var schedule = Schedule(
       name: name, timing: timing,
       // A changed timing resets `createdAt`, from which firings count, so that no past times are caught up on.
       createdAt: present?.timing == timing ? present!.createdAt : now, job: job)
+    schedule.template = template
     schedule.isPaused = present?.isPaused ?? false
     schedule.jitterSeconds = Int(
       try duration("jitter_seconds", in: Schedule.jitters) ?? Int64(present?.jitterSeconds ?? 0))
@@ -123,7 +135,7 @@ extension Params {
   /// Parses a job template, which has no id or times. `caller_id` defaults to `schedule:NAME`.
   private func scheduledJob(_ name: ScheduleName) throws(JSONRPCError) -> Job {
     try refuseOthers(than: JobField.names(in: .schedule))
-    var job = object.withJobDefaults(caller: "schedule:\(name)")
+    var job = object.withJobDefaults(caller: Schedule.caller(of: name))
     job["id"] = .string(name.rawValue)
     return try Params(job, path: path).asJob()
   }
@@ -132,10 +144,19 @@ extension Params {
 extension Schedule: Definition {
   var key: ExactText { ExactText(name.rawValue) }
   var runner: RunnerName { job.runner }
-  var runners: [RunnerName] { [runner] }
+  /// A template's are unknown until the plan has checked the schedule.
+  var runners: [RunnerName] { template.map { $0.binding?.runners ?? [] } ?? [runner] }
+  /// A template speaks for itself, and may be changing its runners.
+  var neededRunners: [RunnerName] { template == nil ? [runner] : [] }
 
   /// The fields of `schedule.create`, except the name.
-  var definition: JSON { .object(JSONObject(members: timingMembers.members + [("job", jobJSON)])) }
+  package var definition: JSON { .object(JSONObject(members: timingMembers.members + workMembers.members)) }
+
+  /// Either `job`, or `template` and `params`.
+  package var workMembers: JSONObject {
+    guard let template else { return ["job": jobJSON] }
+    return ["template": .string(template.name.rawValue), "params": .object(template.params)]
+  }
 
   package var timingMembers: JSONObject {
     var object = JSONObject()

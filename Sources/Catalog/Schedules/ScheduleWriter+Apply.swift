@@ -7,7 +7,8 @@ extension ScheduleWriter: DefinitionWriter {
     let schedule = try entry.schedule(named: try entry.name("name"), over: nil, at: host.scheduleTime)
     try entry.refuseMisleadingCron(of: schedule)
     do throws(JSONRPCError) { _ = try schedule.checkedBody() } catch {
-      throw entry.invalid("job", expected: error.data?["expected"]?.stringValue ?? error.message)
+      throw entry.invalid(
+        schedule.template == nil ? "job" : "params", expected: error.data?["expected"]?.stringValue ?? error.message)
     }
     return schedule
   }
@@ -18,9 +19,27 @@ extension ScheduleWriter: DefinitionWriter {
     stored().filter { host.schedules.notes(of: $0.name).source == .config }.map(\.key)
   }
 
-  func authorize(_ schedule: Schedule, _ access: any CatalogAccess) throws { try access.require(schedule.job) }
+  func authorize(_ schedule: Schedule, _ access: any CatalogAccess) throws {
+    if schedule.template == nil { try access.require(schedule.job) }
+  }
 
   func check(_ schedule: Schedule, over present: Schedule?, in plan: inout ApplyPlan) async throws -> Schedule {
+    if let scheduled = schedule.template {
+      let template: Template? = plan.outcome(.template, ExactText(scheduled.name.rawValue))
+      _ = try schedule.bound(to: template, plan.access)
+      if let problem = scheduled.problem(with: template) {
+        throw DefinitionKind.schedule.conflict(schedule.key, "cannot run: \(problem)")
+      }
+    } else {
+      try await checkJob(of: schedule, in: &plan)
+    }
+    if case .cron(let cron, _) = schedule.timing, let warning = cron.warning {
+      plan.warnings.append("schedule \(schedule.name): \(warning)")
+    }
+    return schedule.following(present)
+  }
+
+  private func checkJob(of schedule: Schedule, in plan: inout ApplyPlan) async throws {
     let (kind, job) = (DefinitionKind.schedule, schedule.job)
     guard let runner: RunnerDefinition = plan.outcome(.runner, ExactText(job.runner.rawValue)) else {
       throw JSONRPCError.notFound("runner", job.runner.rawValue)
@@ -33,10 +52,6 @@ extension ScheduleWriter: DefinitionWriter {
       guard host.hasPeers else { throw kind.conflict(schedule.key, "cannot run: \(problem)") }
       plan.warnings.append("schedule \(schedule.name) could not run on this node: \(problem)")
     }
-    if case .cron(let cron, _) = schedule.timing, let warning = cron.warning {
-      plan.warnings.append("schedule \(schedule.name): \(warning)")
-    }
-    return schedule.following(present)
   }
 
   func apply(_ schedules: [Schedule], _ access: any CatalogAccess) async throws {

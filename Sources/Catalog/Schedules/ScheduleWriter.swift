@@ -27,7 +27,12 @@ package struct ScheduleWriter: Sendable {
   package func definition(
     _ name: ScheduleName, _ params: Params, _ access: any CatalogAccess, over present: Schedule?
   ) throws(JSONRPCError) -> Schedule {
-    let schedule = try params.schedule(named: name, over: present, at: host.scheduleTime)
+    var schedule = try params.schedule(named: name, over: present, at: host.scheduleTime)
+    if let scheduled = schedule.template {
+      let template = host.overrides.templates[scheduled.name]
+      schedule = try schedule.bound(to: template, access)
+      _ = try template?.variables(for: Params(scheduled.params, path: params.field("params")))
+    }
     if schedule.timing != present?.timing { try params.refuseMisleadingCron(of: schedule) }
     try access.require(schedule.job)
     guard schedule.runner == present?.runner || host.queue(of: schedule.runner) != nil else {
@@ -52,7 +57,8 @@ package struct ScheduleWriter: Sendable {
       switch source {
       case .api where isRepeat, .configuration where isRepeat: return nil
       case .api: try Self.admit(schedule.name, over: known, isNew: new.contains(subject.name), among: all)
-      case .apply(let access): if let present { try access.require(present.runner) }
+      case .apply(let access):
+        for runner in present.map(host.schedules.bound)?.allRunners ?? [] { try access.require(runner) }
       case .configuration: break
       }
       return .set(body: try schedule.following(present).checkedBody())
@@ -102,6 +108,12 @@ package struct ScheduleWriter: Sendable {
     // The owner goes later, so that an interruption leaves nothing that cannot be pruned.
     try await records.remove([.schedule], each: schedules.map(\.key))
     try await records.remove([.lastFiring, .scheduleOwner] + ScheduleNotes.kinds, each: schedules.map(\.key))
+  }
+
+  /// Throws if a schedule could not fire once a template is replaced or, for `nil`, deleted.
+  func requireIntact(_ name: TemplateName, becoming new: Template?) throws(JSONRPCError) {
+    guard host.overrides.templates[name] != nil else { return }
+    for schedule in stored() where schedule.template?.name == name { try schedule.requireIntact(with: new) }
   }
 
   /// Tells the runner's owner about triggered runs, so that the overlap policy applies to them.

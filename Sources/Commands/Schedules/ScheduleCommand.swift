@@ -39,6 +39,8 @@ struct ScheduleCreate: AsyncParsableCommand {
         hero-supervisor schedule create nightly --cron '30 2 * * *' \\
           --time-zone Europe/Berlin /opt/backup.sh
         hero-supervisor schedule create pulse --every 5m -r default /opt/check
+        hero-supervisor schedule create acme --cron @daily \\
+          --template report --param TENANT=acme
       """)
 
   @OptionGroup var client: ClientOptions
@@ -53,10 +55,16 @@ struct ScheduleCreate: AsyncParsableCommand {
     guard (options.cron == nil) != (options.every == nil) else {
       throw ValidationError("specify either --cron or --every")
     }
-    try flags.check(payload: payload, isRequired: true)
+    if options.template == nil, !options.param.isEmpty { throw ValidationError("--param requires --template") }
+    try options.refuseTemplate(besideJob: payload != nil || runner != nil || !flags.isEmpty)
+    try flags.check(payload: payload, isRequired: options.template == nil)
   }
 
   func run() async throws {
+    if options.namesTemplate {
+      try await options.send("schedule.create", name: name, job: nil, values: options.values(), client)
+      return
+    }
     var job = JSONObject()
     if let runner { job["runner"] = .string(runner) }
     try flags.apply(to: &job, payload: payload)
@@ -88,10 +96,26 @@ struct ScheduleUpdate: AsyncParsableCommand {
   @Option(name: .shortAndLong, help: "The runner that executes the job.", completion: .runnerName) var runner: String?
   @OptionGroup var options: ScheduleOptions
   @OptionGroup var flags: JobFlags
+  @Option(help: ArgumentHelp("Remove the value of a parameter; may be repeated.", valueName: "name"))
+  var unsetParam: [String] = []
 
-  func validate() throws { try flags.check(payload: payload, isRequired: false) }
+  func validate() throws {
+    let hasJob = payload != nil || runner != nil || !flags.isEmpty
+    if hasJob, !unsetParam.isEmpty { throw ValidationError("--unset-param cannot be combined with job options") }
+    try options.refuseTemplate(besideJob: hasJob)
+    try flags.check(payload: payload, isRequired: false)
+  }
 
   func run() async throws {
+    if options.namesTemplate || !unsetParam.isEmpty {
+      var values = try options.values(over: await client.call("schedule.get", ["name": .string(name)]))
+      for key in unsetParam {
+        guard values[key] != nil else { throw CommandFailure.usage("--unset-param: \(name) sets no \(quoted(key))") }
+        values[key] = Optional.none
+      }
+      try await options.send("schedule.update", name: name, job: nil, values: values, client)
+      return
+    }
     guard payload != nil || runner != nil || !flags.isEmpty else {
       // Resending the job could overwrite a concurrent change to it.
       try await options.send("schedule.update", name: name, job: nil, client)
@@ -100,6 +124,13 @@ struct ScheduleUpdate: AsyncParsableCommand {
     // `schedule.update` replaces the job as a whole, so fetch the current job and change only the given fields.
     let current = try await client.call("schedule.get", ["name": .string(name)])
     var job = current["job"]?.objectValue ?? [:]
+    if let template = current["template"]?.stringValue {
+      guard payload != nil || flags.file != nil else {
+        throw CommandFailure.usage(
+          "\(name) runs template \(template); change the template, or pass a payload to replace it")
+      }
+      job = ["runner": job["runner"] ?? JSON.null]
+    }
     try flags.apply(to: &job, payload: payload)
     if let runner { job["runner"] = .string(runner) }
     try await options.send("schedule.update", name: name, job: job, client)

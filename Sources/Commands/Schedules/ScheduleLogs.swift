@@ -9,6 +9,7 @@ struct ScheduleLogs: AsyncParsableCommand {
     commandName: "logs", abstract: "Print the output of a schedule's last run.",
     discussion: """
       Prints the latest run that has started, and names it on standard error.
+      The steps of a template are printed one after another.
 
       EXAMPLES
         hero-supervisor schedule logs nightly
@@ -25,7 +26,15 @@ struct ScheduleLogs: AsyncParsableCommand {
 
   func run() async throws {
     let node = try NodeConnection.open(client)
-    let id = try await lastJob(on: node)
+    let job = try await lastJob(on: node)
+    guard job["run"]?["role"] == "closing" else { return try await printOutput(of: job[cell: "id"], on: node) }
+    for id in job["after"]?.elements.map(\.cell) ?? [] {
+      let step = announced(try await node.details(ofJob: id))
+      if follow || step["attempt"] != .int(0) { try await printOutput(of: id, on: node) }
+    }
+  }
+
+  private func printOutput(of id: String, on node: NodeConnection) async throws {
     let copy = JobLogCopy(
       node: node, streams: ["stdout", "stderr"].filter { stream == nil || $0 == stream }, follows: follow,
       showsTimes: false, printsJSON: client.json)
@@ -35,7 +44,7 @@ struct ScheduleLogs: AsyncParsableCommand {
   }
 
   /// Finds the latest run that has started, and reports it and any later firing.
-  private func lastJob(on node: NodeConnection) async throws(CommandFailure) -> String {
+  private func lastJob(on node: NodeConnection) async throws(CommandFailure) -> JSON {
     let schedule = try await node.call("schedule.get", ["name": .string(name), "runs": 20])
     if let nodes = schedule["unreachable"]?.elements.map(\.cell).joined(separator: ", ") {
       StandardStreams.error("warning: \(nodes) cannot be reached; there may be a later run\n")
@@ -46,7 +55,9 @@ struct ScheduleLogs: AsyncParsableCommand {
       var reason: String?
       if let id = run["job_id"]?.stringValue {
         let job = try await node.details(ofJob: id)
-        if job["attempt"] != .int(0) { return announced(job) }
+        if job["attempt"] != .int(0) || job["run"]?["role"] == "closing" && job["status"] != "created" {
+          return announced(job)
+        }
         reason = job["waiting"]?.stringValue ?? job["result"]?["error"]?.stringValue
       } else if JobStatus(rawValue: outcome) != nil {
         throw .failed("the job of the run at \(time) (\(outcome)) was deleted or cannot be reached")
@@ -65,9 +76,9 @@ struct ScheduleLogs: AsyncParsableCommand {
       hints: runs.isEmpty ? ["`hero-supervisor schedule trigger \(shellWord(name))` runs it now"] : [])
   }
 
-  private func announced(_ job: JSON) -> String {
+  private func announced(_ job: JSON) -> JSON {
     let site = JobShow.site(of: job).map { " on \($0)" } ?? ""
     StandardStreams.error("job \(job[cell: "id"]): \(job[cell: "status"])\(site)\n")
-    return job[cell: "id"]
+    return job
   }
 }

@@ -15,6 +15,32 @@ struct ScheduleOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp("Report the schedule as failing if a run waits this long. (default: 15m)", valueName: "time"))
   var lateAfter: TimeSpan?
+  @Option(help: ArgumentHelp("Run this template instead of a payload.", valueName: "name"), completion: .templateName)
+  var template: String?
+  @Option(help: ArgumentHelp("Set a parameter of the template; may be repeated.", valueName: "name=value"))
+  var param: [String] = []
+
+  var namesTemplate: Bool { template != nil || !param.isEmpty }
+
+  func refuseTemplate(besideJob hasJob: Bool) throws {
+    guard hasJob, namesTemplate else { return }
+    throw ValidationError("--template and --param cannot be combined with a payload, --runner or other job options")
+  }
+
+  /// Returns the values of `--param`, added to those that an existing schedule gives to the same template.
+  func values(over schedule: JSON = .null) throws(CommandFailure) -> JSONObject {
+    let isSame = template == nil || schedule["template"]?.stringValue == template
+    var values: JSONObject = isSame ? schedule["params"]?.objectValue ?? [:] : [:]
+    var given = JSONObject()
+    for text in param {
+      guard let (name, value) = (try? JobFlags.variables([text], over: [:]))?.members.first else {
+        throw .usage("--param: expected NAME=VALUE, got \(quoted(text))")
+      }
+      guard given[name] == nil else { throw .usage("--param: \(quoted(name)) is given twice") }
+      (given[name], values[name]) = (value, value)
+    }
+    return values
+  }
 
   func validate() throws {
     for (flag, span) in [("--every", every), ("--jitter", jitter), ("--late-after", lateAfter)] {
@@ -27,9 +53,13 @@ struct ScheduleOptions: ParsableArguments {
   /// Calls a method with the options that were given, and prints the schedule's next time and any warnings.
   /// - Returns: the schedule.
   @discardableResult
-  func send(_ method: String, name: String, job: JSONObject?, _ client: ClientOptions) async throws -> JSON {
+  func send(_ method: String, name: String, job: JSONObject?, values: JSONObject? = nil, _ client: ClientOptions)
+    async throws -> JSON
+  {
     var params: JSONObject = ["name": .string(name)]
     if let job { params["job"] = .object(job) }
+    if let template { params["template"] = .string(template) }
+    if let values { params["params"] = .object(values) }
     if let cron { params["cron"] = .string(cron) }
     if let every { params["every_seconds"] = .int(Int64(every.seconds.rounded())) }
     if let timeZone { params["time_zone"] = .string(timeZone) }

@@ -22,12 +22,16 @@ package struct RunMark: Hashable, Sendable {
   }
 
   /// The value in `JobOptions.text`.
-  var text: String { [role.rawValue, template.rawValue, run.rawValue, digest].filter { !$0.isEmpty }.map(JobOptions.encoded).joined(separator: ",") }
+  var text: String {
+    [role.rawValue, template.rawValue, run.rawValue, digest].filter { !$0.isEmpty }.map(JobOptions.encoded).joined(
+      separator: ",")
+  }
 
   init?(text: String) {
     let parts = text.fields(separatedBy: ",").map { JobOptions.decoded($0.utf8) }
     guard parts.count >= 3, let role = Role(exactly: parts[0]) else { return nil }
-    self.init(template: ExactText(parts[1]), run: JobID(trusted: parts[2]), role: role, digest: parts.count > 3 ? parts[3] : "")
+    self.init(
+      template: ExactText(parts[1]), run: JobID(trusted: parts[2]), role: role, digest: parts.count > 3 ? parts[3] : "")
   }
 }
 
@@ -43,4 +47,9 @@ extension Job {
 
   /// The steps of the run that this job closes; `nil` for any other job.
   package var steps: [JobID]? { runMark?.role == .closing ? options?.after : nil }
+}
+
+extension JobStatus {
+  /// The status of a run whose closing job has this one.
+  package var ofRun: JobStatus { self == .queued ? .running : self == .created ? .queued : self }
 }

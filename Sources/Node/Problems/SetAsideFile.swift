@@ -68,9 +68,7 @@ actor SetAsideFile {
     switch record.kind {
     case .schedule:
       guard let key = try? ScheduleName(name), let schedule = Schedule(name: key, body: record.body) else { return nil }
-      var definition = schedule.timingMembers
-      definition["job"] = schedule.jobJSON
-      return ["kind": "schedule", "name": .string(name), "definition": .object(definition)]
+      return ["kind": "schedule", "name": .string(name), "definition": schedule.definition]
     case .runnerSettings:
       return [
         "kind": "runner", "name": .string(name), "settings": .string(String(decoding: record.body, as: UTF8.self)),

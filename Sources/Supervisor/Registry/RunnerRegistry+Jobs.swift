@@ -23,7 +23,7 @@ extension RunnerRegistry {
     try context.lifecycle.requireOpen()
     do throws(SupervisorError) { try await routing.start(id, of: scope) } catch {
       guard error == .closesRun else { throw router.forClient(error) }
-      try await runs.start(id, of: scope)
+      try await runControl.start(id, of: scope)
     }
   }
 
@@ -32,7 +32,7 @@ extension RunnerRegistry {
     try context.lifecycle.requireOpen()
     do throws(SupervisorError) { try await routing.retry(id, of: scope) } catch {
       guard error == .closesRun else { throw router.forClient(error) }
-      try await runs.retry(id, of: scope)
+      try await runControl.retry(id, of: scope)
     }
   }
 
@@ -41,16 +41,18 @@ extension RunnerRegistry {
     try context.lifecycle.requireOpen()
     do throws(SupervisorError) { try await routing.askHolder(of: id) { try await $0.startNow(id, of: scope) } } catch {
       guard error == .closesRun else { throw error }
-      try await runs.start(id, of: scope)
+      try await runControl.start(id, of: scope)
     }
   }
 
   /// Ends an unfinished job as `failed`, and returns once that is on disk.
   public func stop(_ id: JobID, of scope: JobScope = .all) async throws(SupervisorError) {
     // No timeout: stopping a job may take the whole kill grace period.
-    do throws(SupervisorError) { try await routing.askHolder(of: id, within: nil) { try await $0.stop(id, of: scope) } } catch {
+    do throws(SupervisorError) {
+      try await routing.askHolder(of: id, within: nil) { try await $0.stop(id, of: scope) }
+    } catch {
       guard error == .closesRun else { throw error }
-      try await runs.stop(id, of: scope)
+      try await runControl.stop(id, of: scope)
     }
   }
 
@@ -58,7 +60,7 @@ extension RunnerRegistry {
   public func delete(_ id: JobID, of scope: JobScope = .all) async throws(SupervisorError) {
     do throws(SupervisorError) { try await routing.askHolder(of: id) { try await $0.delete(id, of: scope) } } catch {
       guard error == .closesRun else { throw error }
-      try await runs.delete(id, of: scope)
+      try await runControl.delete(id, of: scope)
     }
     await routing.forget(id)
   }

@@ -49,8 +49,11 @@ actor PendingRuns {
     let former = firings
     firings = [:]
     for (name, schedule) in registry.schedules.definitions {
-      guard let template = schedule.template, template.hasSteps, registry.isOwner(of: schedule.job.runner) else { continue }
-      firings[name] = [registry.schedules[name]?.last?.jobTime ?? Firing.noJob] + registry.schedules.notes(of: name).triggers
+      guard let template = schedule.template, template.hasSteps, registry.isOwner(of: schedule.job.runner) else {
+        continue
+      }
+      firings[name] =
+        [registry.schedules[name]?.last?.jobTime ?? Firing.noJob] + registry.schedules.notes(of: name).triggers
       if firings[name] != former[name] { polled[template.name] = now + Self.pollingTime }
     }
   }
@@ -63,7 +66,7 @@ actor PendingRuns {
       var (found, isWhole): ([Job], Bool) = ([], false)
       while !isWhole, let page = try? await registry.localJobs.query(query) {
         found += page.jobs.map(\.job).filter { $0.steps != nil && registry.isOwner(of: $0.runner) }
-        (query.cursor, isWhole) = (page.next, page.next == nil)
+        (query.cursor, isWhole) = (page.positions.last, page.isLast || page.jobs.isEmpty)
       }
       if isWhole { jobs += found }
       if !found.isEmpty || !isWhole { polled[name] = .now + Self.pollingTime }
@@ -105,12 +108,12 @@ actor PendingRuns {
 
   private func start(_ closing: Job, after schedule: ScheduleName?) async throws(SupervisorError) {
     if let schedule, try await hasOtherRun(schedule, than: closing) { return }
-    let run = try await registry.runs.snapshot(closing.id, of: .all)
+    let run = try await registry.runControl.snapshot(closing.id, of: .all)
     guard registry.isOwner(of: closing.runner), run.closing.status == .created else { return }
-    if run.missing.isEmpty, run.failures.isEmpty { return try await registry.runs.start(run) }
+    if run.missing.isEmpty, run.failures.isEmpty { return try await registry.runControl.start(run) }
     guard age(of: closing) > Self.patience, run.failures.isEmpty, let step = run.missing.first else { return }
     logger.error("a run lacks a step and fails", metadata: ["job": "\(closing.id)", "step": "\(step)"])
-    try await registry.runs.abandon(run)
+    try await registry.runControl.abandon(run)
   }
 
   /// Whether another run of a schedule has a job that is queued or running. One on a node that is down counts as ended.

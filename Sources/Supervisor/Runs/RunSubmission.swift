@@ -9,7 +9,7 @@ struct RunSubmission: Sendable {
   let registry: RunnerRegistry
   let run: TemplateRun
 
-  private var control: RunControl { registry.runs }
+  private var control: RunControl { registry.runControl }
   private var id: JobID { run.root.id }
 
   /// - Parameter starts: if not, the run is left to `PendingRuns`.

@@ -4,7 +4,7 @@ import ExactText
 // Runs of templates.
 
 extension RunnerRegistry {
-  nonisolated var runs: RunControl { RunControl(registry: self) }
+  nonisolated var runControl: RunControl { RunControl(registry: self) }
 
   /// Creates the jobs of a run. Repeating the call completes a partial run, and otherwise has no effect.
   /// - Parameter starts: whether a run with steps starts without waiting for its turn in a schedule.
@@ -37,7 +37,9 @@ extension RunnerRegistry {
     repeat {
       let page = try await query(filter)
       // Any job may name this context.
-      found += page.jobs.filter { $0.job.runMark?.template == ExactText(name.rawValue) && $0.job.runMark?.role != .step }
+      found += page.jobs.filter {
+        $0.job.runMark?.template == ExactText(name.rawValue) && $0.job.runMark?.role != .step
+      }
       unreachable.formUnion(page.unreachable)
       (filter.cursor, filter.limit) = (page.next, 1000)
     } while filter.cursor != nil && found.count < limit && !Task.isCancelled

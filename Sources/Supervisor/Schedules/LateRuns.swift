@@ -80,6 +80,9 @@ actor LateRuns {
       runs.first?.id == Schedule.id(of: schedule.name, at: latest)
       || registry.schedules.notes(of: schedule.name).runs.contains { $0.time == latest }
     watch.idleChecks = isAccountedFor && runs.allSatisfy({ $0.status.isFinal }) ? watch.idleChecks + 1 : 0
+    if schedule.template?.hasSteps == true {
+      return watch.idleChecks > 0 ? nil : try await findLateStep(schedule, &watch)
+    }
     guard let (record, start) = try await longestWait(among: runs, of: schedule, at: now) else { return nil }
     let since = max(start, watch.excusedAt)
     let isLate = now - since > schedule.lateAfterSeconds
@@ -88,6 +91,30 @@ actor LateRuns {
     if let obstacle = await jobs.obstacle(to: needs, at: runner) { return "a run cannot start: \(obstacle.cause)" }
     guard isLate else { return nil }
     if watch.lateness == nil { watch.lateness = await jobs.reasonForWaiting(record, besides: schedule.limitKey) }
+    return watch.lateness.map { "a run has waited for over \(schedule.lateAfterSeconds) s: \($0)" }
+  }
+
+  /// Reports runs with steps of which no step has been running for too long.
+  private func findLateStep(_ schedule: Schedule, _ watch: inout Watch) async throws -> String? {
+    let now = registry.scheduleTime
+    var query = JobQuery(limit: 1, parts: [])
+    (query.callerID, query.runners, query.status) = (schedule.job.callerID, Set(schedule.allRunners), .running)
+    let isRunning = try await !registry.query(query).jobs.isEmpty
+    if isRunning || schedule.allRunners.contains(where: registry.isSuspended) { watch.excusedAt = now }
+    guard now - watch.excusedAt > schedule.lateAfterSeconds else { return nil }
+    (query.limit, query.status) = (1000, .queued)
+    let queued = try await registry.query(query).jobs.filter { $0.job.runMark != nil }
+    let ready = queued.filter { ($0.unmetDependencies ?? $0.job.options?.after ?? []).isEmpty }
+    func due(_ record: JobRecord) -> Int64 {
+      max(record.updatedAt, record.notBefore ?? record.updatedAt).milliseconds / 1000
+    }
+    // If all are blocked, the latest change counts.
+    guard let step = ready.min(by: { due($0) < due($1) }) ?? queued.max(by: { due($0) < due($1) }),
+      now - due(step) > schedule.lateAfterSeconds
+    else { return nil }
+    if watch.lateness == nil, let reason = try await registry.details(step.job.id).waiting {
+      watch.lateness = "job \(step.job.id): \(reason)"
+    }
     return watch.lateness.map { "a run has waited for over \(schedule.lateAfterSeconds) s: \($0)" }
   }
 

@@ -63,7 +63,7 @@ struct ReplacedRuns: Sendable {
   }
 
   private func stop(_ id: JobID, of runner: RunnerName) async -> Bool {
-    do throws(SupervisorError) { try await registry.stop(id, of: JobScope(runners: [runner])) } catch {
+    do throws(SupervisorError) { try await registry.stop(scheduled: id, of: runner) } catch {
       return !error.isTransient
     }
     return true

@@ -1,3 +1,4 @@
+import Distributed
 import Gossip
 
 // What schedules need to know about runners, jobs and members.
@@ -11,6 +12,7 @@ extension RunnerRegistry {
 
   /// Throws if a member could not read a schedule. Otherwise no such member can join from now on.
   package func requireSupport(for schedule: Schedule) async throws(SupervisorError) {
+    if schedule.template != nil { try await require(.templates) }
     for feature in schedule.job.clusterFeatures { try await require(feature) }
     if schedule.lateAfterSeconds != Schedule.defaultLateAfterSeconds { try await require(.lateRuns) }
     if schedule.body.count > Record.maximumBodyBytes {
@@ -23,6 +25,10 @@ extension RunnerRegistry {
   /// Why a schedule cannot create or start jobs; `nil` if it can, or is paused.
   package func problem(of schedule: Schedule) async -> String? {
     guard !schedule.isPaused else { return nil }
+    if let template = schedule.template {
+      if let problem = template.problem(with: overrides.templates[template.name]) { return problem }
+      for name in schedule.allRunners where view.claim(of: name) == nil { return "runner \"\(name)\" does not exist" }
+    }
     let name = schedule.job.runner
     guard let owner = view.claim(of: name)?.owner else { return "runner \"\(name)\" does not exist" }
     guard owner == node.member else {
@@ -35,7 +41,7 @@ extension RunnerRegistry {
     if case .cron(_, let zone) = schedule.timing, !Schedule.isKnown(zone: zone) {
       return "node \"\(node)\" cannot read time zone \(zone); install tzdata, or tzdata-legacy for a former name"
     }
-    if let runner = await local.runners[name] {
+    if schedule.template == nil, let runner = await local.runners[name] {
       do throws(SupervisorError) { _ = try await runner.check(schedule.job) } catch { return "\(error)" }
     }
     return schedules.firingError(of: schedule) ?? schedules.lateness(of: schedule.name)
@@ -45,7 +51,8 @@ extension RunnerRegistry {
   /// only later. That node may have other executors, so this is a warning.
   package func earlyWarning(about schedule: Schedule) async -> String? {
     let name = schedule.job.runner
-    guard !isOwner(of: name), let queue = queue(of: name), await problem(of: schedule) == nil else { return nil }
+    guard schedule.template == nil, !isOwner(of: name), let queue = queue(of: name), await problem(of: schedule) == nil
+    else { return nil }
     let reason = await problem(of: schedule.job, queue: queue, overrides: overrides[name])
     return reason.map { "could not run on this node: \($0)" }
   }
@@ -58,17 +65,37 @@ extension RunnerRegistry {
     if notes.source == .removedFromConfig, let node = notes.sourceNode {
       warnings.append("no longer in the configuration of node \"\(node.rawValue)\"; delete it, or update it to keep it")
     }
-    let runner = schedule.job.runner
-    let isStopped = view.claim(of: runner)?.state == .stopped
-    if isStopped || overrides.all[runner]?.isPaused == true {
+    for runner in schedule.allRunners where isSuspended(runner) {
+      let isStopped = view.claim(of: runner)?.state == .stopped
       warnings.append("runner \"\(runner)\" is \(isStopped ? "stopped" : "paused"), so the jobs stay queued")
     }
-    if schedule.overlap == .queue, let owner = view.claim(of: runner)?.owner, owner != node.member,
+    if schedule.overlap == .queue, let owner = view.claim(of: schedule.job.runner)?.owner, owner != node.member,
       view.ownership.members[owner]?.supports(.serialSchedules) == false
     {
       warnings.append("its jobs may overlap until node \"\(owner.rawValue)\", which owns the runner, is upgraded")
     }
     return warnings
+  }
+
+  /// Whether a runner is stopped or paused.
+  nonisolated func isSuspended(_ runner: RunnerName) -> Bool {
+    view.claim(of: runner)?.state == .stopped || overrides.all[runner]?.isPaused == true
+  }
+
+  /// Returns the jobs of a firing.
+  package nonisolated func run(of schedule: Schedule, at time: Int64) throws -> TemplateRun {
+    try schedule.run(at: time, of: overrides.templates)
+  }
+
+  /// Stops a job of this runner, and its steps on any runner.
+  func stop(scheduled id: JobID, of runner: RunnerName) async throws(SupervisorError) {
+    let scope = JobScope(runners: [runner])
+    do throws(SupervisorError) {
+      try await routing.askHolder(of: id, within: nil) { try await $0.stop(id, of: scope) }
+    } catch {
+      guard error == .closesRun else { throw error }
+      try await runControl.stop(id, of: .all)
+    }
   }
 
   /// Returns the firing to record before a paused schedule is resumed, so that the runner's owner runs only what the
@@ -93,7 +120,7 @@ extension RunnerRegistry {
   }
 
   /// Whether one of these nodes has a working link, so that it was only slow to respond.
-  private func isLinked(_ nodes: [NodeName]) async -> Bool {
+  func isLinked(_ nodes: [NodeName]) async -> Bool {
     let linked = await view.cluster?.linked ?? []
     return nodes.contains { linked.contains($0.member) }
   }

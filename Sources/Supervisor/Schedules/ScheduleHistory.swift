@@ -72,8 +72,9 @@ extension RunnerRegistry {
     for job in answers.flatMap(\.values).joined() {
       // A job of another runner may be hidden from the keys that can read the schedule.
       guard let (name, time) = Schedule.firing(of: job.id), runners[name] == job.runner else { continue }
-      var run = ScheduleRun(time: time, outcome: job.status.rawValue, hasJob: true)
-      if let start = job.startedAt, let end = job.completedAt {
+      let isClosing = job.startedAt == nil && schedules[name]?.schedule.template?.hasSteps == true
+      var run = ScheduleRun(time: time, outcome: (isClosing ? job.status.ofRun : job.status).rawValue, hasJob: true)
+      if let start = isClosing ? job.createdAt : job.startedAt, let end = job.completedAt {
         run.milliseconds = Int(max(0, end.milliseconds - start.milliseconds))
       }
       runs[name]?.append(run)

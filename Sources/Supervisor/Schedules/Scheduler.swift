@@ -30,6 +30,8 @@ public actor Scheduler {
   private static var longestSleep: Duration { .seconds(30) }
   /// A firing recorded more than this many seconds in the future came from a wrong clock.
   private static var toleratedLead: Int64 { 5 }
+  /// For how long a firing waits if its parameters do not fit the template.
+  private static var mismatchSeconds: Int64 { 5 }
 
   /// Creates a scheduler that is inactive until `start`.
   public init(_ registry: RunnerRegistry, _ directory: ScheduleDirectory, _ records: RecordKeeper, logger: Logger) {
@@ -49,6 +51,8 @@ public actor Scheduler {
     tasks.append(Task(executorPreference: loop) { await monitor.run() })
     tasks.append(Task(executorPreference: loop) { await self.history.run() })
     tasks.append(Task(executorPreference: loop) { await LateRuns(self.registry).run() })
+    let pending = PendingRuns(registry, logger: logger)
+    tasks.append(Task(executorPreference: loop) { await pending.run() })
     tasks.append(Task(executorPreference: loop) { await ReplacedRuns(registry: self.registry).run() })
   }
 
@@ -216,7 +220,8 @@ public actor Scheduler {
   /// Waits for the previous runs to end if the queue would not: a job has only one limit, and its own may admit several.
   /// - Returns: `false` if the schedule or its owner has changed meanwhile.
   private func waitForTurn(_ schedule: Schedule, after formerTime: Int64) async throws -> Bool {
-    guard let limit = schedule.job.options?.limit, limit.concurrency > 1 else { return true }
+    let job = schedule.template?.hasSteps == true ? nil : try? registry.run(of: schedule, at: formerTime).root
+    guard let limit = job?.options?.limit, limit.concurrency > 1 else { return true }
     while try await !registry.unfinishedRuns(of: schedule, including: formerTime).isEmpty {
       try await registry.loop.sleep(for: .milliseconds(500))
       guard directory[schedule.name]?.schedule == schedule, registry.isOwner(of: schedule.job.runner) else {
@@ -240,7 +245,9 @@ public actor Scheduler {
           metadata: ["schedule": "\(schedule.name)", "job": "\(former)"])
         return false
       }
-      do { try await registry.stop(former, of: JobScope(runners: [schedule.job.runner])) } catch {
+      do { try await registry.stop(scheduled: former, of: schedule.job.runner) } catch {
+        // `ReplacedRuns` stops a step on a node that is down when that node returns.
+        if case .ownerUnreachable(let nodes, _) = error, await !registry.isLinked(nodes) { continue }
         // The job may be between two owners. Other errors mean that it has ended.
         if error.isTransient { throw error }
       }
@@ -252,16 +259,35 @@ public actor Scheduler {
   /// - Parameter isRepeat: whether an earlier attempt may have created the job, possibly from another definition.
   /// - Throws: a transient error; the firing is then tried again.
   private func submit(at time: Int64, _ schedule: Schedule, isRepeat: Bool) async throws -> FiringOutcome {
-    let job = schedule.job(at: time)
-    guard let error = await registry.submit([job], starts: true)[0] else {
-      logger.info("schedule fired", metadata: ["schedule": "\(schedule.name)", "job": "\(job.id)"])
-      return .fired
+    let run: TemplateRun
+    do { run = try registry.run(of: schedule, at: time) } catch {
+      // `apply` writes a template shortly before its schedules. `ScheduleMonitor` reports a lasting mismatch.
+      guard registry.scheduleTime - time < Self.mismatchSeconds else { return .refused }
+      throw SupervisorError.nodeUnavailable(nil, CatalogWriters.reason(for: error))
     }
+    do throws(SupervisorError) {
+      // The template may have changed since an earlier attempt wrote some of the steps.
+      if isRepeat, schedule.template != nil {
+        try await RunSubmission(registry: registry, run: run).discardPartialRun()
+      }
+      try await registry.submit(run: run, starts: schedule.startsImmediately)
+    } catch {
+      return try outcome(after: error, at: time, schedule, isRepeat: isRepeat)
+    }
+    logger.info("schedule fired", metadata: ["schedule": "\(schedule.name)", "job": "\(run.root.id)"])
+    return .fired
+  }
+
+  private func outcome(after error: SupervisorError, at time: Int64, _ schedule: Schedule, isRepeat: Bool) throws
+    -> FiringOutcome
+  {
+    let mayExist = isRepeat || directory.notes(of: schedule.name).triggers.contains(time)
     if error.isTransient { throw error }
     switch error {
-    case .store(.conflict) where isRepeat || directory.notes(of: schedule.name).triggers.contains(time): return .fired
+    case .store(.conflict(let id)) where mayExist && id == Schedule.id(of: schedule.name, at: time): return .fired
     // The runner is between two owners.
-    case .runnerNotFound where registry.isKnown(job.runner): throw error
+    case .runnerNotFound(let runner) where registry.isKnown(runner): throw error
+    case .executorNotAllowed where schedule.template != nil: directory.setFiringError("\(error)", of: schedule.name)
     // A unique key is meant to reject jobs. `ScheduleMonitor` finds the other causes itself, and also sees them end.
     case .duplicate, .runnerNotFound, .executorNotAllowed: directory.setFiringError(nil, of: schedule.name)
     default: directory.setFiringError("\(error)", of: schedule.name)

@@ -51,7 +51,10 @@ extension SupervisorAPI {
           "job_id": .string(Schedule.id(of: schedule.name, at: $0.jobTime).rawValue),
         ]
       } ?? .null
+    // Older clients expect a job in every schedule.
     object["job"] = schedule.jobJSON
+    for (key, value) in schedule.workMembers.members { object[key] = value }
+    object["owner"] = await owner(.schedule, schedule.name.rawValue)
     object["command"] = .string(ShortCommand.text(of: schedule.job.payload))
     return object
   }

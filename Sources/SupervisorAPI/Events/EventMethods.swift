@@ -132,6 +132,7 @@ extension JSON {
       job(details.record, field).map { (key: field.rawValue, value: $0) }
     }
     members += details.record.job.options?.members ?? []
+    if let run = job(details.record, .run) { members.append((key: "run", value: run)) }
     members.append((key: "node", value: .string(details.node.rawValue)))
     if details.record.status.isFinal, let cause = details.history.last(where: { $0.kind.status != nil })?.cause {
       members.append((key: "cause", value: .string(cause.rawValue)))

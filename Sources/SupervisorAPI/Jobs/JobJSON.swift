@@ -32,6 +32,13 @@ extension JSON {
     case .notBefore: record.notBefore.map { time($0) }
     case .result: record.result.map(result)
     case .command: .string(ShortCommand.text(of: job.payload))
+    case .run:
+      job.runMark.map { mark -> JSON in
+        [
+          "template": .string(mark.template.rawValue), "id": .string(mark.run.rawValue),
+          "role": .string(mark.role.rawValue),
+        ]
+      }
     case .after:
       job.options.flatMap { $0.after.isEmpty ? Optional.none : JSON.array($0.after.map { .string($0.rawValue) }) }
     }

@@ -4,6 +4,8 @@ import Supervisor
 struct JobSelection {
   private var entries: [(job: JobOrder.Entry, createdAt: Timestamp)] = []
   private var ids: Set<JobID> = []
+  private var closingJobs: Set<JobID> = []
+  private var runsByStep: [JobID: JobID] = [:]
 
   var count: Int { entries.count }
 
@@ -12,6 +14,8 @@ struct JobSelection {
     for record in records where ids.insert(record.job.id).inserted {
       let job = JobOrder.Entry(
         id: record.job.id, isRunning: record.status == .running, dependencies: record.job.options?.after ?? [])
+      if record.job.steps != nil { closingJobs.insert(job.id) }
+      if let mark = record.job.runMark, mark.role == .step { runsByStep[job.id] = mark.run }
       entries.append((job, record.createdAt))
     }
   }
@@ -20,7 +24,10 @@ struct JobSelection {
   /// is complete.
   func stages(_ order: JobOrder, limit: Int) -> [[JobID]] {
     let ordered = order == .dependenciesFirst ? entries.reversed().sorted { $0.createdAt < $1.createdAt } : entries
-    let all = order.stages(of: ordered.map(\.job))
+    let jobs = ordered.map(\.job).filter { target(for: $0.id) == $0.id }.map { job -> JobOrder.Entry in
+      (job.id, job.isRunning, job.dependencies.map { target(for: $0) }.filter { $0 != job.id })
+    }
+    let all = order.stages(of: jobs)
     var room = limit
     return all.compactMap { stage in
       defer { room -= min(room, stage.count) }
@@ -31,6 +38,9 @@ struct JobSelection {
   /// Returns the jobs of these stages in the order in which they were found.
   func listing(_ stages: [[JobID]]) -> [JobID] {
     let chosen = Set(stages.joined())
-    return entries.map(\.job.id).filter(chosen.contains)
+    return entries.map(\.job.id).filter { chosen.contains(target(for: $0)) }
   }
+
+  /// A step is left to its closing job, if that is selected too.
+  private func target(for id: JobID) -> JobID { runsByStep[id].flatMap { closingJobs.contains($0) ? $0 : nil } ?? id }
 }

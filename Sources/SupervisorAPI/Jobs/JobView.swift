@@ -16,10 +16,10 @@ enum ListedField: String, CaseIterable {
   case completedAt = "completed_at"
   case notBefore = "not_before"
   case result
-  case command, after
+  case command, after, run
 
   /// The fields of the views. The others are written only on request.
-  static let standard = allCases.filter { $0 != .command && $0 != .after }
+  static let standard = allCases.filter { $0 != .command && $0 != .after && $0 != .run }
 
   /// The fields of the schema `Job` in the API contract, `openrpc.json`, in the order in which they are written.
   static let contract: [ListedField] = [

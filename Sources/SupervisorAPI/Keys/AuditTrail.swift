@@ -85,6 +85,7 @@ public struct AuditTrail: Sendable {
     "schedule.create": [(["name"], "schedule")], "schedule.update": [(["name"], "schedule")],
     "schedule.pause": [(["name"], "schedule")], "schedule.resume": [(["name"], "schedule")],
     "schedule.delete": [(["name"], "schedule")], "schedule.trigger": [(["name"], "schedule")],
+    "template.run": [(["name"], "template"), (["id"], "job"), (["dry_run"], "dry_run"), (["resume"], "resume")],
     "secret.set": [(["runner"], "runner"), (["name"], "named")],
     "secret.delete": [(["runner"], "runner"), (["name"], "named")],
     "webhook.create": [(["name"], "webhook")], "webhook.update": [(["name"], "webhook")],

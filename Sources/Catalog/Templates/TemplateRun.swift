@@ -1,0 +1,67 @@
+import ExactText
+import JSONRPC
+import JobModel
+import TLS
+
+/// The jobs of one run of a template. They are complete copies, and the same arguments always give the same jobs.
+package struct TemplateRun: Sendable {
+  /// The job with the run's id: its only job, or its closing job.
+  package internal(set) var root: Job
+  /// In the order of their dependencies; none if the template is a single job.
+  package let steps: [Job]
+  /// The steps or the only job, as they were expanded.
+  package let members: [JobGraph.Member]
+
+  package var jobs: [Job] { steps + [root] }
+
+  /// The `context_id` of the roots of a template's runs, by which they are listed.
+  package static func context(of name: TemplateName) -> String { "template:\(name)" }
+}
+
+extension Template {
+  var hasSteps: Bool { if case .steps = work { true } else { false } }
+
+  /// Checks the values of the parameters, and returns the jobs.
+  package func run(_ id: JobID, given: Params, caller: String, trace: TraceContext? = nil) throws(JSONRPCError)
+    -> TemplateRun
+  {
+    let shared: JSONObject = ["env_vars": .object(try variables(for: given))]
+    let (defaults, context) = (shared.withJobDefaults(caller: caller), TemplateRun.context(of: name))
+    let members = graph.expanded(
+      as: JobGraph.Run(prefix: id.rawValue, context: hasSteps ? nil : context), over: defaults)
+    let mark = RunMark(template: key, run: id, role: hasSteps ? .step : .job)
+    var (jobs, digests): ([Job], [UInt8]) = ([], [])
+    for member in members {
+      guard member.id.utf8.count <= JobID.maximumBytes else {
+        throw .invalidField(
+          "params.id", "is too long: with \".\(member.name)\" it may have \(JobID.maximumBytes) bytes")
+      }
+      let fields = member.job
+      let job = try Params(fields, path: member.step.map { "steps.\($0)" } ?? "job").asJob()
+      jobs.append(job.reading(from: Set(runners)).changingOptions { ($0.runMark, $0.trace) = (mark, trace) })
+      digests += SHA256.digest(JSON.object(fields).serialized())
+    }
+    guard hasSteps else { return TemplateRun(root: jobs[0], steps: [], members: members) }
+
+    var fields = defaults
+    (fields["id"], fields["context_id"]) = (.string(id.rawValue), .string(context))
+    (fields["runner"], fields["payload"]) = (.string(runner.rawValue), .string("template \(name)"))
+    fields["executor"] = .string(ExecutorName.echo.rawValue)
+    let digest = SHA256.digest(digests).prefix(16).hexadecimal
+    let closing = try Params(fields, path: "params").asJob().changingOptions {
+      ($0.after, $0.onFailure, $0.trace) = (jobs.map(\.id), .run, trace)
+      $0.runMark = RunMark(template: key, run: id, role: .closing, digest: digest)
+    }
+    return TemplateRun(root: closing, steps: jobs, members: members)
+  }
+}
+
+extension Job {
+  func changingOptions(_ change: (inout JobOptions) -> Void) -> Job {
+    var options = options ?? JobOptions()
+    change(&options)
+    return Job(
+      id: id, callerID: callerID, contextID: contextID, payload: payload, runner: runner, executor: executor,
+      timeoutSeconds: timeoutSeconds, environment: environment, options: options)
+  }
+}

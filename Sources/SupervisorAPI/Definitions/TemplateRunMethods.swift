@@ -1,0 +1,90 @@
+import ExactText
+import JSONRPC
+import Supervisor
+
+// `template.run` and `template.runs`.
+
+extension SupervisorAPI {
+  var templateRunMethods: [String: Method<APICall>] {
+    [
+      "template.run": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
+        try await runTemplate(params, call)
+      },
+      "template.runs": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
+        try await listRuns(params, call)
+      },
+    ]
+  }
+
+  private func runTemplate(_ params: Params, _ call: APICall) async throws(JSONRPCError) -> JSON {
+    let fields = ["secret", "name", "params", "id", "caller_id", "traceparent", "dry_run", "resume"]
+    let key = try authenticator.require([.user], params, call, fields: fields, orTrigger: true)
+    let name: TemplateName = try params.name("name")
+    let grant = try key.starting(name, params)
+    let (isDryRun, resumes) = (try params.bool("dry_run", default: false), try params.bool("resume", default: false))
+    if resumes { try grant.refuseWorkerService() }
+    if resumes, params.optional("id") == nil { throw .invalidField(params.field("resume"), "requires the id of a run") }
+    let run = try params.run(of: catalog.templates.template(name, grant), grant, trace: call.trace)
+    try authorize(run.root, grant)
+    try authenticator.countCall(creating: CollectionOfOne(run.root))
+    try await creating(by: grant, call) { () async throws(SupervisorError) in
+      if isDryRun {
+        for case let error? in await registry.check(run.jobs) { throw error }
+      } else if resumes {
+        try await registry.resume(run: run, of: grant.jobs)
+      } else {
+        try await registry.submit(run: run)
+      }
+    }
+    let jobs = zip(run.members, run.jobs).map { member, job -> JSON in
+      var entry: JSONObject = [
+        "id": .string(job.id.rawValue), "step": member.step.map(JSON.string) ?? JSON.null,
+        "runner": .string(job.runner.rawValue), "executor": .string(job.executor.rawValue),
+      ]
+      entry["artifacts"] = member.template["artifacts"]
+      if isDryRun { entry["job"] = .object(member.job) }
+      return .object(entry)
+    }
+    return ["id": .string(run.root.id.rawValue), "template": .string(name.rawValue), "jobs": .array(jobs)]
+  }
+
+  private func listRuns(_ params: Params, _ call: APICall) async throws(JSONRPCError) -> JSON {
+    let key = try authenticator.admit(.jobReading, params, call, orTrigger: true)
+    try params.refuseOthers(than: ["secret", "name", "limit"])
+    let name: TemplateName = try params.name("name")
+    let grant = try key.using(name)
+    let declared = Set(try catalog.templates.template(name, grant).parameters.map(\.name))
+    let limit = Int(try params.int("limit", in: 1...100, default: 20))
+    let found = try await mapErrors { () async throws(SupervisorError) in
+      try await registry.latestRuns(of: name, limit: limit, runners: grant.runners)
+    }
+    let runs = found.runs.map { record -> JSON in
+      let (job, isClosing) = (record.job, record.job.steps != nil)
+      var run: JSONObject = [
+        "id": .string(job.id.rawValue), "status": .string((isClosing ? record.status.ofRun : record.status).rawValue),
+        "params": JSON.environment(job.environment.filter { isClosing || declared.contains($0.key.rawValue) }),
+        "caller_id": .string(job.callerID), "created_at": .time(record.createdAt),
+        "completed_at": .time(record.completedAt),
+      ]
+      if case .error(let text)? = record.result { run["error"] = .string(text.shortened(toBytes: 1000)) }
+      return .object(run)
+    }
+    return call.marking(["runs": .array(runs)], lacking: found.unreachable)
+  }
+}
+
+extension Params {
+  fileprivate func run(of template: Template, _ grant: Grant, trace header: TraceContext?) throws(JSONRPCError)
+    -> TemplateRun
+  {
+    let given: JobID? = try optionalName("id")
+    let id = given ?? JobID(trusted: "\(template.name):\([UInt8].random(count: 8).hexadecimal)")
+    let caller = try optionalString("caller_id") ?? grant.caller?.rawValue ?? ""
+    // Every job has a copy.
+    guard caller.utf8.count <= 1024, !caller.hasZeroByte else {
+      throw invalid("caller_id", expected: "at most 1024 bytes without NUL")
+    }
+    let values = try optional("params") == nil ? Params(JSONObject(), path: field("params")) : params("params")
+    return try template.run(id, given: values, caller: caller, trace: jobOptions().trace ?? header)
+  }
+}
