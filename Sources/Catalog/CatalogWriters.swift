@@ -37,7 +37,9 @@ package protocol CatalogHost: Actor {
   nonisolated var hasPeers: Bool { get }
   var unreadiness: String? { get async }
   var list: [RunnerName] { get }
+  nonisolated var sizedRunners: [RunnerName] { get }
 
+  nonisolated func size(of name: RunnerName, queue: QueueName, overrides: RunnerOverrides) -> ResourceAmounts?
   nonisolated func queue(of name: RunnerName) -> QueueName?
   nonisolated func wasRemoved(_ name: RunnerName) -> Bool
   nonisolated func firing(forResuming name: ScheduleName) -> Firing?

@@ -11,6 +11,7 @@ enum ConfigurationChecks {
     checkClusterKeys(reading, findings)
     checkRunners(reading, findings)
     checkRunnerNodes(reading, findings)
+    checkRunnerSizes(reading, findings)
     checkWebhooks(reading.webhooks, findings)
     checkSchedules(reading, findings)
     for executor in reading.executors { checkMachine(executor.configuration, findings) }
@@ -134,6 +135,19 @@ enum ConfigurationChecks {
             + quoted(first.node.rawValue))
       }
       seen[queue] = seen[queue] ?? (node, runner.path)
+    }
+  }
+
+  private static func checkRunnerSizes(_ reading: ConfigurationSchema.Reading, _ findings: ConfigurationFindings) {
+    var seen: [QueueName: (size: ResourceAmounts, path: SettingPath)] = [:]
+    for runner in reading.runners {
+      guard let size = runner.settings.size else { continue }
+      let first = seen[runner.settings.queue] ?? (size: size, path: runner.path)
+      seen[runner.settings.queue] = first
+      guard first.size != size else { continue }
+      findings.problem(
+        "\(runner.path + "resources")",
+        "runners that share a queue need the same resources, and \(first.path) has \(first.size)")
     }
   }
 

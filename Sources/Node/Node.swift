@@ -51,8 +51,9 @@ package actor Node {
         hints: ["choose another with --data-dir or HERO_DATA_DIR"])
     }
     try DecommissionMark(in: configuration.dataDirectory).refuseStart()
+    let processors = configuration.jobs.options.resources.completed().amounts.wholeCPUs
     let slots =
-      configuration.jobs.options.slots ?? configuration.runners.reduce(UsableProcessors.count) { $0 + $1.concurrency }
+      configuration.jobs.options.slots ?? configuration.runners.reduce(processors) { $0 + $1.concurrency }
     let files = OpenFiles.raiseAndDivide(connections: configuration.api.server.maxConnections, slots: slots)
     if files.connections < configuration.api.server.maxConnections {
       logger.warning(
@@ -219,6 +220,9 @@ package actor Node {
     groups = parts.groups
     var settings = parts.settings
     settings.secrets = secrets.vault
+    settings.resources = settings.resources.completed()
+    settings.resources.log(to: logger, executors: executors, groups: parts.groups)
+    await records.publish(settings.resources, of: configuration.nodeName)
     let registry = RunnerRegistry(
       context: RunnerContext(
         loop: loop, abilities: store.abilities, executors: executors, settings: settings, processes: processes,

@@ -72,13 +72,21 @@ struct NodeRecords {
     guard body.count <= Record.maximumBodyBytes else {
       throw .usage("cluster.labels take \(body.count) bytes; the limit is \(Record.maximumBodyBytes)")
     }
-    let subject = Record.Subject(kind: LabelDirectory.kind, name: ExactText(node.rawValue))
+    await publish(body, as: LabelDirectory.kind, of: node)
+  }
+
+  func publish(_ resources: NodeResources, of node: NodeName) async {
+    await publish(Array(resources.amounts.stored.utf8), as: .nodeResources, of: node)
+  }
+
+  private func publish(_ body: [UInt8], as kind: RecordKind, of node: NodeName) async {
+    let subject = Record.Subject(kind: kind, name: ExactText(node.rawValue))
     do throws(RecordsUnwritable) {
       _ = try await keeper.change(subject) { (known, _) throws(Never) in
         known?.isRemoved == false && known?.body == body ? nil : .set(body: body)
       }
     } catch {
-      logger.warning("cannot save the labels of this node", metadata: ["reason": "\(error.reason)"])
+      logger.warning("cannot save the labels or resources of this node", metadata: ["reason": "\(error.reason)"])
     }
   }
 }

@@ -45,6 +45,7 @@ public actor JobQueue {
   package var misplaced: Set<RunnerName> { traits.misplaced }
   /// The labels that a node needs in order to execute jobs of this queue.
   package var demands: [RunnerName: NodeDemand] { traits.demands }
+  package var hasUnequalSizes: Bool { traits.hasUnequalSizes }
   /// Runners whose jobs a removal is ending; see `removeForGood`.
   private var removing: Set<RunnerName> = []
 
@@ -275,7 +276,7 @@ public actor JobQueue {
       // With remote workers, jobs may name executors that this node lacks. Local slots must not take those jobs, so
       // they get a list of executors even where `allowedExecutors` is `nil`, which would allow all.
       executors: traits.leasing.isEmpty ? runner.allowedExecutors : traits.foreign.isEmpty ? Set(runner.executors) : [],
-      isPaused: runner.isPaused || !misplaced.isEmpty, workers: settings.workers,
+      isPaused: runner.isPaused || !misplaced.isEmpty || hasUnequalSizes, workers: settings.workers,
       leasedExecutors: settings.executors, rate: settings.rate)
   }
 
@@ -366,6 +367,14 @@ public actor JobQueue {
     let now = ContinuousClock.now
     defer { prepareLaterStarts(at: now) }
     return backlog.hasJob(for: runner, executors: executors, site: .peer(peer), at: now)
+  }
+
+  /// Whether a runner would start a job on this node if it had a slot.
+  package func hasLocalJob(for runner: RunnerName) -> Bool {
+    guard traits.foreign.isEmpty, let executors = runners[runner]?.executors else { return false }
+    let now = ContinuousClock.now
+    defer { prepareLaterStarts(at: now) }
+    return backlog.hasJob(for: runner, executors: Set(executors), site: .owner, at: now)
   }
 
   /// Whether a remote worker waits for jobs of this runner.

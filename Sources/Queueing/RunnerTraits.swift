@@ -15,7 +15,14 @@ struct RunnerTraits {
   private(set) var capped: Set<RunnerName> = []
   private(set) var demands: [RunnerName: NodeDemand] = [:]
 
-  private var common: [Bool] { [leasing.isEmpty, foreign.isEmpty, misplaced.isEmpty] }
+  /// The resources of those whose jobs nodes execute, and how many runners declare each.
+  private var sizes: [RunnerName: ResourceAmounts] = [:]
+  private var sizeCounts: [ResourceAmounts: Int] = [:]
+
+  /// If so, the queue starts no jobs, since one could run with less than it needs.
+  var hasUnequalSizes: Bool { sizeCounts.count > 1 }
+
+  private var common: [Bool] { [leasing.isEmpty, foreign.isEmpty, misplaced.isEmpty, hasUnequalSizes] }
 
   /// - Returns: whether the change concerns the other runners too.
   mutating func update(_ name: RunnerName, _ settings: RunnerSettings, needsSlots: Bool) -> Bool {
@@ -26,7 +33,11 @@ struct RunnerTraits {
     if settings.isMisplaced, isClustered { foreign.insert(name) }
     if settings.isMisplaced, !isClustered { misplaced.insert(name) }
     if needsSlots, settings.workers.includesLocal { capped.insert(name) }
-    if !settings.nodes.required.isEmpty { demands[name] = settings.nodes }
+    if let size = settings.size {
+      sizes[name] = size
+      sizeCounts[size, default: 0] += 1
+    }
+    if !settings.nodes.required.isEmpty || !settings.nodes.size.isEmpty { demands[name] = settings.nodes }
     return common != before
   }
 
@@ -35,6 +46,9 @@ struct RunnerTraits {
     let before = common
     for set in [\Self.leasing, \.clustered, \.foreign, \.misplaced, \.capped] { self[keyPath: set].remove(name) }
     demands[name] = nil
+    if let size = sizes.removeValue(forKey: name), let count = sizeCounts[size] {
+      sizeCounts[size] = count > 1 ? count - 1 : nil
+    }
     return common != before
   }
 }

@@ -279,7 +279,12 @@ private func callClusterWork(_ node: NodeSupervisor, _ peer: PeerCallTests.Recor
   try await peer.returning(true) { try await node.stopWork(lease) }
   try await peer.returning(run) { try await node.currentRun() }
   try await peer.returning(usage) { try await node.slotUsage() }
-  let activity = NodeActivity(slots: usage, uncappedJobs: 1, uptimeMilliseconds: 5)
+  let size = ResourceAmounts(["cpus": 500, "gpus": 1])
+  let offers = [WorkOffer(runner: runner, size: size), WorkOffer(runner: runner, size: nil)]
+  try await peer.returning(offers) { try await node.awaitOffers(me, capacity: size, known: offers) }
+  try await peer.returning([LeasedJob]()) { try await node.takeSizedWork(order, size: size) }
+  let load = ResourceLoad(total: size, used: ResourceAmounts(), enforcesMemory: true)
+  let activity = NodeActivity(slots: usage, uncappedJobs: 1, uptimeMilliseconds: 5, resources: load)
   try await peer.returning(activity) { try await node.activity() }
   try await peer.returning(["n", nil] as [String?]) { try await node.executionSites(of: [lease.job, lease.job]) }
   let problem = Problem(.queueUnserved, subject: "r", runner: RunnerName(trusted: "r"), cause: "c", remedy: "x")

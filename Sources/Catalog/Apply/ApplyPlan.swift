@@ -63,6 +63,16 @@ package struct ApplyPlan: Sendable {
       }
     }
     try checkScheduledTemplates()
+    let runners = outcomes[DefinitionKind.runner.noun]?.values.compactMap { $0 as? RunnerDefinition } ?? []
+    try catalog.runners.requireEqualSizes(runners, in: Set(changedRunners.map(\.queue)))
+  }
+
+  private var changedRunners: [RunnerDefinition] { changes.compactMap { $0.value as? RunnerDefinition } }
+
+  /// What all members must support before the first change.
+  package var features: [ClusterFeature] {
+    let hasSizes = changedRunners.contains { $0.overrides.resources?.isEmpty == false }
+    return batches.map(\.kind.feature) + (hasSizes ? [ClusterFeature.resources] : [])
   }
 
   /// Checks the schedules that remain, whoever has defined them, against the templates that change.

@@ -37,6 +37,7 @@ extension RecordKind {
   package static let haltedRollout = RecordKind(rawValue: 50)
   package static let template = RecordKind(rawValue: 51)
   package static let templateOwner = RecordKind(rawValue: 52)
+  package static let nodeResources = RecordKind(rawValue: 58)
 
   /// How far a record travels beyond the members' disks.
   package enum Reach: Sendable {
@@ -53,6 +54,7 @@ extension RecordKind {
     .forgottenMember: (.members, nil),
     .isolatedMember: (.members, nil),
     .labels: (.members, .standard),
+    .nodeResources: (.members, .standard),
     .health: (.members, RecordRule(droppedAt: { $0.version + 4 * 86_400_000 })),
     .replacedMember: (.members, RecordRule(droppedAt: { $0.version + 30 * 86_400_000 })),
     .lastMember: (.members, .standard),

@@ -26,6 +26,8 @@ public struct RunnerOverrides: Hashable, Sendable {
   public var required: [NodeTerm]?
   /// Label terms that placement tries to satisfy.
   public var preferred: [NodeTerm]?
+  /// What each job needs on a node.
+  package var resources: ResourceAmounts?
   /// Whether the runner accepts jobs but starts none.
   public var isPaused = false
 
@@ -42,6 +44,7 @@ public struct RunnerOverrides: Hashable, Sendable {
     workers = settings.workers
     leaseSeconds = settings.leaseSeconds
     rate = settings.rate
+    resources = settings.resources.isEmpty ? nil : settings.resources
     required = settings.nodes.required.isEmpty ? nil : settings.nodes.required
     preferred = settings.nodes.preferred.isEmpty ? nil : settings.nodes.preferred
     self.isPaused = isPaused
@@ -67,6 +70,7 @@ public struct RunnerOverrides: Hashable, Sendable {
     }
     settings.leaseSeconds = leaseSeconds ?? settings.leaseSeconds
     settings.rate = rate ?? settings.rate
+    settings.resources = resources ?? settings.resources
     settings.nodes.required = required ?? settings.nodes.required
     settings.nodes.preferred = preferred ?? settings.nodes.preferred
     return settings
@@ -87,6 +91,7 @@ extension RunnerOverrides {
     for (name, terms) in [("require", required), ("prefer", preferred)] {
       if let terms { lines.append("\(name)=\(terms.map(\.text).joined(separator: "\t"))") }
     }
+    if let resources { lines.append("resources=\(resources.stored)") }
     if isPaused { lines.append("paused=1") }
     return (lines + retry.words).joined(separator: "\n")
   }
@@ -104,6 +109,7 @@ extension RunnerOverrides {
       case "require": required = value.fields(separatedBy: "\t").compactMap { NodeTerm($0) }
       case "prefer": preferred = value.fields(separatedBy: "\t").compactMap { NodeTerm($0) }
       case "rate": rate = StartRate(text: value)
+      case "resources": resources = ResourceAmounts(stored: value)
       case "paused": isPaused = true
       default: retry.read(name, value)
       }
@@ -120,6 +126,7 @@ public final class RunnerDirectory: Sendable {
 
   private struct State {
     var overrides: [RunnerName: RunnerOverrides] = [:]
+    var sized: Set<RunnerName> = []
     var isHeld = false
     /// The removed runners, and for each whether the removal became known only in this run.
     var removals: [RunnerName: Bool] = [:]
@@ -153,6 +160,9 @@ public final class RunnerDirectory: Sendable {
   /// The runners that have overrides.
   package var names: [RunnerName] { state.withLock { Array($0.overrides.keys) } }
 
+  /// The runners that override `resources`.
+  package var sized: [RunnerName] { state.withLock { Array($0.sized) } }
+
   /// The overrides of every runner that has any.
   package var all: [RunnerName: RunnerOverrides] { state.withLock { $0.overrides } }
 
@@ -174,6 +184,7 @@ public final class RunnerDirectory: Sendable {
     let overrides = record.isRemoved ? nil : RunnerOverrides(text: String(decoding: record.body, as: UTF8.self))
     let observer = state.withLock { state in
       state.overrides[name] = overrides
+      if overrides?.resources == nil { state.sized.remove(name) } else { state.sized.insert(name) }
       return state.observer
     }
     observer?(name)

@@ -18,6 +18,7 @@ extension Params {
       case "lease_seconds": overrides.leaseSeconds = try wholeSeconds(name, in: JobLease.lengths)
       case "require": overrides.required = try nodeTerms(name)
       case "prefer": overrides.preferred = try nodeTerms(name)
+      case "resources": overrides.resources = try resources()
       case "rate": overrides.rate = try startRate()
       case "max_attempts": overrides.retry.maxAttempts = try attemptLimit(name)
       case "retry_on": overrides.retry.conditions = try retryConditions(name)
@@ -47,7 +48,7 @@ extension RunnerOverrides {
   /// The names of the settings that a call may override.
   package static let fields = [
     "concurrency", "executors", "on_node_loss", "max_attempts", "retry_on", "backoff", "default_timeout_seconds",
-    "workers", "lease_seconds", "rate", "require", "prefer",
+    "workers", "lease_seconds", "rate", "require", "prefer", "resources",
   ]
 
   /// The settings that are set.
@@ -62,6 +63,7 @@ extension RunnerOverrides {
     object["rate"] = rate?.json
     object["require"] = required.map { .array($0.map { .string($0.text) }) }
     object["prefer"] = preferred.map { .array($0.map { .string($0.text) }) }
+    object["resources"] = resources?.json
     object["max_attempts"] = retry.maxAttempts.map { .int(Int64($0)) }
     object["retry_on"] = retry.conditions?.json
     object["backoff"] = retry.backoff?.json

@@ -13,17 +13,28 @@ package struct RunnerWriter: Sendable {
   package func register(_ name: RunnerName, queue: QueueName, settings: Params = Params([:])) async throws {
     // Validate first, so that invalid settings do not leave a runner registered.
     try await requireSupport(for: settings)
+    try await requireEqualSize(name, queue: queue, settings.runnerOverrides(over: host.overrides[name]))
+    try await create(name, queue: queue)
+    if RunnerOverrides.fields.contains(where: { settings.object[$0] != nil }) { try await update(name, settings) }
+  }
+
+  func create(_ name: RunnerName, queue: QueueName) async throws {
     // A removal that was interrupted must not leave its secrets to the next runner of this name.
     if host.wasRemoved(name) { await secrets.removeAll(of: name) }
     try await host.register(name, queue: queue)
     if host.overrides.hasRemoval(of: name) { await noteRemoval(of: name, .set(body: [])) }
-    if RunnerOverrides.fields.contains(where: { settings.object[$0] != nil }) { try await update(name, settings) }
   }
 
   /// Changes the settings that a call names.
   /// - Parameter resets: whether the others return to their defaults.
   package func update(_ name: RunnerName, _ settings: Params, resets: Bool = false) async throws {
     try await requireSupport(for: settings)
+    if resets || ["resources", "workers"].contains(where: { settings.object.keys.contains($0) }),
+      let queue = host.queue(of: name)
+    {
+      let base = resets ? RunnerOverrides().paused(host.overrides[name].isPaused) : host.overrides[name]
+      try await requireEqualSize(name, queue: queue, settings.runnerOverrides(over: base))
+    }
     try await change(name) { present throws(JSONRPCError) in
       try settings.runnerOverrides(over: resets ? RunnerOverrides().paused(present.isPaused) : present)
     }
@@ -66,7 +77,9 @@ package struct RunnerWriter: Sendable {
 
   /// Throws if settings are invalid, or if some member would misread them.
   private func requireSupport(for settings: Params) async throws {
-    if try settings.runnerOverrides(over: RunnerOverrides()).workers == .cluster {
+    let overrides = try settings.runnerOverrides(over: RunnerOverrides())
+    if overrides.resources?.isEmpty == false { try await host.require(.resources, for: nil) }
+    if overrides.workers == .cluster {
       try await host.require(.clusterWorkers, for: nil)
     }
   }

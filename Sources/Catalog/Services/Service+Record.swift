@@ -13,6 +13,7 @@ extension Service {
     do throws(JSONRPCError) { try readScale(Params(object)) } catch { return nil }
     id = Int(object["id"]?.intValue ?? 0)
     previous = ServiceRevision(object["previous"], name: name)
+    sizedAt = object["sized_at"]?.intValue ?? 0
     isStopped = object["stopped"]?.boolValue ?? false
     runnerStop = RunnerStop(rawValue: object["runner_stop"]?.stringValue ?? "")
   }
@@ -22,6 +23,7 @@ extension Service {
       "nodes": .string(nodes.rawValue), "count": .int(Int64(count)), "current": current.stored,
       "stopped": .bool(isStopped), "id": .int(Int64(id)),
     ]
+    if sizedAt > 0 { object["sized_at"] = .int(sizedAt) }
     if let previous { object["previous"] = previous.stored }
     if let runnerStop { object["runner_stop"] = .string(runnerStop.rawValue) }
     return JSON.object(object).serialized()

@@ -32,6 +32,8 @@ package struct Service: Hashable, Sendable {
   package var isStopped = false
   /// Set by `stop_runner`.
   package var runnerStop: RunnerStop?
+  /// When its resources last changed, in milliseconds since 1970; 0 while it has none.
+  package var sizedAt: Int64 = 0
 
   package init(name: ServiceName, current: ServiceRevision) { (self.name, self.current) = (name, current) }
 
@@ -79,6 +81,8 @@ package struct ServiceProgram: Hashable, Sendable {
   package var check: Check?
   /// Whether copies get an endpoint and a key for the runner's jobs.
   package var isWorker = false
+  /// What each copy needs on its node.
+  package var resources = ResourceAmounts()
 
   package init(job: Job) { self.job = job }
 }

@@ -9,7 +9,9 @@ import JobModel
 extension Service: Definition {
   /// Those besides `name`.
   package static let fields =
-    ServiceProgram.jobFields + ["nodes", "count", "directory", "worker", "stop_signal", "stop_grace", "check"]
+    ServiceProgram.jobFields + [
+      "nodes", "count", "directory", "worker", "stop_signal", "stop_grace", "check", "resources",
+    ]
   package static let counts = 0...256
 
   /// - Parameter present: supplies the fields that `changes` omits. A null resets a field.
@@ -26,6 +28,7 @@ extension Service: Definition {
     try program.validate(params)
     self.init(name: name, current: ServiceRevision(number: 1, program: program))
     try readScale(params)
+    if !program.resources.isEmpty { sizedAt = Timestamp.now.milliseconds }
   }
 
   mutating func readScale(_ params: Params) throws(JSONRPCError) {
@@ -60,6 +63,7 @@ extension ServiceProgram {
     for field in Self.jobFields { given[field] = params.optional(field) }
     self.init(job: try Params(given.withJobDefaults(caller: "service:\(name)"), path: params.path).asJob())
     directory = try params.optionalString("directory")
+    if let given = try params.resources() { resources = given }
     isWorker = try params.bool("worker", default: false)
     if let seconds = try params.seconds("stop_grace", in: 0...86_400) { stopGraceSeconds = seconds }
     if let text = try params.optionalString("stop_signal")?.uppercased() {
@@ -110,6 +114,7 @@ extension ServiceProgram {
     object["worker"] = .bool(isWorker)
     for signal in Self.signals where signal.number == stopSignal { object["stop_signal"] = .string(signal.name) }
     object["stop_grace"] = .double(stopGraceSeconds)
+    if !resources.isEmpty { object["resources"] = resources.json }
     if let check { object["check"] = check.json }
     return object
   }

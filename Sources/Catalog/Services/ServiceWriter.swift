@@ -116,6 +116,7 @@ package struct ServiceWriter: Sendable {
     let program = wanted.current.program
     let isSame = JSON.object(program.members).serialized() == JSON.object(present.current.program.members).serialized()
     var result = isSame ? present : revising(present, to: program)
+    if program.resources != present.current.program.resources { result.sizedAt = wanted.sizedAt }
     (result.nodes, result.count) = (wanted.nodes, wanted.count)
     return result
   }

@@ -11,7 +11,8 @@ struct ClusterTop: AsyncParsableCommand {
       LOAD is the share of busy slots, QUEUED the backlog of the node's queues, and
       FAILED their jobs that failed or timed out in the last minute, wherever they
       ran. Nodes that are not alive come first, then the busiest. Ctrl-C exits. If
-      standard output is not a terminal, it prints once.
+      standard output is not a terminal, it prints once. Where jobs declare resources,
+      LOAD counts their CPUs, and a second table shows what is in use.
 
       EXAMPLES
         hero-supervisor cluster top
@@ -88,8 +89,17 @@ struct NodeLoad: Equatable {
   var queued = 0
   /// The jobs that failed or timed out in the last minute.
   var failures = 0
+  /// The total and the use of each resource; empty if the node does not report them.
+  var resources = JSONObject()
+  var enforcesMemory = false
 
-  var load: Double { slots == 0 ? 0 : Double(running) / Double(slots) }
+  var load: Double {
+    let share: Double = slots == 0 ? 0 : Double(running) / Double(slots)
+    guard let cpus = resources["cpus"], let used = cpus["used"]?.doubleValue, let total = cpus["total"]?.doubleValue,
+      used > 0
+    else { return share }
+    return min(1, max(share, used / total))
+  }
 
   /// - Parameters:
   ///   - members: the result of `cluster.members`.
@@ -118,6 +128,10 @@ struct NodeLoad: Equatable {
       nodes[usage[cell: "node"]]?.slots = Int((usage["limit"] ?? usage["total"])?.intValue ?? 0)
       nodes[usage[cell: "node"]]?.running = Int(usage["used"]?.intValue ?? 0)
     }
+    for usage in slots.elements {
+      nodes[usage[cell: "node"]]?.resources = usage["resources"]?.objectValue ?? JSONObject()
+      nodes[usage[cell: "node"]]?.enforcesMemory = usage["memory_enforced"]?.boolValue ?? false
+    }
     for (name, count) in failures { nodes[name]?.failures = count }
     return nodes.values.sorted { a, b in
       if a.isAlive != b.isAlive { return b.isAlive }
@@ -129,11 +143,16 @@ struct NodeLoad: Equatable {
   private var isAlive: Bool { state == "alive" || state == "draining" }
 
   var json: JSON {
-    [
+    var object: JSONObject = [
       "node": .string(node), "state": .string(state), "runners": .int(Int64(runners)), "slots": .int(Int64(slots)),
       "running": .int(Int64(running)), "load": .double(load), "queued": .int(Int64(queued)),
       "failed_last_minute": .int(Int64(failures)),
     ]
+    if !resources.isEmpty {
+      object["resources"] = .object(resources)
+      object["memory_enforced"] = .bool(enforcesMemory)
+    }
+    return .object(object)
   }
 
   /// Renders the table for 80 columns, truncating long node names.
@@ -150,6 +169,6 @@ struct NodeLoad: Equatable {
     let counts =
       "\(counted(nodes.count, "node")), \(sum(\.running)) running, \(sum(\.queued)) queued, "
       + "\(sum(\.failures)) failed in the last minute"
-    return "\(counts)\n\n\(table.rendered)"
+    return "\(counts)\n\n\(table.rendered)\(ResourceTable.text(nodes))"
   }
 }

@@ -26,6 +26,7 @@ struct RunnerOptions: ParsableArguments {
   )
   var require: String?
   @Option(help: ArgumentHelp("Prefer a node with these labels.", valueName: "label,…")) var prefer: String?
+  @OptionGroup var resources: ResourceFlags
 
   func validate() throws {
     guard let rate, FlagValue.rate(rate) == nil else { return }
@@ -37,6 +38,7 @@ struct RunnerOptions: ParsableArguments {
     if let concurrency { params["concurrency"] = .int(Int64(concurrency)) }
     if let onNodeLoss { params["on_node_loss"] = .string(onNodeLoss) }
     try retry.add(to: &params)
+    try resources.add(to: &params, over: .none)
     if let defaultTimeout {
       params["default_timeout_seconds"] = .double(try FlagValue.seconds("--default-timeout", defaultTimeout))
     }

@@ -49,6 +49,7 @@ struct RunnerSet: AsyncParsableCommand {
         hero-supervisor runner set reports --max-attempts 5 --retry-on failed
         hero-supervisor runner set renders --workers remote --lease 5m
         hero-supervisor runner set mails --rate 100/1m
+        hero-supervisor runner set train --resource cpus=4 --resource gpus=1
         hero-supervisor runner set reports --reset
       """)
 
@@ -62,6 +63,10 @@ struct RunnerSet: AsyncParsableCommand {
     if reset { params["reset"] = true }
     try changes.add(to: &params)
     let node = try NodeConnection.open(client)
+    if !changes.resources.resource.isEmpty, !reset {
+      let present = try await node.call("runner.get", ["name": .string(name)])
+      try changes.resources.add(to: &params, over: present["resources"])
+    }
     // With no parameter besides the name there is nothing to change.
     let settings =
       params.members.count > 1
@@ -69,7 +74,7 @@ struct RunnerSet: AsyncParsableCommand {
       : try await node.call("runner.get", ["name": .string(name)])
     if client.json { return StandardStreams.out(json: settings) }
     for (key, value) in settings.objectValue?.members ?? [] {
-      StandardStreams.out("\(key): \(value.cell)\n")
+      StandardStreams.out("\(key): \(key == "resources" ? ResourceFlags.text(value) : value.cell)\n")
     }
   }
 }

@@ -64,12 +64,14 @@ struct ServiceUpdateCommand: AsyncParsableCommand {
   @OptionGroup var client: ClientOptions
   @Argument(help: "The service.", completion: .serviceName) var name: String
   @OptionGroup var fields: ServiceFields
-  @Option(help: ArgumentHelp("Reset args, env_vars, secret_env, directory or check. Repeatable.", valueName: "field"))
+  @Option(
+    help: ArgumentHelp(
+      "Reset args, env_vars, secret_env, directory, check or resources. Repeatable.", valueName: "field"))
   var unset: [String] = []
   @OptionGroup var progress: ServiceProgress
 
   func run() async throws {
-    let known = ["args", "env_vars", "secret_env", "directory", "check"]
+    let known = ["args", "env_vars", "secret_env", "directory", "check", "resources"]
     for field in unset where !known.contains(field) {
       throw CommandFailure.usage("--unset: expected one of \(known.joined(separator: ", ")), got \(quoted(field))")
     }

@@ -30,6 +30,7 @@ struct ServiceFields: ParsableArguments {
   @Option(help: ArgumentHelp("The time limit of a check. (default: 5s)", valueName: "time")) var checkTimeout: TimeSpan?
   @Option(help: ArgumentHelp("How long a new copy may fail its check. (default: 30s)", valueName: "time"))
   var checkStartPeriod: TimeSpan?
+  @OptionGroup var resources: ResourceFlags
 
   func validate() throws {
     if command != nil, file != nil { throw ValidationError("pass the command as an argument or with --file, not both") }
@@ -58,6 +59,7 @@ struct ServiceFields: ParsableArguments {
       params["secret_env"] = present["secret_env"]
       try params.add(secretEnv, to: "secret_env", flag: "--secret-env", form: "VAR=NAME")
     }
+    try resources.add(to: &params, over: present["resources"])
     try addCheck(to: &params, over: present["check"]?.objectValue ?? [:])
     return params
   }

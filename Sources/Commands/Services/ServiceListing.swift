@@ -52,7 +52,8 @@ struct ServiceShowCommand: AsyncParsableCommand {
     for field in ["name", "state", "reason", "stopped_by", "revision"] + Service.fields {
       guard let value = service[field], value != .null, value.objectValue?.isEmpty != true else { continue }
       let padding = String(repeating: " ", count: max(1, 13 - field.count))
-      StandardStreams.out("\(field)\(padding)\(value.cell.printableBelow)\n")
+      let text = field == "resources" ? ResourceFlags.text(value) : value.cell
+      StandardStreams.out("\(field)\(padding)\(text.printableBelow)\n")
     }
     let copies = service["copies"]?.elements ?? []
     if copies.isEmpty { return }
@@ -66,7 +67,10 @@ struct ServiceShowCommand: AsyncParsableCommand {
     StandardStreams.out(table: Table(header, rightAligned: Set(header.suffix(4)), rows: rows).rendered)
     for entry in copies {
       guard let text = entry["last_error"]?.stringValue else { continue }
-      StandardStreams.out("\nlast exit of \(entry[cell: "node"])/\(entry[cell: "replica"]): \(text.printableBelow)\n")
+      let hasRun = entry["restarts"]?.intValue != 0 || entry[cell: "state"] != "starting"
+      StandardStreams.out(
+        "\n\(hasRun ? "last exit of" : "copy") \(entry[cell: "node"])/\(entry[cell: "replica"]): \(text.printableBelow)\n"
+      )
     }
   }
 }

@@ -18,6 +18,8 @@ package final class Attempt: @unchecked Sendable {
   let executor: ExecutorName
   /// `nil` if this process owns the job.
   let lease: WorkLease?
+  /// Its part of the node, if its runner declares resources.
+  let resources: NodeResources?
   var state = State.preparing
   /// Set once it was told to stop, which also ends the transfer of its files.
   private(set) var stopReason: String?
@@ -30,7 +32,9 @@ package final class Attempt: @unchecked Sendable {
   /// Whether the guard process may have killed the job.
   var hasMissedDeadline: Bool { wasExtendedLate || deadline.map { $0 <= .now } ?? false }
 
-  package init(of runner: RunnerName, executor: ExecutorName, lease: WorkLease? = nil) {
+  package init(of runner: RunnerName, executor: ExecutorName, lease: WorkLease? = nil, resources: NodeResources? = nil)
+  {
+    self.resources = resources
     self.runner = runner
     self.executor = executor
     self.lease = lease

@@ -38,6 +38,8 @@ public actor WorkExecution {
         settings: settings, processes: processes, launcher: launcher, groups: groups, workspaces: workspaces))
   }
 
+  package nonisolated var enforcesMemory: Bool { groups?.enforcesMemory ?? false }
+
   nonisolated var copyLauncher: CopyLauncher {
     CopyLauncher(
       executors: executors, settings: settings, processes: processes, launcher: launcher, groups: groups,
@@ -61,7 +63,9 @@ public actor WorkExecution {
     }
     let workspace = Workspace(in: workspaces, for: executor, groups)
     let making = Task(executorPreference: loop) {
-      await Result.of { () async throws(UVError) in try await workspace.make() }
+      await Result.of { () async throws(UVError) in
+        try await workspace.make(declaredMemory: attempt.resources?.memoryBytes)
+      }
     }
     guard var assignment = await source.fetch() else { return await workspace.remove(try? await making.value.get()) }
     if let refusal = loadSecrets(of: &assignment, attempt) {
@@ -167,7 +171,8 @@ public actor WorkExecution {
     var order = executor.order(
       for: job, payloadFile: payloadFile,
       environment: settings.environment(
-        of: job, executor, runner: attempt.runner, secrets: assignment.secrets, in: workspace.path
+        of: job, executor, runner: attempt.runner, secrets: assignment.secrets, in: workspace.path,
+        holding: attempt.resources
       )
       .map { "\($0.key)=\($0.value)" },
       wrapperEnvironment: { settings.environment(of: executor).map { "\($0.key)=\($0.value)" } }, by: launcher,
@@ -248,8 +253,11 @@ public actor WorkExecution {
   // MARK: Leases
 
   /// Runs a job of another owner, which the guard process kills at `end` unless `extend` moves that time.
-  func run(_ job: Job, by lease: WorkLease, until end: ContinuousClock.Instant, from source: any WorkSource) async {
-    let attempt = Attempt(of: lease.runner, executor: job.executor, lease: lease)
+  func run(
+    _ job: Job, by lease: WorkLease, until end: ContinuousClock.Instant, from source: any WorkSource,
+    holding resources: NodeResources? = nil
+  ) async {
+    let attempt = Attempt(of: lease.runner, executor: job.executor, lease: lease, resources: resources)
     leased[lease] = attempt
     attempt.deadline = end
     await run(attempt, from: source)

@@ -48,7 +48,7 @@ package actor WorkLoop {
   /// - Parameter requestedAt: when the request that fetched it was sent.
   package func run(
     _ job: Job, by lease: WorkLease, lasting length: Duration, requestedAt: ContinuousClock.Instant,
-    from source: any WorkSource
+    from source: any WorkSource, holding resources: NodeResources? = nil
   ) async {
     let first = Term(length: length, requestedAt: requestedAt, poll: source.pollsForStops ? nextPoll : nil)
     terms[lease] = first
@@ -58,7 +58,7 @@ package actor WorkLoop {
     let renewer = DelayedTask(after: term.renewal - .now, on: loop) { await self.keepRenewing(lease, at: source) }
     let retrying = Retrying(base: source, lease: lease, work: self)
     if takesLeases {
-      await execution.run(job, by: lease, until: term.guardDeadline, from: retrying)
+      await execution.run(job, by: lease, until: term.guardDeadline, from: retrying, holding: resources)
     } else {
       try? await retrying.finish(AttemptReport(.released))
     }

@@ -13,12 +13,13 @@ extension JobSettings {
   /// both.
   package func environment(
     of job: Job, _ executor: ProcessExecutor, runner: RunnerName, secrets: [VariableName: String] = [:],
-    in workspace: String? = nil
+    in workspace: String? = nil, holding share: NodeResources? = nil
   ) -> [VariableName: String] {
     var variables = environment(of: executor, in: workspace)
     variables.merge(job.environment) { $1 }
     variables.merge(secrets) { $1 }
     if let trace = job.options?.trace, variables["TRACEPARENT"] == nil { variables["TRACEPARENT"] = trace.text }
+    if let share { variables.merge(share.variables) { $1 } }
     variables["HERO_JOB_ID"] = job.id.rawValue
     variables["HERO_RUNNER"] = runner.rawValue
     variables["HERO_NODE"] = node.rawValue

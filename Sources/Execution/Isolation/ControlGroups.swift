@@ -60,6 +60,9 @@ public final class ControlGroups: Sendable {
   public let boundsProcesses: Bool
   /// An open descriptor of `path`.
   private let directory: Int32
+  /// A sibling with the memory controller, for the jobs that declare memory. Others are spared the controller's cost.
+  private let sized: ControlGroups?
+  package var enforcesMemory: Bool { sized != nil }
 
   /// Creates the parent group of all jobs inside this process's group and kills any orphans that a previous run of the
   /// node left there. Blocks while they exit.
@@ -70,12 +73,18 @@ public final class ControlGroups: Sendable {
   ///     moves into a sibling of the jobs' group, since a group with processes cannot delegate controllers.
   /// - Throws: `ControlGroupsUnavailable`.
   public convenience init(instance: String, controllers: Set<String>) throws(ControlGroupsUnavailable) {
-    try self.init(in: try Self.ownGroupPath(), instance: instance, controllers: controllers)
+    let parent = try Self.ownGroupPath()
+    let sized = try? ControlGroups(
+      in: parent, instance: instance, controllers: controllers.union(["memory"]), kind: "sized")
+    try self.init(in: parent, instance: instance, controllers: controllers, sized: sized)
   }
 
   /// - Parameter parent: the directory of a group.
-  init(in parent: String, instance: String, controllers: Set<String>) throws(ControlGroupsUnavailable) {
-    path = "\(parent)/hero-jobs-\(instance.prefix(16))"
+  init(
+    in parent: String, instance: String, controllers: Set<String>, kind: String = "jobs", sized: ControlGroups? = nil
+  ) throws(ControlGroupsUnavailable) {
+    self.sized = sized
+    path = "\(parent)/hero-\(kind)-\(instance.prefix(16))"
     boundsProcesses = Self.tryEnablingPids(controllers, in: parent)
     let controllers = boundsProcesses ? controllers.union(["pids"]) : controllers
     if !controllers.isEmpty { try Self.enable(controllers, in: parent) }
@@ -93,7 +102,10 @@ public final class ControlGroups: Sendable {
   deinit { close(directory) }
 
   /// Removes the parent group. Call it after every job's group has been removed.
-  public func remove() { rmdir(path) }
+  public func remove() {
+    sized?.remove()
+    rmdir(path)
+  }
 
   /// The group that this process is in, as a directory.
   private static func ownGroupPath() throws(ControlGroupsUnavailable) -> String {
@@ -185,6 +197,8 @@ public final class ControlGroups: Sendable {
     package let path: String
     /// The descriptor of its directory, numbered high enough to be inherited (`ChildProcess.Options.inherited`).
     let descriptor: Int32
+    /// Its memory limit, if that comes from `resources`.
+    var declaredMemory: Int?
 
     /// The counters of `memory.events`: `oom_kill` counts kills for any memory shortage, `oom` only shortages at the
     /// group's own limit. Empty without the memory controller.
@@ -211,6 +225,18 @@ public final class ControlGroups: Sendable {
         usleep(5_000)
       }
     }
+  }
+
+  /// Makes a group that also enforces declared memory, if that is possible and the executor's limit is not lower.
+  func make(_ name: FileName, limits: Limits, declaredMemory: Int?) throws(UVError) -> Group {
+    guard let sized, let declaredMemory, declaredMemory <= limits.memoryBytes ?? Int.max else {
+      return try make(name, limits: limits)
+    }
+    var lowered = limits
+    lowered.memoryBytes = declaredMemory
+    var group = try sized.make(name, limits: lowered)
+    group.declaredMemory = declaredMemory
+    return group
   }
 
   /// Makes a group for a job.

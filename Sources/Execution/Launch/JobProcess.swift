@@ -139,6 +139,7 @@ package actor JobProcess {
     guard case .ended(let status, let hasSurvivors) = report else { return .lost(signal: launcherSignal) }
     self.hasSurvivors = hasSurvivors
     if status.signal == SIGKILL, let events = group?.memoryEvents, events["oom_kill", default: 0] > 0 {
+      if let bytes = group?.declaredMemory, events["oom", default: 0] > 0 { return .overDeclaredMemory(bytes: bytes) }
       return .outOfMemory(byOwnLimit: events["oom", default: 0] > 0)
     }
     if let cpuSeconds, status.signal == SIGXCPU || status.signal == SIGKILL {

@@ -30,7 +30,9 @@ struct CopyLauncher: Sendable {
   }
 
   /// Loads the secrets and makes a workspace, which the caller removes.
-  func prepare(_ program: CopyProgram, credentials: WorkerCredentials?) async throws(Failure) -> Setup {
+  func prepare(_ program: CopyProgram, credentials: WorkerCredentials?, holding resources: NodeResources?)
+    async throws(Failure) -> Setup
+  {
     let job = program.job
     guard case .process(let executor)? = executors[job.executor] else {
       throw Failure(reason: "this node has no executor \"\(job.executor)\" that runs a program")
@@ -41,7 +43,7 @@ struct CopyLauncher: Sendable {
     }
     let workspace = Workspace(in: workspaces, for: executor, groups)
     var variables = settings.environment(
-      of: job, executor, runner: job.runner, secrets: assignment.secrets, in: workspace.path)
+      of: job, executor, runner: job.runner, secrets: assignment.secrets, in: workspace.path, holding: resources)
     let ofJobs: [VariableName] = ["HERO_JOB_ID", Job.callerVariable, Job.contextVariable]
     for name in ofJobs { variables[name] = nil }
     variables["HERO_SERVICE"] = program.service
@@ -49,7 +51,7 @@ struct CopyLauncher: Sendable {
     var masked = Array(assignment.secrets.values)
     var group: ControlGroups.Group?
     do throws(UVError) {
-      group = try await workspace.make()
+      group = try await workspace.make(declaredMemory: resources?.memoryBytes)
       let payloadFile = try await workspace.write(payload: job.payload)
       if let credentials {
         masked.append(credentials.key)

@@ -12,6 +12,7 @@ package actor ServiceCopy {
   private let logs: ServiceLogs
   private let logName: String
   private let stopRequests: Waiters
+  private var resources: NodeResources?
   private var policy = RestartPolicy()
   private var process: JobProcess?
   private var stdout = LineAssembler()
@@ -32,8 +33,9 @@ package actor ServiceCopy {
     stopRequests = Waiters(on: execution.loop)
   }
 
-  package func start() {
+  package func start(holding resources: NodeResources? = nil) {
     guard keeping == nil, !isStopping else { return }
+    self.resources = resources
     keeping = Task(executorPreference: loop) { await self.keepRunning() }
   }
 
@@ -89,7 +91,7 @@ package actor ServiceCopy {
     let credentials = await program.workerAccess?.issue(service: program.service, runner: program.job.runner)
     defer { if let credentials { program.workerAccess?.revoke(credentials) } }
     do throws(CopyLauncher.Failure) {
-      let setup = try await launcher.prepare(program, credentials: credentials)
+      let setup = try await launcher.prepare(program, credentials: credentials, holding: resources)
       let end = await supervise(setup)
       removal = Task(executorPreference: loop) { [earlier = removal] in
         await setup.workspace.remove(setup.group)

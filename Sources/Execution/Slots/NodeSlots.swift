@@ -1,100 +1,105 @@
+import EventLoop
 import JobModel
 
-/// Caps the jobs that a node executes at once (`jobs.slots`). A slot that becomes free goes to the waiting runner that
-/// uses the fewest, and among those to the one that has waited longest. Waiting reserves nothing. Use it on the loop.
+/// Wakes those that wait for a node's `Allocator` when it is their turn. Use it on the loop.
 package final class NodeSlots: @unchecked Sendable {
   // @unchecked: used on the loop's thread only.
 
-  /// A runner that uses or wants slots.
-  package struct Claim: Hashable, Sendable {
-    package let runner: RunnerName
-    /// The runner's owner if its `workers` is `cluster`; otherwise `nil`.
-    package let owner: NodeName?
+  /// How often waiters with a size are checked, which bounds how long a needless reservation lasts.
+  package static let reviewInterval = Duration.milliseconds(250)
 
-    package init(_ runner: RunnerName, clusterOwner owner: NodeName? = nil) {
-      self.runner = runner
-      self.owner = owner
+  package private(set) var allocator: Allocator
+  private var wakes: [SlotClaim: () -> Void] = [:]
+  /// For each waiter with a size: whether it still has something to start.
+  private var needs: [SlotClaim: () -> Bool] = [:]
+  /// While free slots are handed out: who may take one, and who had no use for one.
+  private var round: (turn: SlotClaim?, declined: Set<SlotClaim>)?
+  private let timing: (tasks: BackgroundTasks, loop: EventLoop)?
+  private var isReviewing = false
+
+  package let limit: Int?
+  package let total: Int
+
+  /// Set during a resource shortage, so that the jobs of cluster runners go to other nodes.
+  package var refusesClusterWork: Bool {
+    get { allocator.refusesClusterWork }
+    set {
+      allocator.refusesClusterWork = newValue
+      distribute()
     }
   }
 
-  /// The configured cap for all jobs.
-  package let limit: Int?
-  /// The cap in force: `limit`, or else the number of CPUs, which applies only to the jobs of cluster runners.
-  package let total: Int
-  /// The slots in use by all jobs.
-  package private(set) var used = 0
-  /// The part of `used` that counts against `total`.
-  package private(set) var capped = 0
-  private var usedByRunner: [RunnerName: Int] = [:]
-  private var waiting: [Claim: (number: UInt64, wake: () -> Void)] = [:]
-  private var lastNumber: UInt64 = 0
-  /// While free slots are handed out: who may take one, and who had no use for one.
-  private var round: (turn: Claim?, declined: Set<Claim>)?
-
-  /// Set during a resource shortage, so that the jobs of cluster runners go to other nodes.
-  package var refusesClusterWork = false {
-    didSet { distribute() }
-  }
-
-  package init(limit: Int?, processors: @autoclosure () -> Int = UsableProcessors.count) {
+  /// - Parameter timing: runs `review`; without it, the caller does.
+  package init(limit: Int?, capacity: NodeResources, timing: (tasks: BackgroundTasks, loop: EventLoop)? = nil) {
+    let allocator = Allocator(limit: limit, capacity: capacity)
+    self.allocator = allocator
+    self.timing = timing
     self.limit = limit
-    total = limit ?? processors()
+    total = allocator.total
   }
 
-  /// Whether the cap applies to a runner's jobs.
-  package func caps(_ claim: Claim) -> Bool { limit != nil || claim.owner != nil }
-
-  /// Whether a slot is free for a runner.
-  package func hasRoom(for claim: Claim) -> Bool {
-    !caps(claim) || capped < total && !(refusesClusterWork && claim.owner != nil)
-  }
-
-  /// Whether a runner may `take` a slot now.
-  /// - Parameter wake: if not, called once when it is the runner's turn. The turn lasts until `wake` returns.
-  package func mayTake(_ claim: Claim, orWake wake: @autoclosure () -> () -> Void) -> Bool {
-    guard caps(claim) else { return true }
-    if hasRoom(for: claim), round == nil || round?.turn == claim { return true }
+  /// Whether a claim may `take` a slot now.
+  /// - Parameters:
+  ///   - wake: if not, called once when it is the claim's turn, which lasts until `wake` returns.
+  ///   - isNeeded: once this is false, a claim with a size loses its place and is woken without a turn.
+  package func mayTake(
+    _ claim: SlotClaim, orWake wake: @autoclosure () -> () -> Void, while isNeeded: @autoclosure () -> () -> Bool
+  ) -> Bool {
+    guard allocator.caps(claim) else { return true }
+    if round == nil ? allocator.hasRoom(for: claim) : round?.turn == claim { return true }
     // Two runners of one queue that have nothing to start would otherwise wake each other forever.
     guard round?.declined.contains(claim) != true else { return false }
-    lastNumber += 1
-    waiting[claim] = (waiting[claim]?.number ?? lastNumber, wake())
+    allocator.wait(claim, at: .now)
+    wakes[claim] = wake()
+    if claim.size != nil {
+      needs[claim] = isNeeded()
+      startReviews()
+    }
     return false
   }
 
-  package func take(_ claim: Claim) {
-    used += 1
-    guard caps(claim) else { return }
-    capped += 1
-    usedByRunner[claim.runner, default: 0] += 1
-    round = round.map { _ in (nil, []) }
+  package func take(_ claim: SlotClaim) -> Slot {
+    if round != nil, allocator.caps(claim) { round = (nil, []) }
+    return allocator.take(claim)
   }
 
-  package func release(_ claim: Claim, count: Int = 1) {
-    used -= count
-    guard caps(claim), count > 0 else { return }
-    capped -= count
-    let rest = usage(claim) - count
-    usedByRunner[claim.runner] = rest > 0 ? rest : nil
+  package func release(_ slot: Slot) { release(all: CollectionOfOne(slot)) }
+
+  package func release(all slots: some Sequence<Slot>) {
+    for slot in slots { allocator.release(slot) }
+    if slots.contains(where: { allocator.caps($0.claim) }) { distribute() }
+  }
+
+  /// Ends the waits that have become needless, and lets long ones reserve.
+  func review(at now: ContinuousClock.Instant) {
+    for (claim, isNeeded) in needs where !isNeeded() { wake(claim) }
+    allocator.advance(to: now)
     distribute()
   }
 
-  /// Whether a runner may pass the slot of a finished job on to its next job, because no other runner is due.
-  package func mayKeep(_ claim: Claim) -> Bool {
-    !refusesClusterWork && !waiting.keys.contains { usage($0) < usage(claim) }
+  private func startReviews() {
+    guard !isReviewing, let timing else { return }
+    isReviewing = true
+    timing.tasks.start { [self, loop = timing.loop] in
+      while !needs.isEmpty, (try? await loop.sleep(for: Self.reviewInterval)) != nil { review(at: .now) }
+      isReviewing = false
+    }
   }
 
-  private func usage(_ claim: Claim) -> Int { usedByRunner[claim.runner] ?? 0 }
+  private func wake(_ claim: SlotClaim) {
+    allocator.withdraw(claim)
+    if claim.size != nil { needs[claim] = nil }
+    let action = wakes.removeValue(forKey: claim)
+    action?()
+  }
 
   private func distribute() {
     guard round == nil else { return }
     round = (nil, [])
     defer { round = nil }
-    while let (claim, wait) = waiting.lazy.filter({ self.hasRoom(for: $0.key) })
-      .min(by: { (usage($0.key), $0.value.number) < (usage($1.key), $1.value.number) })
-    {
-      waiting[claim] = nil
+    while let claim = allocator.next {
       round?.turn = claim
-      wait.wake()
+      wake(claim)
       if round?.turn != nil { round?.declined.insert(claim) }
     }
   }

@@ -32,13 +32,13 @@ package struct Workspace: Sendable {
 
   /// Creates the directory and the control group. Call `remove` afterwards, even on failure.
   /// - Returns: the control group, if jobs get any.
-  package func make() async throws(UVError) -> ControlGroups.Group? {
+  package func make(declaredMemory: Int? = nil) async throws(UVError) -> ControlGroups.Group? {
     // Mark the entries as in use before they exist, so that the sweep does not remove them.
     await workspaces.hold(names)
     return try await workspaces.changes.run { () throws(UVError) -> ControlGroups.Group? in
       try makeDirectory(in: workspaces.directory)
       // Create the group last: it would leak if a later step failed.
-      return try groups?.make(.random(), limits: executor.configuration.limits.group)
+      return try groups?.make(.random(), limits: executor.configuration.limits.group, declaredMemory: declaredMemory)
     }
   }
 

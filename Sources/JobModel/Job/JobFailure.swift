@@ -29,6 +29,9 @@ package struct JobFailure: Hashable, Sendable {
       status = .timeout
       reason = "timed out after \(timeoutSeconds) s"
       condition = .timeout
+    case .overDeclaredMemory(let bytes):
+      reason = "out of memory: it used more than the \(sizeText(bytes)) of its resources"
+      condition = .signal
     case .outOfMemory(let byOwnLimit):
       reason =
         byOwnLimit

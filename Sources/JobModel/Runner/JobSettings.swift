@@ -15,6 +15,8 @@ public struct JobSettings: Sendable {
   package var uploadTime = Duration.seconds(3600)
   /// The most jobs that the node executes at once. If `nil`, only those of cluster runners are capped, at one per CPU.
   package var slots: Int?
+  /// What the node has for jobs and services. CPUs and memory are detected unless they are set.
+  package var resources = NodeResources()
   /// Keeps low priorities from starving: once in this many starts, a queue takes its oldest waiting job, whatever its
   /// priority. 0 disables this.
   public var priorityAging = 20

@@ -3,6 +3,8 @@ import ExactText
 /// The labels that a node advertises for runner placement: `gpu`, `arch=arm64`.
 public struct NodeLabels: Hashable, Sendable {
   private let values: [ExactText: ExactText]
+  /// All that the node has for jobs; empty if it is too old to tell.
+  package var resources = ResourceAmounts()
 
   /// Parses labels of the form `key` or `key=value`. If a key repeats, the last value wins.
   public init(_ labels: [String] = []) {
@@ -86,18 +88,23 @@ public struct NodeDemand: Hashable, Sendable {
   public var required: [NodeTerm] = []
   /// Optional terms. Placement picks among the nodes that satisfy the most.
   public var preferred: [NodeTerm] = []
+  /// The resources that the node must have.
+  package var size = ResourceAmounts()
 
   /// Creates a demand that every node satisfies.
   public init() {}
 
-  package var isEmpty: Bool { required.isEmpty && preferred.isEmpty }
-  /// The required terms, comma-separated for messages.
-  package var text: String { required.map(\.text).joined(separator: ", ") }
+  package var isEmpty: Bool { required.isEmpty && preferred.isEmpty && size.isEmpty }
+  /// The requirements, comma-separated for messages.
+  package var text: String { (required.map(\.text) + (size.isEmpty ? [] : [size.description])).joined(separator: ", ") }
 
-  package func isMet(by labels: NodeLabels) -> Bool { required.allSatisfy { $0.isMet(by: labels) } }
+  package func isMet(by labels: NodeLabels) -> Bool {
+    size.fits(in: labels.resources) && required.allSatisfy { $0.isMet(by: labels) }
+  }
 
   package mutating func add(_ other: NodeDemand) {
     required += other.required
     preferred += other.preferred
+    size = size.union(other.size)
   }
 }

@@ -36,6 +36,10 @@ public struct RunnerSettings: Hashable, Sendable {
   public var leaseSeconds = 60
   /// How often it may start a job; `nil` for no limit.
   public var rate: StartRate?
+  /// What each job needs on a node.
+  package var resources = ResourceAmounts()
+  /// `resources`, or `nil` if no node executes the jobs.
+  package var size: ResourceAmounts? { workers == .remote ? nil : resources }
   /// The placement constraints on node labels.
   public var nodes = NodeDemand()
   /// Whether the labels of the current owner do not satisfy `nodes.required`, in which case the runner starts no jobs.

@@ -55,13 +55,21 @@ final class ClusterWork: Sendable {
   func stop(_ lease: WorkLease) async -> Bool { await execution.work.stop(lease) }
 
   /// Call it on the loop.
-  var uncappedJobs: Int { execution.slots.used - execution.slots.capped }
+  var uncappedJobs: Int { execution.slots.allocator.uncapped }
+
+  /// Call it on the loop.
+  var resourceLoad: ResourceLoad {
+    let allocator = execution.slots.allocator
+    return ResourceLoad(
+      total: allocator.capacity.amounts, used: allocator.declared,
+      enforcesMemory: execution.work.execution.enforcesMemory)
+  }
 
   /// Call it on the loop.
   var slotUsage: SlotUsage {
     let (slots, settings) = (execution.slots, local.assumeIsolated { $0.runners.values.map(\.settings) })
     return SlotUsage(
-      node: execution.settings.node, used: slots.used, cap: slots.total, isCapConfigured: slots.limit != nil,
+      node: execution.settings.node, used: slots.allocator.used, cap: slots.total, isCapConfigured: slots.limit != nil,
       localConcurrency: settings.reduce(0) { $0 + ($1.workers == .local || $1.workers == .both ? $1.concurrency : 0) },
       ownsClusterRunner: settings.contains { $0.workers == .cluster })
   }

@@ -53,3 +53,25 @@ extension WorkOrder {
     guard count > 0 else { throw MalformedWire("an order for no jobs") }
   }
 }
+
+/// A runner that has jobs for a node.
+struct WorkOffer: WireValue {
+  let runner: RunnerName
+  /// What each job needs; `nil` withdraws an earlier offer.
+  let size: ResourceAmounts?
+}
+
+extension WorkOffer {
+  /// An offer of jobs that declare no resources.
+  init(_ runner: RunnerName) { self.init(runner: runner, size: ResourceAmounts()) }
+
+  func encode(into writer: inout WireWriter) {
+    writer.add(runner)
+    writer.add(size)
+  }
+
+  init(from reader: inout WireReader) throws(MalformedWire) {
+    runner = try reader.value()
+    size = try reader.value(ResourceAmounts?.self)
+  }
+}

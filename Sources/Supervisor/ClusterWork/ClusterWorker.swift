@@ -21,7 +21,7 @@ actor ClusterWorker {
   private var owners: [NodeName: Owner] = [:]
   /// The orders that are being collected or are in flight. A runner has one at a time, so that a silent owner does not
   /// tie up every slot that becomes free.
-  private var orders: [NodeSlots.Claim: Order] = [:] {
+  private var orders: [SlotClaim: Order] = [:] {
     didSet { execution.peerJobs.store(jobCount, ordering: .relaxed) }
   }
   /// The jobs whose outcome is not delivered yet.
@@ -31,19 +31,18 @@ actor ClusterWorker {
   private let changes: Waiters
 
   private struct Owner {
-    /// The runners that have jobs for this node.
-    var offered: Set<RunnerName> = []
+    /// The runners that have jobs for this node, and what each job needs.
+    var offered: [RunnerName: ResourceAmounts] = [:]
     var wait: Task<Void, Never>?
   }
 
   private enum Order {
-    case collecting(slots: Int)
+    case collecting([Slot])
     case sent
   }
 
   private enum Stage {
-    /// The job has a slot.
-    case executing
+    case executing(Slot)
     case reporting
   }
 
@@ -124,32 +123,46 @@ actor ClusterWorker {
     if let delay { try? await loop.sleep(for: delay) }
     while !Task.isCancelled, let me, let known = owners[owner]?.offered {
       let limit = WorkOffers.longestWait + ClusterSystem.defaultLimit
-      let offered = try? await peers.ask(owner, within: limit, "work") {
-        try await $0.awaitWork(me, known: Array(known))
+      let capacity = slots.allocator.capacity.amounts
+      let knowsSizes = view.ownership.members[owner.member]?.supports(.resources) == true
+      let offers: [WorkOffer]? = try? await peers.ask(owner, within: limit, "work") {
+        (node) async throws -> [WorkOffer] in
+        guard knowsSizes else { return try await node.awaitWork(me, known: Array(known.keys)).map { WorkOffer($0) } }
+        return try await node.awaitOffers(
+          me, capacity: capacity, known: known.map { WorkOffer(runner: $0.key, size: $0.value) })
       }
-      if offered == nil { try? await loop.sleep(for: Self.retryDelay) }
-      for runner in offered ?? [] where !Task.isCancelled {
-        owners[owner]?.offered.insert(runner)
-        reserveSlots(for: runner, of: owner)
+      if offers == nil { try? await loop.sleep(for: Self.retryDelay) }
+      for offer in offers ?? [] where !Task.isCancelled {
+        owners[owner]?.offered[offer.runner] = offer.size
+        reserveSlots(for: offer.runner, of: owner)
       }
     }
   }
 
   private func forgetOffer(of runner: RunnerName, by owner: NodeName, retryingAfter delay: Duration? = nil) {
-    if owners[owner]?.offered.remove(runner) != nil { renewWait(at: owner, after: delay) }
+    if owners[owner]?.offered.removeValue(forKey: runner) != nil { renewWait(at: owner, after: delay) }
   }
 
   // MARK: Orders
 
+  /// `nil` if the runner has no jobs for this node.
+  private func offeredClaim(of runner: RunnerName, by owner: NodeName) -> SlotClaim? {
+    guard takesWork, let size = owners[owner]?.offered[runner] else { return nil }
+    return SlotClaim(runner, clusterOwner: owner, size: size)
+  }
+
+  private nonisolated func isOffered(_ claim: SlotClaim, by owner: NodeName) -> Bool {
+    assumeIsolated { $0.offeredClaim(of: claim.runner, by: owner) == claim }
+  }
+
   private func reserveSlots(for runner: RunnerName, of owner: NodeName) {
-    let claim = NodeSlots.Claim(runner, clusterOwner: owner)
-    guard takesWork, owners[owner]?.offered.contains(runner) == true else { return }
-    while case .collecting(let count) = orders[claim] ?? .collecting(slots: 0), count < WorkOrder.maximum,
-      slots.mayTake(claim, orWake: handler { $0.reserveSlots(for: runner, of: owner) })
+    guard let claim = offeredClaim(of: runner, by: owner) else { return }
+    while case .collecting(let held) = orders[claim] ?? .collecting([]), held.count < WorkOrder.maximum,
+      slots.mayTake(
+        claim, orWake: handler { $0.reserveSlots(for: runner, of: owner) }, while: { self.isOffered(claim, by: owner) })
     {
-      slots.take(claim)
-      orders[claim] = .collecting(slots: count + 1)
-      guard count == 0 else { continue }
+      orders[claim] = .collecting(held + [slots.take(claim)])
+      guard held.isEmpty else { continue }
       // The order is not attributed to the client whose call has freed a slot.
       ClusterSystem.$origin.withValue(nil) {
         _ = Task(executorPreference: loop) { await self.order(claim, from: owner) }
@@ -158,52 +171,55 @@ actor ClusterWorker {
   }
 
   /// Sends an order. It is never cancelled, because its response may already carry leases.
-  private func order(_ claim: NodeSlots.Claim, from owner: NodeName) async {
-    guard case .collecting(let count)? = orders.updateValue(.sent, forKey: claim), let me else { return }
-    let (order, requestedAt) = (WorkOrder(node: me, runner: claim.runner, count: count), ContinuousClock.now)
-    let leased = try? await peers.ask(owner, "jobs of runner \(claim.runner)") { try await $0.takeWork(order) }
+  private func order(_ claim: SlotClaim, from owner: NodeName) async {
+    guard case .collecting(let held)? = orders.updateValue(.sent, forKey: claim), let me else { return }
+    let (order, requestedAt) = (WorkOrder(node: me, runner: claim.runner, count: held.count), ContinuousClock.now)
+    let leased = try? await peers.ask(owner, "jobs of runner \(claim.runner)") { (node) async throws -> [LeasedJob] in
+      guard let size = claim.size else { return try await node.takeWork(order) }
+      return try await node.takeSizedWork(order, size: size)
+    }
     orders[claim] = nil
-    begin(leased, of: order, from: owner, requestedAt: requestedAt)
+    begin(leased, in: held, from: owner, requestedAt: requestedAt)
     reserveSlots(for: claim.runner, of: owner)
     changes.resumeAll()
   }
 
   /// Starts the jobs of an order, and frees the slots that got none.
   /// - Parameter leased: `nil` if the call failed.
-  func begin(_ leased: [LeasedJob]?, of order: WorkOrder, from owner: NodeName, requestedAt: ContinuousClock.Instant) {
-    let received = (leased ?? []).prefix(order.count)
-    for job in received {
-      jobs[job.lease] = .executing
-      Task(executorPreference: loop) { await self.execute(job, from: owner, requestedAt: requestedAt) }
+  func begin(_ leased: [LeasedJob]?, in held: [Slot], from owner: NodeName, requestedAt: ContinuousClock.Instant) {
+    for (job, slot) in zip(leased ?? [], held) {
+      jobs[job.lease] = .executing(slot)
+      Task(executorPreference: loop) { await self.execute(job, in: slot, from: owner, requestedAt: requestedAt) }
     }
-    guard received.count < order.count else { return }
-    forgetOffer(of: order.runner, by: owner, retryingAfter: leased == nil ? Self.retryDelay : nil)
-    slots.release(NodeSlots.Claim(order.runner, clusterOwner: owner), count: order.count - received.count)
+    let unused = held.dropFirst(leased?.count ?? 0)
+    guard let runner = unused.first?.claim.runner else { return }
+    forgetOffer(of: runner, by: owner, retryingAfter: leased == nil ? Self.retryDelay : nil)
+    slots.release(all: unused)
   }
 
-  private func execute(_ job: LeasedJob, from owner: NodeName, requestedAt: ContinuousClock.Instant) async {
+  private func execute(_ job: LeasedJob, in slot: Slot, from owner: NodeName, requestedAt: ContinuousClock.Instant)
+    async
+  {
     let source = PeerSource(
       leased: job, owner: owner, worker: self, view: view, peers: peers, routing: routing, lifecycle: lifecycle,
       maxResultBytes: execution.settings.maxResultBytes)
     await execution.work.run(
-      job.record.job, by: job.lease, lasting: .seconds(job.seconds), requestedAt: requestedAt, from: source)
-    if jobs.removeValue(forKey: job.lease) == .executing {
-      slots.release(NodeSlots.Claim(job.lease.runner, clusterOwner: owner))
-    }
+      job.record.job, by: job.lease, lasting: .seconds(job.seconds), requestedAt: requestedAt, from: source,
+      holding: slot.resources)
+    if case .executing? = jobs.removeValue(forKey: job.lease) { slots.release(slot) }
     changes.resumeAll()
   }
 
   /// Frees the slot of a job whose processes are gone, or reserves it for the runner's next job.
   /// - Returns: the order to send with the report. `begin` must follow.
-  func vacateSlot(of lease: WorkLease, from owner: NodeName, after report: AttemptReport) -> WorkOrder? {
-    guard jobs.updateValue(.reporting, forKey: lease) == .executing else { return nil }
+  func vacateSlot(of lease: WorkLease, from owner: NodeName, after report: AttemptReport) -> (WorkOrder, Slot)? {
+    guard case .executing(let slot)? = jobs.updateValue(.reporting, forKey: lease) else { return nil }
     if let obstacle = report.obstacle { execution.pauseClusterWork(after: obstacle, of: lease.job) }
-    let claim = NodeSlots.Claim(lease.runner, clusterOwner: owner)
-    guard takesWork, owners[owner] != nil, slots.mayKeep(claim), let me else {
-      slots.release(claim)
+    guard takesWork, owners[owner] != nil, slots.allocator.mayKeep(slot.claim), let me else {
+      slots.release(slot)
       return nil
     }
-    return WorkOrder(node: me, runner: lease.runner, count: 1)
+    return (WorkOrder(node: me, runner: lease.runner, count: 1), slot)
   }
 }
 

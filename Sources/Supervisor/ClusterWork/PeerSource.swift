@@ -40,7 +40,7 @@ struct PeerSource: WorkSource {
   func finish(_ full: AttemptReport) async throws(WorkSourceError) {
     let report = prepared(full)
     let pieces = report.output == nil ? full.unstored : []
-    guard let order = await worker.vacateSlot(of: lease, from: owner, after: report) else {
+    guard let (order, slot) = await worker.vacateSlot(of: lease, from: owner, after: report) else {
       try await keep(pieces)
       _ = try await call { try await $0.report(report, of: lease, in: view) }
       return
@@ -50,7 +50,7 @@ struct PeerSource: WorkSource {
       for piece in pieces { _ = try await node.keep(piece, of: lease) }
       return try await node.report(report, of: lease, next: order, in: view)
     }
-    await worker.begin(next, of: order, from: owner, requestedAt: requestedAt)
+    await worker.begin(next, in: [slot], from: owner, requestedAt: requestedAt)
     // The slot is free now, so this takes the other branch.
     if next == nil { try await finish(full) }
   }

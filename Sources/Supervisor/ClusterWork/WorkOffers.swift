@@ -17,11 +17,12 @@ actor WorkOffers {
   private var isRetryDue = false
   /// What each node could execute when it last called.
   private(set) var nodes: [NodeName: ExecutingNode] = [:]
+  private var capacities: [NodeName: ResourceAmounts] = [:]
 
   private struct Wait {
     let node: ExecutingNode
     let known: Set<RunnerName>
-    let offer: Promise<[RunnerName]>
+    let offer: Promise<[WorkOffer]>
   }
 
   /// How long `wait` lasts without an offer.
@@ -35,20 +36,41 @@ actor WorkOffers {
     self.loop = loop
   }
 
-  /// Waits until runners have a job that the node could start.
-  /// - Parameter known: the runners for which the node awaits a slot already.
-  func wait(_ node: ExecutingNode, known: [RunnerName]) async -> [RunnerName] {
-    let offer = Promise<[RunnerName]>(on: loop)
+  /// Waits until runners have a job that the node could start, or a known offer with a size no longer holds.
+  /// - Parameter known: the offers for which the node awaits a slot already.
+  func wait(_ node: ExecutingNode, capacity: ResourceAmounts, known: [WorkOffer]) async -> [WorkOffer] {
+    let offer = Promise<[WorkOffer]>(on: loop)
     nodes[node.run.node] = node
-    waits.append(Wait(node: node, known: Set(known), offer: offer))
+    capacities[node.run.node] = capacity
+    waits.append(Wait(node: node, known: Set(known.map(\.runner)), offer: offer))
     defer { waits.removeAll { $0.offer === offer } }
     scheduleReview()
-    return await offer.valueUnlessCancelled(atMost: Self.longestWait) ?? []
+    // The node may be keeping resources idle for these.
+    let sized = known.filter { $0.size?.isEmpty == false }
+    let deadline = ContinuousClock.now + Self.longestWait
+    repeat {
+      let time = sized.isEmpty ? Self.longestWait : NodeSlots.reviewInterval
+      if let offers = await offer.valueUnlessCancelled(atMost: time) { return offers }
+      let outdated = sized.filter { !holds($0, for: node) }
+      if !outdated.isEmpty { return outdated.map { WorkOffer(runner: $0.runner, size: nil) } }
+    } while !sized.isEmpty && !Task.isCancelled && ContinuousClock.now < deadline
+    return []
+  }
+
+  private func holds(_ offer: WorkOffer, for node: ExecutingNode) -> Bool {
+    guard let runner = clusterRunner(offer.runner), runner.resources == offer.size, matches(node, runner) else {
+      return false
+    }
+    let executors = node.executors(for: offer.runner)
+    return runner.queue.assumeIsolated { $0.hasJob(for: offer.runner, executors: executors, at: node.run.node) }
   }
 
   /// Leases the jobs that can start now, and records them as started.
-  func take(_ order: WorkOrder) async -> [LeasedJob] {
-    guard let runner = clusterRunner(order.runner), Self.matches(order.node, runner) else { return [] }
+  /// - Parameter size: what the node has reserved for each. It gets none if the runner declares something else.
+  func take(_ order: WorkOrder, size: ResourceAmounts = ResourceAmounts()) async -> [LeasedJob] {
+    guard let runner = clusterRunner(order.runner), runner.resources == size, matches(order.node, runner) else {
+      return []
+    }
     var request = WorkRequest(runner: order.runner, worker: WorkerName(trusted: order.node.run.node.rawValue))
     (request.executors, request.limit) = (order.node.executors(for: order.runner), order.count)
     return (try? await runner.lease(request, to: order.node.run)) ?? []
@@ -62,7 +84,7 @@ actor WorkOffers {
 
   /// Returns the peers that have the labels and the executor for a job.
   func nodes(for job: Backlog.Needs, of runner: Runner) -> [NodeName] {
-    nodes.filter { Self.matches($1, runner) && $1.executors(for: runner.name).contains(job.executor) }.map(\.key)
+    nodes.filter { matches($1, runner) && $1.executors(for: runner.name).contains(job.executor) }.map(\.key)
   }
 
   private func clusterRunner(_ name: RunnerName) -> Runner? {
@@ -70,8 +92,12 @@ actor WorkOffers {
   }
 
   /// The runners of a queue execute each other's jobs, so a node needs the labels of all of them.
-  private static func matches(_ node: ExecutingNode, _ runner: Runner) -> Bool {
-    runner.queue.assumeIsolated { $0.demands }.values.allSatisfy { $0.isMet(by: NodeLabels(node.labels)) }
+  private func matches(_ node: ExecutingNode, _ runner: Runner) -> Bool {
+    runner.queue.assumeIsolated { $0.demands }.values.allSatisfy { demand in
+      var labels = NodeLabels(node.labels)
+      labels.resources = capacities[node.run.node] ?? ResourceAmounts()
+      return demand.isMet(by: labels)
+    }
   }
 
   /// Waits for the next turn, so that a node that reports a job gets the next one before others are woken.
@@ -84,7 +110,7 @@ actor WorkOffers {
   /// Offers each runner to at most as many nodes as it has jobs to start.
   private func review() {
     isReviewDue = false
-    var offers: [Int: [RunnerName]] = [:]
+    var offers: [Int: [WorkOffer]] = [:]
     for name in candidates {
       guard let runner = clusterRunner(name), case var rest = runner.queue.assumeIsolated({ $0.startable(by: name) }),
         rest > 0
@@ -92,7 +118,7 @@ actor WorkOffers {
         candidates.remove(name)
         continue
       }
-      for (index, wait) in waits.enumerated() where !wait.known.contains(name) && Self.matches(wait.node, runner) {
+      for (index, wait) in waits.enumerated() where !wait.known.contains(name) && matches(wait.node, runner) {
         guard rest > 0 else {
           scheduleRetry()
           break
@@ -101,11 +127,11 @@ actor WorkOffers {
         guard runner.queue.assumeIsolated({ $0.hasJob(for: name, executors: executors, at: wait.node.run.node) }) else {
           continue
         }
-        offers[index, default: []].append(name)
+        offers[index, default: []].append(WorkOffer(runner: name, size: runner.resources))
         rest -= 1
       }
     }
-    for (index, names) in offers { waits[index].offer.resolve(names) }
+    for (index, list) in offers { waits[index].offer.resolve(list) }
   }
 
   private func scheduleRetry() {

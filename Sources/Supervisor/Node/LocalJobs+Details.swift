@@ -29,7 +29,7 @@ extension LocalJobs {
     let name = record.job.runner
     switch record.status {
     case .created where record.job.runMark != nil:
-      return "its run is being created, or waits for its schedule's jitter or previous run"
+      return "its run waits for its turn in a schedule, or for all its steps to be stored and reachable"
     case .created: return "not started (call job.start)"
     case .queued: break
     default: return nil
@@ -44,6 +44,7 @@ extension LocalJobs {
     guard await runner.state == .running else { return "runner \(name) is stopped" }
     if local.overrides.isHeld { return RestoreHold.notice }
     if local.overrides[name].isPaused { return "runner \(name) is paused" }
+    if let found = await missingResources(of: runner) { return found.cause }
     if let reason = await missingLabels(of: runner) { return reason }
     // What is known of a watched job may not be stored yet.
     let watched = await local.dependencies.unmet(for: record.job.id)
@@ -82,6 +83,10 @@ extension LocalJobs {
       return "waiting for another node or worker, since \(cause); \(place)"
     }
     guard await runner.lacksCapacity else { return "\(place), \(limit)" }
+    if !runner.resources.isEmpty {
+      let site = runner.workers == .cluster ? "no suitable node has" : "node \(node) has no"
+      return "waiting for capacity: \(site) room for \(runner.resources); \(place)"
+    }
     let nodes = runner.workers == .cluster ? "no suitable node has a" : "node \(node) has no"
     return "waiting for capacity: \(nodes) free slot (jobs.slots); \(place)"
   }

@@ -137,6 +137,8 @@ actor LocalNode {
   /// Returns a runner's effective settings, with overrides applied and its requirements checked against this node.
   private func effective(_ settings: RunnerSettings) -> RunnerSettings {
     var settings = overrides[settings.name].applied(to: settings, withheld: execution.executors.withheld)
+    // Remote workers can execute the jobs that are too large for this node.
+    if settings.workers == .local || settings.workers == .cluster { settings.nodes.size = settings.resources }
     settings.isMisplaced = !settings.nodes.isMet(by: labels[node])
     // The runner moves to a node that fits. While that node is down, waiting jobs are reported as a problem.
     let wanted = settings.nodes

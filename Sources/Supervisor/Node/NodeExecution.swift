@@ -27,7 +27,7 @@ final class NodeExecution: Sendable {
     logger: Logger
   ) {
     work = WorkLoop(engine, logger: logger)
-    slots = NodeSlots(limit: settings.slots)
+    slots = NodeSlots(limit: settings.slots, capacity: settings.resources.completed(), timing: (tasks, loop))
     detours = DetourKeeper(node: settings.node, on: loop)
     self.executors = executors
     self.settings = settings

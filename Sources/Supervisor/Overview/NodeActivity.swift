@@ -9,6 +9,7 @@ package struct NodeActivity: Sendable {
   let uncappedJobs: Int
   /// `nil` if the node is too old to report it.
   let uptimeMilliseconds: Int?
+  package var resources: ResourceLoad?
 
   /// How many jobs the node executes when it is saturated. The unused concurrency of local runners is no room for the
   /// jobs of a cluster runner.
@@ -22,12 +23,14 @@ extension NodeActivity: WireValue {
     writer.add(slots)
     writer.add(uncappedJobs)
     writer.add(uptimeMilliseconds)
+    writer.add(resources)
   }
 
   package init(from reader: inout WireReader) throws(MalformedWire) {
     slots = try reader.value()
     uncappedJobs = try reader.value()
     uptimeMilliseconds = try reader.value(Int?.self)
+    resources = try reader.value(ResourceLoad?.self)
     guard (0...slots.used).contains(uncappedJobs), (uptimeMilliseconds ?? 0) >= 0 else {
       throw MalformedWire("invalid activity")
     }

@@ -27,13 +27,15 @@ public final class LabelDirectory: Sendable {
   /// Encodes labels as a record body, one per line.
   public static func body(_ labels: NodeLabels) -> [UInt8] { Array(labels.list.joined(separator: "\n").utf8) }
 
-  /// Applies a label record and notifies the observer. Ignores records of other kinds.
+  /// Applies a record of a node's labels or resources, and notifies the observer. Ignores records of other kinds.
   public func learn(_ record: Record) {
-    guard record.kind == Self.kind else { return }
+    guard record.kind == Self.kind || record.kind == .nodeResources else { return }
     let text = record.isRemoved ? "" : String(decoding: record.body, as: UTF8.self)
-    let labels = NodeLabels(text.utf8.split(separator: UInt8(ascii: "\n")).map { String(Substring($0)) })
     let name = MemberName(record.name.rawValue)
-    let observer = state.withLock { state in
+    let known = state.withLock { $0.labels[name] } ?? NodeLabels()
+    var labels = record.kind == Self.kind ? NodeLabels(text.fields(separatedBy: "\n")) : known
+    labels.resources = record.kind == Self.kind ? known.resources : ResourceAmounts(stored: text)
+    let observer = state.withLock { [labels] state in
       state.labels[name] = labels
       return state.observer
     }

@@ -182,7 +182,11 @@ struct Ownership: Sendable {
   /// Returns the nodes that satisfy a queue's required label terms; among those the healthiest, and among those the
   /// ones that satisfy the most of its preferred terms.
   private func fitting(_ nodes: [MemberName], _ queue: QueueName) -> [MemberName] {
-    guard let demand = demand(of: queue) else { return healthiest(nodes, queue) }
+    guard var demand = demand(of: queue) else { return healthiest(nodes, queue) }
+    // If no node is large enough, the labels still count.
+    if !demand.size.isEmpty, !nodes.contains(where: { demand.isMet(by: labels[$0] ?? NodeLabels()) }) {
+      demand.size = ResourceAmounts()
+    }
     let allowed = healthiest(nodes.filter { demand.isMet(by: labels[$0] ?? NodeLabels()) }, queue)
     let suitable = allowed.map { ($0, labels[$0] ?? NodeLabels()) }
       .map { node, labels in (node, demand.preferred.count { $0.isMet(by: labels) }) }

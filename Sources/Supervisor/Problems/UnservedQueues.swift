@@ -30,6 +30,7 @@ extension LocalJobs {
     if let reason = await local.gate.reason(of: runner.queue.name) {
       return ("its queue is on hold: \(reason)", "repair node \(node), or move the runner")
     }
+    if let found = await missingResources(of: runner) { return found }
     if let reason = await missingLabels(of: runner) {
       return (reason, "start a node with these labels, or change the runner's requirement")
     }

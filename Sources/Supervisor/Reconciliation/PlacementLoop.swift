@@ -66,6 +66,9 @@ actor PlacementLoop: NodeActor {
     let isClustered = (overrides.workers ?? settings?.workers) == .cluster
     demand.required = isClustered ? [] : overrides.required ?? demand.required
     demand.preferred = overrides.preferred ?? demand.preferred
+    if !isClustered, (overrides.workers ?? settings?.workers) != .remote {
+      demand.size = overrides.resources ?? settings?.resources ?? ResourceAmounts()
+    }
     view.learn(demand, of: name, queue: settings?.queue)
     view.changed()
     reconciliation.request(isUrgent: false)

@@ -7,6 +7,16 @@ extension RunnerRegistry: CatalogHost {
   /// Whether the cluster has another member.
   package nonisolated var hasPeers: Bool { view.ownership.members.keys.contains { $0 != node.member } }
 
+  /// The runners that may declare resources.
+  package nonisolated var sizedRunners: [RunnerName] {
+    local.overrides.sized + local.configured.values.filter { !$0.resources.isEmpty }.map(\.name)
+  }
+
+  /// The `RunnerSettings.size` that a runner would have with these overrides.
+  package nonisolated func size(of name: RunnerName, queue: QueueName, overrides: RunnerOverrides) -> ResourceAmounts? {
+    overrides.applied(to: local.settings(for: name, queue: queue), withheld: []).size
+  }
+
   /// Returns the runners in the configuration of any member that is up.
   package func configuredRunners() async throws(SupervisorError) -> Set<RunnerName> {
     var names = Set(local.configured.keys)

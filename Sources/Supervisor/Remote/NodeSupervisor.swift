@@ -334,7 +334,19 @@ public distributed actor NodeSupervisor {
 
   /// Waits until local runners other than `known` have a job that the caller could execute. Reserves nothing.
   distributed func awaitWork(_ node: ExecutingNode, known: [RunnerName]) async -> [RunnerName] {
-    await clusterWork.offers.wait(node, known: known)
+    await clusterWork.offers.wait(node, capacity: ResourceAmounts(), known: known.map { WorkOffer($0) }).map(\.runner)
+  }
+
+  /// Like `awaitWork`, but includes the runners that declare resources.
+  distributed func awaitOffers(_ node: ExecutingNode, capacity: ResourceAmounts, known: [WorkOffer]) async
+    -> [WorkOffer]
+  {
+    await clusterWork.offers.wait(node, capacity: capacity, known: known)
+  }
+
+  /// Like `takeWork`, for a caller that has reserved `size` for each job.
+  distributed func takeSizedWork(_ order: WorkOrder, size: ResourceAmounts) async -> [LeasedJob] {
+    await clusterWork.offers.take(order, size: size)
   }
 
   /// Leases jobs to the caller, without waiting for any.
@@ -392,7 +404,7 @@ public distributed actor NodeSupervisor {
   distributed func activity() async -> NodeActivity {
     NodeActivity(
       slots: clusterWork.slotUsage, uncappedJobs: clusterWork.uncappedJobs,
-      uptimeMilliseconds: Int(startedAt.duration(to: .now) / .milliseconds(1)))
+      uptimeMilliseconds: Int(startedAt.duration(to: .now) / .milliseconds(1)), resources: clusterWork.resourceLoad)
   }
 
   distributed func executionSites(of ids: [JobID]) async -> [String?] { await jobs.executionSites(of: ids) }

@@ -151,6 +151,10 @@ enum PeerCalls {
     query("adoptJobs(_:ages:)", "jobs.adopt") { try await $0.adoptJobs($1.value(), ages: $1.value()) },
     query("adoptWebhooks(_:)", "webhooks.adopt") { try await $0.adoptWebhooks($1.value()) },
     query("awaitWork(_:known:)", "work.await") { try await $0.awaitWork($1.value(), known: $1.value()) },
+    query("awaitOffers(_:capacity:known:)", "work.offers") {
+      try await $0.awaitOffers($1.value(), capacity: $1.value(), known: $1.value())
+    },
+    query("takeSizedWork(_:size:)", "work.takeSized") { try await $0.takeSizedWork($1.value(), size: $1.value()) },
     query("takeWork(_:)", "work.take") { try await $0.takeWork($1.value()) },
     query("reportMaskedWork(_:_:_:next:)", "work.reportMasked") {
       try await $0.reportMaskedWork($1.value(), $1.value(), $1.value(), next: $1.value())

@@ -25,7 +25,7 @@ struct HeldAttempt {
   var site = Site.fetched
   private(set) var stop: AttemptStop?
   /// Set while it has one of the node's slots.
-  var slot: NodeSlots.Claim?
+  var slot: Slot?
   /// For the calls that stop it: whether this attempt has ended the job in the store.
   var outcome: Promise<Bool>?
 

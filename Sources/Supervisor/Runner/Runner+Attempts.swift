@@ -99,7 +99,7 @@ extension Runner {
   private func releaseSlots(of id: JobID) {
     // The queue comes first, so that this runner is among those that wait for the node's slot.
     queue.assumeIsolated { $0.release(id) }
-    if let claim = running[id]?.slot.take() { execution.slots.release(claim) }
+    if let slot = running[id]?.slot.take() { execution.slots.release(slot) }
     running[id]?.lease?.assumeIsolated { $0.noteAccepted() }
   }
 
@@ -129,7 +129,7 @@ extension Runner {
       await queue.drop(id)
       await gate.started(queue, id)
     }
-    if let claim = attempt.slot { execution.slots.release(claim) }
+    if let slot = attempt.slot { execution.slots.release(slot) }
     changes.resumeAll()
   }
 

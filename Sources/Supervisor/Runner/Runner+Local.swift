@@ -5,28 +5,33 @@ import EventLoop
 
 extension Runner {
   /// How the node's slots count this runner's jobs.
-  private nonisolated var claim: NodeSlots.Claim {
-    NodeSlots.Claim(name, clusterOwner: workers == .cluster ? execution.settings.node : nil)
+  private nonisolated var claim: SlotClaim {
+    SlotClaim(name, clusterOwner: workers == .cluster ? execution.settings.node : nil, size: resources)
   }
 
-  package nonisolated var needsSlots: Bool { execution.slots.caps(claim) }
+  package nonisolated var needsSlots: Bool { execution.slots.allocator.caps(claim) }
 
   package nonisolated func hasSlot(orWake wake: @escaping @Sendable () -> Void) -> Bool {
-    execution.slots.mayTake(claim, orWake: wake)
+    let wanted = claim
+    return execution.slots.mayTake(wanted, orWake: wake, while: { self.hasJob(for: wanted) })
+  }
+
+  private nonisolated func hasJob(for wanted: SlotClaim) -> Bool {
+    wanted == claim && workers != .remote && queue.assumeIsolated { $0.hasLocalJob(for: name) }
   }
 
   /// Whether the runner could start a job if a node had a slot for it.
   var lacksCapacity: Bool {
     guard workers != .remote, queue.assumeIsolated({ $0.hasRoom(for: name) }) else { return false }
-    return workers == .cluster || !execution.slots.hasRoom(for: claim)
+    return workers == .cluster || !execution.slots.allocator.hasRoom(for: claim)
   }
 
   /// Takes a slot for a dequeued job, and has it executed.
   func execute(_ ticket: Backlog.Ticket) {
-    let (attempt, claim) = (Attempt(of: name, executor: ticket.executor), claim)
-    execution.slots.take(claim)
+    let slot = execution.slots.take(claim)
+    let attempt = Attempt(of: name, executor: ticket.executor, resources: slot.resources)
     var held = HeldAttempt()
-    held.slot = claim
+    held.slot = slot
     held.site = .local(attempt, Task(executorPreference: loop) { await self.execute(ticket, attempt) })
     take(ticket, held)
   }

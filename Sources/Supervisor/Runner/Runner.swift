@@ -16,6 +16,7 @@ public actor Runner: QueueConsumer {
   private nonisolated let serialExecutor: UnownedSerialExecutor
   /// Read for each job, so it does not copy all settings.
   nonisolated var workers: RunnerWorkers { currentSettings.withLock { $0.workers } }
+  nonisolated var resources: ResourceAmounts { currentSettings.withLock { $0.resources } }
   nonisolated let queue: JobQueue
   /// Grows with each change of owner.
   package nonisolated let epoch: UInt64

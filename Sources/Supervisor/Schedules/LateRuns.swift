@@ -103,7 +103,12 @@ actor LateRuns {
     if isRunning || schedule.allRunners.contains(where: registry.isSuspended) { watch.excusedAt = now }
     guard now - watch.excusedAt > schedule.lateAfterSeconds else { return nil }
     (query.limit, query.status) = (1000, .queued)
-    let queued = try await registry.query(query).jobs.filter { $0.job.runMark != nil }
+    var queued = try await registry.query(query).jobs.filter { $0.job.runMark != nil }
+    if queued.isEmpty {
+      // A run cannot begin while one of its steps is on a node that is down.
+      (query.status, query.contextID) = (.created, schedule.job.contextID)
+      queued = Array(try await registry.query(query).jobs.filter { $0.job.steps != nil }.suffix(1))
+    }
     let ready = queued.filter { ($0.unmetDependencies ?? $0.job.options?.after ?? []).isEmpty }
     func due(_ record: JobRecord) -> Int64 {
       max(record.updatedAt, record.notBefore ?? record.updatedAt).milliseconds / 1000

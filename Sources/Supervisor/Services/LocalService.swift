@@ -6,6 +6,10 @@ actor LocalService {
   private struct Replica {
     let copy: ServiceCopy
     let revision: ServiceRevision
+    /// The resources that the copy waits for.
+    var claim: SlotClaim?
+    /// Those that it holds, also between its restarts.
+    var slot: Slot?
     var isStopping = false
     var isKilled = false
     /// What a rolling change starts once the copy has stopped.
@@ -20,6 +24,7 @@ actor LocalService {
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   private let node: NodeName
   private let factory: CopyFactory
+  private let slots: NodeSlots
   private let records: RolloutRecords
   private let peers: ServicePeers
   private let tasks: BackgroundTasks
@@ -39,12 +44,14 @@ actor LocalService {
   private static var patience: Duration { .seconds(5) }
 
   init(
-    _ service: Service, node: NodeName, factory: CopyFactory, records: RolloutRecords, peers: ServicePeers,
+    _ service: Service, node: NodeName, factory: CopyFactory, slots: NodeSlots, records: RolloutRecords,
+    peers: ServicePeers,
     tasks: BackgroundTasks, on loop: EventLoop, logger: Logger
   ) {
     self.service = service
     self.node = node
     self.factory = factory
+    self.slots = slots
     self.records = records
     self.peers = peers
     self.tasks = tasks
@@ -70,6 +77,10 @@ actor LocalService {
         report.restarts = status.restarts
         report.isFailing = status.isCrashLooping || (!status.wasHealthy && status.failures > 0)
         report.lastError = status.lastError
+        if let claim = replica.claim {
+          report.isFailing = !slots.allocator.couldFit(claim)
+          report.lastError = reason(forWaiting: claim)
+        }
       }
       if measuresMemory { report.memoryBytes = await replica.copy.memoryBytes() }
       reports.append(report)
@@ -128,7 +139,10 @@ actor LocalService {
     logger.info(
       "service copy starting",
       metadata: ["service": "\(service.name)", "replica": "\(number)", "revision": "\(revision.number)"])
-    await copy.start()
+    guard !revision.program.resources.isEmpty else { return await copy.start() }
+    let claim = SlotClaim(service.runner, size: revision.program.resources, copy: UInt64.random(in: 0...UInt64.max))
+    replicas[number]?.claim = claim
+    admit(number, claim)
   }
 
   private func stop(_ number: Int, kills: Bool, successor: ServiceRevision? = nil) {
@@ -149,6 +163,36 @@ actor LocalService {
     stops.resumeAll()
     if let successor = replica.successor { await start(number, successor) }
     await startMissing()
+    // Only now, so that the successor is ahead of the jobs that wait.
+    if let slot = replica.slot { slots.release(slot) }
+  }
+
+  // MARK: Resources
+
+  /// Why a copy would not start even if all jobs ended.
+  var shortage: String? {
+    replicas.values.compactMap(\.claim).first { !slots.allocator.couldFit($0) }.map { reason(forWaiting: $0) }
+  }
+
+  private func reason(forWaiting claim: SlotClaim) -> String {
+    let (size, rest) = (claim.size ?? ResourceAmounts(), slots.allocator.attainable)
+    if size.fits(in: rest) { return "waiting for \(size)" }
+    return "it needs \(size), but node \(node) has only \(rest.text(of: size.exceeding(rest).names)) left"
+  }
+
+  private nonisolated func isWaiting(_ number: Int, _ claim: SlotClaim) -> Bool {
+    assumeIsolated { $0.replicas[number]?.claim == claim && $0.replicas[number]?.isStopping == false }
+  }
+
+  /// Starts a copy as soon as the node has its resources.
+  private func admit(_ number: Int, _ claim: SlotClaim) {
+    guard isWaiting(number, claim), let copy = replicas[number]?.copy,
+      slots.mayTake(claim, orWake: handler { $0.admit(number, claim) }, while: { self.isWaiting(number, claim) })
+    else { return }
+    let slot = slots.take(claim)
+    replicas[number]?.claim = nil
+    replicas[number]?.slot = slot
+    copy.assumeIsolated { $0.start(holding: slot.resources) }
   }
 
   // MARK: One node at a time

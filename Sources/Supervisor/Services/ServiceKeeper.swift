@@ -19,6 +19,7 @@ actor ServiceKeeper {
   private var factory: CopyFactory?
   private var records: RolloutRecords?
   private var kept: [ServiceName: LocalService] = [:]
+  private var packing = ServicePacking()
 
   init(
     node: NodeName, local: LocalNode, peers: ServicePeers, lifecycle: NodeLifecycle, tasks: BackgroundTasks,
@@ -62,11 +63,13 @@ actor ServiceKeeper {
 
   private func reconcile() async {
     guard let factory, let records, lifecycle.phase == .open else { return }
+    packing = ServicePacking(ownership: view.ownership, local: local)
     for service in directory.all {
       let copies =
         kept[service.name]
         ?? LocalService(
-          service, node: node, factory: factory, records: records, peers: peers, tasks: tasks, on: loop, logger: logger)
+          service, node: node, factory: factory, slots: local.execution.slots, records: records, peers: peers,
+          tasks: tasks, on: loop, logger: logger)
       kept[service.name] = copies
       let isFenced = service.nodes == .one && lifecycle.isSuspended
       let runsHere = lifecycle.phase == .open && !isFenced && sites(of: service).nodes.contains(node)
@@ -86,7 +89,7 @@ actor ServiceKeeper {
   }
 
   private func sites(of service: Service) -> ServiceSites {
-    ServiceSites(service, ownership: view.ownership, local: local)
+    ServiceSites(service, ownership: view.ownership, local: local, held: packing.holdings(before: service.name))
   }
 
   /// Waits for the end of the copies that should no longer run here.
@@ -160,8 +163,8 @@ actor ServiceKeeper {
       if let bad = copies.first(where: { $0.isFailing && $0.restarts >= 2 && $0.revisionID != halt?.revisionID }) {
         found.append((.serviceFailing, RolloutHalt(at: bad).cause, "see `service logs \(service.name)`"))
       }
-      let delay = await kept[service.name]?.obstacle
-      if let cause = sites(of: service).obstacle ?? delay {
+      let (delay, shortage) = (await kept[service.name]?.obstacle, await kept[service.name]?.shortage)
+      if let cause = sites(of: service).obstacle ?? delay ?? shortage {
         found.append((.serviceUnplaced, cause, "check its runner and nodes, or stop the service"))
       }
       problems += found.map {

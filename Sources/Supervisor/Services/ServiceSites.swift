@@ -6,7 +6,8 @@ struct ServiceSites {
   /// Why there are none, although the service is not stopped.
   private(set) var obstacle: String?
 
-  init(_ service: Service, ownership: Ownership, local: LocalNode) {
+  /// - Parameter held: what older services take from each node.
+  init(_ service: Service, ownership: Ownership, local: LocalNode, held: ServicePacking.Holdings) {
     guard service.shouldRun, service.count > 0 else { return }
     let runner = service.runner
     guard !local.overrides.isHeld, let claim = ownership.claims[runner] else {
@@ -21,17 +22,39 @@ struct ServiceSites {
       obstacle = "runner \(runner) may not use executor \(executor)"
       return
     }
-    if service.nodes == .one, settings.nodes.isMet(by: local.labels[claim.ownerName]) {
+    let size = service.current.program.resources
+    let prefersOwner = service.nodes == .one && settings.nodes.isMet(by: local.labels[claim.ownerName])
+    if prefersOwner, size.isEmpty {
       nodes = [claim.ownerName]
       return
     }
     let matching = ownership.present(with: .services).filter { settings.nodes.isMet(by: local.labels[$0]) }
     let eligible = matching.filter { ownership.takesRunners($0.member) }
-    guard let winner = Rendezvous.winner(of: runner.rawValue, among: eligible.map(\.member)) else {
+    let fitting = size.isEmpty ? eligible : Self.fitting(eligible, service, held: held, local: local)
+    guard let winner = Rendezvous.winner(of: runner.rawValue, among: fitting.map(\.member)) else {
       obstacle = matching.isEmpty ? "no live node has the labels of runner \(runner)" : "all its nodes are drained"
+      if !eligible.isEmpty { obstacle = "it needs \(size), which no available node has" }
       return
     }
     // The owner of a cluster runner need not have its labels.
-    nodes = service.nodes == .one ? [winner.nodeName] : eligible
+    let single = prefersOwner && fitting.contains(claim.ownerName) ? claim.ownerName : winner.nodeName
+    nodes = service.nodes == .one ? [single] : fitting
+  }
+
+  /// Returns the nodes that are large enough. A `one` service prefers those where other services leave it room.
+  private static func fitting(_ nodes: [NodeName], _ service: Service, held: ServicePacking.Holdings, local: LocalNode)
+    -> [NodeName]
+  {
+    let size = service.current.program.resources
+    for wanted in [size.times(service.count), size] where service.nodes == .one {
+      let roomy = nodes.filter { wanted.adding(held[$0] ?? ResourceAmounts()).fits(in: local.labels[$0].resources) }
+      if !roomy.isEmpty { return roomy }
+    }
+    let large = nodes.filter { size.fits(in: local.labels[$0].resources) }
+    // A change that fits nowhere must halt at its first copy, and not stop them all.
+    guard large.isEmpty, let previous = service.previous, !local.overrides.services.isSettled(service) else {
+      return large
+    }
+    return nodes.filter { previous.program.resources.fits(in: local.labels[$0].resources) }
   }
 }

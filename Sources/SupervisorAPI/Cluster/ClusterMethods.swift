@@ -31,11 +31,16 @@ extension SupervisorAPI {
         return .array(
           nodes.map { activity -> JSON in
             let usage = activity.slots
-            return [
+            var entry: JSONObject = [
               "node": .string(usage.node.rawValue), "used": .int(Int64(usage.used)), "total": .int(Int64(usage.total)),
               "capped": .bool(usage.isCapConfigured || hasClusterRunner),
               "limit": .int(Int64(activity.limit(hasClusterRunner: hasClusterRunner))),
             ]
+            if let load = activity.resources {
+              entry["resources"] = load.json
+              entry["memory_enforced"] = .bool(load.enforcesMemory)
+            }
+            return .object(entry)
           })
       },
       "node.history": Method(parameters: ["node"], byName: ["secret"]) { (params, call) async throws(JSONRPCError) in

@@ -27,7 +27,7 @@ extension SupervisorAPI {
     }
     for batch in plan.batches { try requireScope(for: batch.kind) }
     if !isDryRun {
-      try await mapCatalogErrors { for batch in plan.batches { try await registry.require(batch.kind.feature) } }
+      try await mapCatalogErrors { for feature in plan.features { try await registry.require(feature) } }
       try await carryOut(plan, grant, params, call)
     }
     return report(of: plan)

@@ -42,7 +42,9 @@ extension SupervisorAPI {
     try grant.require(name)
     guard let queue = registry.queue(of: name) else { throw .notFound("runner", name.rawValue) }
     // These fields change the runner's placement, which moves all runners of its queue, so check the queue too.
-    if ["require", "prefer", "reset"].contains(where: { params.object[$0] != nil }) { try grant.require(queue) }
+    if ["require", "prefer", "resources", "reset"].contains(where: { params.object[$0] != nil }) {
+      try grant.require(queue)
+    }
     return name
   }
 

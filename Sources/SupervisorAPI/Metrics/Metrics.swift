@@ -97,6 +97,7 @@ public final class Metrics: Sendable {
   func exposition() async -> [UInt8] {
     var families = RunnerFamilies(await registry.localStatuses(), maximum: Self.maximumRunners).families
     families += await jobFamilies()
+    families += await registry.resourceLoad.families
     families += callFamilies()
     families += await others()
     return Array(families.map(Self.text).joined().utf8)

@@ -1,0 +1,188 @@
+import JobModel
+
+/// Divides a node's slots and resources. What becomes free goes to the waiting runner that fits and has the fewest
+/// jobs, and among those to the one that has waited longest.
+///
+/// Small jobs could starve a large one, so a waiter with a size reserves it after `patience`. It does so in stages:
+/// named resources, memory, then CPUs and a slot. A stage is reserved only when the earlier ones are free, so that a
+/// wait for a GPU idles no CPU.
+package struct Allocator: Sendable {
+  static let patience = Duration.seconds(10)
+
+  /// The configured cap for all jobs.
+  package let limit: Int?
+  /// The cap in force: `limit`, or else the number of CPUs, which applies only to the jobs of cluster runners.
+  package let total: Int
+  package let capacity: NodeResources
+  /// The number of jobs.
+  package private(set) var used = 0
+  /// Those that only their runner's concurrency limits.
+  package private(set) var uncapped = 0
+  /// The sum of the sizes that are held.
+  package private(set) var declared = ResourceAmounts()
+  var refusesClusterWork = false
+
+  /// The part of `declared` that services hold.
+  private var lasting = ResourceAmounts()
+  private var heldItems: [String: Set<String>] = [:]
+  /// The jobs that count against `total`.
+  private var slotsInUse = 0
+  /// Those of them that declare no CPUs, and count as one each.
+  private var impliedCPUs = 0
+  private var usedByRunner: [RunnerName: Int] = [:]
+  private var waiting: [SlotClaim: (number: UInt64, since: ContinuousClock.Instant?)] = [:]
+  private var lastNumber: UInt64 = 0
+  /// The waiters that may reserve: services, then jobs from the oldest.
+  private var overdue: [SlotClaim] = []
+
+  init(limit: Int?, capacity: NodeResources) {
+    self.limit = limit
+    self.capacity = capacity
+    total = limit ?? capacity.amounts.wholeCPUs
+  }
+
+  // MARK: Room
+
+  /// Whether a claim can have to wait.
+  package func caps(_ claim: SlotClaim) -> Bool { limit != nil || claim.owner != nil || claim.size != nil }
+
+  private func needsSlot(_ claim: SlotClaim) -> Bool {
+    claim.copy == nil && (limit != nil || claim.owner != nil && claim.milliCPUs == 0)
+  }
+
+  /// What is left beside the services.
+  package var attainable: ResourceAmounts { capacity.amounts.subtracting(lasting) }
+
+  /// Whether a claim would have room if all jobs ended.
+  package func couldFit(_ claim: SlotClaim) -> Bool {
+    (total > 0 || !needsSlot(claim)) && claim.size?.fits(in: attainable) != false
+  }
+
+  package func hasRoom(for claim: SlotClaim) -> Bool {
+    guard caps(claim) else { return true }
+    if refusesClusterWork, claim.owner != nil { return false }
+    if claim.size == nil, declared.isEmpty, overdue.isEmpty { return slotsInUse < total }
+    let (free, reserver) = unreserved(for: claim)
+    guard claim.size?.without(ResourceAmounts.cpus).fits(in: free) != false else { return false }
+    let reservedSlots = reserver.map { needsSlot($0) ? 1 : 0 } ?? 0
+    if needsSlot(claim), slotsInUse + reservedSlots >= total { return false }
+    return hasCPUs(for: claim, reserved: reserver.map { weight(of: $0) } ?? 0)
+  }
+
+  /// The thousandths of a CPU that a claim counts as.
+  private func weight(of claim: SlotClaim) -> Int {
+    claim.milliCPUs == 0 && needsSlot(claim) ? ResourceAmounts.oneCPU : claim.milliCPUs
+  }
+
+  private func hasCPUs(for claim: SlotClaim, reserved: Int) -> Bool {
+    let (wanted, all) = (weight(of: claim), capacity.amounts.milliCPUs)
+    let load = declared.milliCPUs + impliedCPUs * ResourceAmounts.oneCPU
+    if wanted == 0 { return true }
+    if claim.milliCPUs > 0 || reserved > 0 { return load + reserved + wanted <= all }
+    // `limit` may overbook the CPUs on purpose. Services alone never shut out the jobs that declare none.
+    return load < max(all, total * ResourceAmounts.oneCPU) || load == lasting.milliCPUs
+  }
+
+  /// Returns what the waiters ahead of a claim leave of all but CPUs, and the one of them that reserves CPUs.
+  private func unreserved(for claim: SlotClaim) -> (free: ResourceAmounts, reserver: SlotClaim?) {
+    var free = capacity.amounts.subtracting(declared)
+    for waiter in overdue.prefix(while: { $0 != claim }) where couldFit(waiter) {
+      guard let size = waiter.size?.without(ResourceAmounts.cpus) else { continue }
+      if size.fits(in: free) { return (free.subtracting(size), waiter) }
+      let named = size.without(ResourceAmounts.memory)
+      free = free.subtracting(named.fits(in: free) ? size : named)
+    }
+    return (free, nil)
+  }
+
+  // MARK: Holders
+
+  /// The claim must have room.
+  mutating func take(_ claim: SlotClaim) -> Slot {
+    count(claim, by: 1)
+    guard let size = claim.size else { return Slot(claim: claim, resources: nil) }
+    declared = declared.adding(size)
+    if claim.copy != nil { lasting = lasting.adding(size) }
+    var share = NodeResources(size)
+    for (name, items) in capacity.items where size[name] > 0 {
+      let held = heldItems[name] ?? []
+      let chosen = Array(items.filter { !held.contains($0) }.prefix(size[name]))
+      share.items[name] = chosen
+      heldItems[name] = held.union(chosen)
+    }
+    return Slot(claim: claim, resources: share)
+  }
+
+  mutating func release(_ slot: Slot) {
+    count(slot.claim, by: -1)
+    guard let share = slot.resources else { return }
+    declared = declared.subtracting(share.amounts)
+    if slot.claim.copy != nil { lasting = lasting.subtracting(share.amounts) }
+    for (name, items) in share.items { heldItems[name]?.subtract(items) }
+  }
+
+  private mutating func count(_ claim: SlotClaim, by change: Int) {
+    guard claim.copy == nil else { return }
+    used += change
+    guard caps(claim) else {
+      uncapped += change
+      return
+    }
+    let jobs = usage(claim) + change
+    usedByRunner[claim.runner] = jobs > 0 ? jobs : nil
+    guard needsSlot(claim) else { return }
+    slotsInUse += change
+    if claim.milliCPUs == 0 { impliedCPUs += change }
+  }
+
+  private func usage(_ claim: SlotClaim) -> Int { usedByRunner[claim.runner] ?? 0 }
+
+  /// Whether a runner may pass the slot of a finished job on to its next job, because nobody else is due.
+  package func mayKeep(_ claim: SlotClaim) -> Bool {
+    guard !refusesClusterWork, claim.size == nil else { return false }
+    if !overdue.isEmpty, unreserved(for: claim).reserver != nil { return false }
+    return !waiting.keys.contains { usage($0) < usage(claim) && lacksOnlyCPUs($0) }
+  }
+
+  private func lacksOnlyCPUs(_ claim: SlotClaim) -> Bool {
+    guard let size = claim.size else { return true }
+    return couldFit(claim) && size.without(ResourceAmounts.cpus).adding(declared).fits(in: capacity.amounts)
+  }
+
+  // MARK: Waiters
+
+  /// A claim that waits already keeps its place.
+  mutating func wait(_ claim: SlotClaim, at now: @autoclosure () -> ContinuousClock.Instant) {
+    guard waiting[claim] == nil else { return }
+    lastNumber += 1
+    waiting[claim] = (lastNumber, claim.size == nil ? nil : now())
+    guard claim.copy != nil else { return }
+    let place = overdue.firstIndex { $0.copy == nil } ?? overdue.count
+    overdue.insert(claim, at: place)
+  }
+
+  /// Ends a wait and its reservation.
+  mutating func withdraw(_ claim: SlotClaim) {
+    waiting[claim] = nil
+    if claim.size != nil { overdue.removeAll { $0 == claim } }
+  }
+
+  /// Lets those reserve that have waited long enough.
+  mutating func advance(to now: ContinuousClock.Instant) {
+    let due = waiting.filter { $0.key.copy == nil && ($0.value.since ?? now).duration(to: now) >= Self.patience }
+    let jobs = due.sorted { $0.value.number < $1.value.number }.map { $0.key }
+    overdue = overdue.filter { $0.copy != nil } + jobs
+  }
+
+  /// The waiter whose turn it is.
+  var next: SlotClaim? {
+    if let first = overdue.first(where: { hasRoom(for: $0) }) { return first }
+    var best: (claim: SlotClaim, rank: (Int, UInt64))?
+    for (claim, wait) in waiting where hasRoom(for: claim) {
+      let rank = (usage(claim), wait.number)
+      if let best, best.rank < rank { continue }
+      best = (claim, rank)
+    }
+    return best?.claim
+  }
+}

@@ -1,0 +1,90 @@
+import JSON
+
+// Amounts as users write and read them.
+
+extension ResourceAmounts: CustomStringConvertible {
+  package struct Invalid: Error {
+    /// Completes "expected …".
+    package let expected: String
+  }
+
+  private static let misspellings = ["cpu": cpus, "cores": cpus, "gpu": gpus, "mem": memory, "ram": memory]
+  private static let digits = UInt8(ascii: "0")...UInt8(ascii: "9")
+
+  /// Sets an amount from text such as `0.5` or `8GiB`. Zero removes it.
+  package mutating func set(_ name: String, to text: String) throws(Invalid) {
+    try Self.check(name: name)
+    self[name] = try Self.amount(text, of: name)
+    if names.count > Self.maximumNames { throw Invalid(expected: "one of at most \(Self.maximumNames) resources") }
+  }
+
+  private static func check(name: String) throws(Invalid) {
+    if let meant = misspellings[name] { throw Invalid(expected: "a resource named \"\(meant)\"") }
+    let letters = UInt8(ascii: "a")...UInt8(ascii: "z")
+    guard let first = name.utf8.first, letters.contains(first), name.utf8.count <= 32,
+      name.utf8.allSatisfy({ letters.contains($0) || digits.contains($0) || $0 == UInt8(ascii: "_") })
+    else { throw Invalid(expected: "a name of up to 32 lowercase letters, digits or \"_\" that starts with a letter") }
+  }
+
+  private static func amount(_ text: String, of name: String) throws(Invalid) -> Int {
+    let figure = text.utf8.prefix { digits.contains($0) || $0 == UInt8(ascii: ".") }
+    let number = Double(String(decoding: figure, as: UTF8.self)) ?? -1
+    let rest = text.utf8.dropFirst(figure.count).drop { $0 == UInt8(ascii: " ") }
+    let unit = String(decoding: rest, as: UTF8.self).lowercased()
+    if name == memory {
+      let bytes = number * (factor(of: unit) ?? .nan)
+      guard bytes == 0 || (bytes >= 1_048_576 && bytes <= Double(maximumAmount)) else {
+        throw Invalid(expected: "a size from 1MiB to 1024TiB, such as \"512MiB\" or \"8GiB\"")
+      }
+      return Int(bytes)
+    }
+    if name == cpus {
+      guard unit.isEmpty, number == 0 || (number >= 0.001 && number <= 10_000) else {
+        throw Invalid(expected: "a number from 0.001 to 10000")
+      }
+      return Int((number * Double(oneCPU)).rounded())
+    }
+    let limit = name == gpus ? NodeResources.maximumItems : 1_000_000_000
+    guard unit.isEmpty, let count = Int(exactly: number), (0...limit).contains(count) else {
+      throw Invalid(expected: "a whole number from 0 to \(limit)")
+    }
+    return count
+  }
+
+  /// A single letter is binary, as in systemd and Docker.
+  private static func factor(of unit: String) -> Double? {
+    if unit.isEmpty || unit == "b" { return 1 }
+    var (binary, decimal) = (1.0, 1.0)
+    for prefix in ["k", "m", "g", "t"] {
+      binary *= 1024
+      decimal *= 1000
+      if unit == "\(prefix)b" { return decimal }
+      if [prefix, "\(prefix)i", "\(prefix)ib"].contains(unit) { return binary }
+    }
+    return nil
+  }
+
+  /// An amount in CPUs, bytes or items.
+  package func number(of name: String) -> Double { Double(self[name]) / Double(name == Self.cpus ? Self.oneCPU : 1) }
+
+  package func json(of name: String) -> JSON {
+    let value = number(of: name)
+    if let whole = Int64(exactly: value) { return .int(whole) }
+    return .double(value)
+  }
+
+  package var json: JSON { .object(JSONObject(members: names.map { (key: $0, value: json(of: $0)) })) }
+
+  /// Formats an amount that the API returned.
+  package static func text(_ amount: JSON, of name: String) -> String {
+    guard name == memory, let bytes = amount.intValue, bytes > 0 else { return amount.text }
+    return sizeText(Int(bytes))
+  }
+
+  /// Lists some amounts, even if they are zero.
+  package func text(of names: [String]) -> String {
+    names.map { "\($0)=\(Self.text(json(of: $0), of: $0))" }.joined(separator: ", ")
+  }
+
+  package var description: String { isEmpty ? "no resources" : text(of: names) }
+}

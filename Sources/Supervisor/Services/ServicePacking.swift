@@ -1,0 +1,25 @@
+/// What the services that declare resources take from each node. All nodes compute the same, and older requests come
+/// first, so a new service displaces none.
+struct ServicePacking {
+  typealias Holdings = [NodeName: ResourceAmounts]
+
+  private(set) var held = Holdings()
+  private var earlier: [ServiceName: Holdings] = [:]
+
+  init() {}
+
+  init(ownership: Ownership, local: LocalNode) {
+    let sized = local.overrides.services.all.filter { !$0.current.program.resources.isEmpty }
+    for service in sized.sorted(by: { ($0.sizedAt, $0.name.rawValue) < ($1.sizedAt, $1.name.rawValue) }) {
+      earlier[service.name] = held
+      for node in ServiceSites(service, ownership: ownership, local: local, held: held).nodes {
+        for _ in 0..<service.count {
+          let sum = service.current.program.resources.adding(held[node] ?? ResourceAmounts())
+          if sum.fits(in: local.labels[node].resources) { held[node] = sum }
+        }
+      }
+    }
+  }
+
+  func holdings(before name: ServiceName) -> Holdings { earlier[name] ?? held }
+}

@@ -1,0 +1,92 @@
+import JobModel
+import TestKit
+import Testing
+
+@testable import Execution
+
+@Suite struct AllocatorTests {
+  private let node = NodeResources(
+    ResourceAmounts(["cpus": 8000, "memory": 16, "gpus": 2]), items: ["gpus": ["a", "b"]])
+  private let start = ContinuousClock.now
+
+  private func claim(_ name: String, _ size: [String: Int], copy: UInt64? = nil) -> SlotClaim {
+    SlotClaim(RunnerName(trusted: name), clusterOwner: NodeName(trusted: "n"), size: ResourceAmounts(size), copy: copy)
+  }
+
+  @Test(arguments: 0..<12)
+  func `endless demand overbooks nothing and starves nobody`(seed: Int) {
+    var random = SplitMix(state: UInt64(seed))
+    let limits: [Int?] = [nil, 3, 20]
+    var allocator = Allocator(limit: limits[seed % 3], capacity: node)
+    var claims = [claim("plain", [:]), claim("small", ["cpus": 500]), claim("whole", ["cpus": 8000])]
+    for number in 0..<3 {
+      let cpus = Int.random(in: 0...6, using: &random) * 1000
+      let (memory, gpus) = (Int.random(in: 1...16, using: &random), Int.random(in: 0...2, using: &random))
+      claims.append(claim("r\(number)", ["cpus": cpus, "memory": memory, "gpus": gpus]))
+    }
+    for waiter in [claim("impossible", ["cpus": 9000])] + claims { allocator.wait(waiter, at: start) }
+    var running: [(slot: Slot, end: Int)] = []
+    var lastStart: [SlotClaim: Int] = [:]
+    for second in 0..<150 {
+      let now = start + Duration.seconds(second)
+      allocator.advance(to: now)
+      repeat {
+        if let index = running.firstIndex(where: { $0.end <= second }) {
+          allocator.release(running.remove(at: index).slot)
+        }
+        while let next = allocator.next {
+          allocator.withdraw(next)
+          running.append((allocator.take(next), second + Int.random(in: 1...4, using: &random)))
+          lastStart[next] = second
+          allocator.wait(next, at: now)
+        }
+        let shares = running.compactMap { $0.slot.resources }
+        let sum = shares.reduce(ResourceAmounts()) { $0.adding($1.amounts) }
+        let gpus = Set(shares.flatMap { $0.items["gpus"] ?? [] })
+        let isWithinLimits = sum.fits(in: node.amounts) && running.count <= (allocator.limit ?? Int.max)
+        #expect(isWithinLimits)
+        #expect(sum == allocator.declared)
+        #expect(gpus.count == sum["gpus"])
+      } while running.contains(where: { $0.end <= second })
+      let starved = claims.filter { second - (lastStart[$0] ?? 0) > 60 }
+      #expect(starved.isEmpty)
+      #expect(!running.isEmpty)
+    }
+  }
+
+  @Test func `a reservation begins after ten seconds, and ends with the wait`() {
+    var allocator = Allocator(limit: nil, capacity: node)
+    let (large, small) = (claim("large", ["cpus": 8000]), claim("small", [:]))
+    _ = allocator.take(small)
+    allocator.wait(large, at: start)
+    allocator.advance(to: start + .seconds(9))
+    #expect(allocator.hasRoom(for: small))
+    allocator.advance(to: start + .seconds(10))
+    #expect(!allocator.hasRoom(for: small))
+    #expect(!allocator.mayKeep(small))
+    allocator.withdraw(large)
+    #expect(allocator.hasRoom(for: small))
+  }
+
+  @Test func `a wait for GPUs reserves no CPUs until the GPUs are free`() {
+    var allocator = Allocator(limit: nil, capacity: node)
+    let (single, small) = (claim("single", ["gpus": 1]), claim("small", ["cpus": 1000]))
+    let held = allocator.take(single)
+    allocator.wait(claim("train", ["cpus": 8000, "gpus": 2]), at: start)
+    allocator.advance(to: start + .seconds(10))
+    #expect(allocator.hasRoom(for: small))
+    #expect(!allocator.hasRoom(for: single))
+    _ = allocator.take(small)
+    allocator.release(held)
+    #expect(!allocator.hasRoom(for: small))
+  }
+
+  @Test func `a job that cannot fit beside a service reserves nothing`() {
+    var allocator = Allocator(limit: nil, capacity: node)
+    _ = allocator.take(claim("web", ["cpus": 1000], copy: 1))
+    allocator.wait(claim("large", ["cpus": 8000]), at: start)
+    allocator.advance(to: start + .seconds(10))
+    let rest = claim("rest", ["cpus": 7000])
+    #expect(allocator.hasRoom(for: rest))
+  }
+}
