@@ -16,10 +16,12 @@ from ..figures import Figures
 
 from . import capacity, detection, dns, failover, forwarding, idle, many_runners, members, shell, submission, watching
 from . import sick
+from . import resources
 from .hosts import Hosts
 
 PARTS = {
     "capacity": capacity.measure,
+    "resources": resources.measure,
     "sick": sick.measure,
     "shell": shell.measure,
     "submission": submission.measure,

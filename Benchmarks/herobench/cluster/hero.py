@@ -19,9 +19,10 @@ def key_setting(binary, home):
 class Cluster:
     """Nodes that know each other. The first two are the seeds. `slots` has each node's `jobs.slots`."""
 
-    def __init__(self, binary, home, hosts, stack, runners=(), slots=()):
+    def __init__(self, binary, home, hosts, stack, runners=(), slots=(), resources=None):
         self.binary, self.nodes = binary, []
         self._stack, self._runners, self._slots = stack, list(runners), slots
+        self._resources = resources
         endpoints = [f"{host.address}:{free_port()}" for host in hosts]
         self.settings = {"name": "benchmark", "keys": key_setting(binary, home), "seeds": endpoints[:2]}
         for host, endpoint in zip(hosts, endpoints):
@@ -40,6 +41,8 @@ class Cluster:
         }
         if self._slots:
             settings["jobs"] = {"slots": self._slots[len(self.nodes)]}
+        if self._resources:
+            settings.setdefault("jobs", {})["resources"] = self._resources
         node = Node(self.binary, settings, f"n{len(self.nodes) + 1}", host, processes.DIES_WITH_PARENT)
         self.nodes.append(node)
         self._stack.callback(node.discard)

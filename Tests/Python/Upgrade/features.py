@@ -86,6 +86,16 @@ class Features:
             self.apply(entry, old_binary, next(self.numbers))
             expect(entry.call("template.get", name="t")["job"], template["job"])
 
+    def declare_resources(self, entry, old_binary):
+        """Resources are refused until all members are upgraded."""
+        runner = {"name": "sized", "workers": "cluster", "resources": {"cpus": 1}}
+        response = entry.respond("config.apply", {"name": "sizes", "runners": [runner]})
+        if any(node.binary == old_binary for node in self.nodes):
+            assert "resources is not supported by" in response["error"]["message"], response
+        else:
+            expect(entry.cli("job", "run", "--runner", "sized", "echo $HERO_CPUS").stdout, "1\n")
+            entry.call("remove_runner", actor_id="sized")
+
     def page_through_all_nodes(self):
         listed, cursor = [], None
         for node in itertools.islice(itertools.cycle(self.nodes), 4):

@@ -72,7 +72,7 @@ class Logins(Feature):
 
 class Settings(Feature):
     title = "Runners, settings and pauses"
-    settings = {"concurrency": 7, "workers": "remote", "max_attempts": 9}
+    settings = {"concurrency": 7, "workers": "remote", "max_attempts": 9, "resources": {"cpus": 0.5, "gpus": 1}}
 
     def arrange(self):
         self.call("runner.pause", name=self.runner)

@@ -1,0 +1,38 @@
+"""The share of declared CPUs in use while jobs of mixed sizes wait. The jobs sleep, and time themselves."""
+
+import argparse
+import contextlib
+import random
+
+from ..figures import Figures, row
+from ..load import job
+from ..node import Node
+from .hero import Cluster
+from .hosts import Hosts
+
+NODES, CPUS, SIZES = 4, 8, (1, 2, 4)
+
+
+def utilisation(node: Node, count: int, seed: int) -> float:
+    """Measures from the first start to the last, after which no job waits."""
+    draw = random.Random(seed)
+    sizes = draw.choices(SIZES, k=count)
+    jobs = [
+        job(f"{seed}-{number}", "shell", f"date +%s.%N; sleep {draw.uniform(1, 3):.2f}; date +%s.%N")
+        | {"runner": f"cpus-{size}"}
+        for number, size in enumerate(sizes)
+    ]
+    node.rpc("jobs.submit", {"jobs": jobs})
+    spans = [[float(word) for word in node.rpc("job.result", [each["id"]])["success"].split()] for each in jobs]
+    first, last = min(spans)[0], max(spans)[0]
+    used = sum(size * (min(end, last) - start) for size, (start, end) in zip(sizes, spans, strict=True))
+    return used / (NODES * CPUS * (last - first))
+
+
+def measure(options: argparse.Namespace, hosts: Hosts, stack: contextlib.ExitStack, home: str, _: Figures) -> None:
+    node = Cluster(options.binary, home, hosts.loopback(NODES), stack, resources={"cpus": CPUS}).nodes[0]
+    for size in SIZES:
+        name = f"cpus-{size}"
+        node.rpc("register_runner", {"name": name, "queue": name, "workers": "cluster", "resources": {"cpus": size}})
+    shares = [utilisation(node, 60 if options.quick else 240, options.seed + turn) for turn in range(options.rounds)]
+    row("share of CPUs in use while jobs wait", shares, "0.9")
