@@ -176,7 +176,7 @@ package struct ConfigurationLoader {
     "HERO_CA_FILE", "HERO_TLS_CERTIFICATE", "HERO_TLS_KEY", "HERO_PROFILE",
     // A node sets these for its jobs, which may run this program too.
     "HERO_JOB_ID", "HERO_RUNNER", "HERO_NODE", "HERO_CALLER_ID", "HERO_CONTEXT_ID", "HERO_INDEX", "HERO_ITEM",
-    "HERO_STEP",
+    "HERO_STEP", "HERO_CPUS", "HERO_MEMORY",
   ]
 
   private func apply(_ flag: FlagSetting, to tree: inout SettingNode) {

@@ -34,6 +34,10 @@ package struct ExecutionParts: Sendable {
     for name: VariableName in ["PATH", "HOME", "LANG", "TZ"] {
       if let value = inherited[name.rawValue] { settings.baseEnvironment[name] = value }
     }
+    // The jobs of a worker that runs as a service share that copy's resources.
+    for (name, value) in inherited where inherited["HERO_SERVICE"] != nil && NodeResources.isVariable(name) {
+      settings.baseEnvironment[VariableName(trusted: name)] = value
+    }
     self.settings = settings
     do throws(UnusableLauncher) { launcher = try Launcher() } catch {
       throw CommandFailure.failed("cannot use \(error)", hints: ["install it in the same directory as hero-supervisor"])

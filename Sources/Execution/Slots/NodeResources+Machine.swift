@@ -39,4 +39,9 @@ extension NodeResources {
     variables["CUDA_VISIBLE_DEVICES"] = items[ResourceAmounts.gpus]?.joined(separator: ",")
     return variables
   }
+
+  /// Whether `variables` may have this name.
+  package static func isVariable(_ name: String) -> Bool {
+    ["HERO_CPUS", "HERO_MEMORY", "CUDA_VISIBLE_DEVICES"].contains(name) || name.hasPrefix("HERO_RESOURCE_")
+  }
 }

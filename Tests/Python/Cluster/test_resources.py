@@ -5,7 +5,7 @@ import json
 
 import pytest
 from harness import Cluster, settled
-from live_nodes import KEY, Sandbox, job, wait_for
+from live_nodes import BINARY, KEY, Sandbox, job, wait_for
 from service_probes import wait_for_state
 
 from hero_supervisor import Client
@@ -119,6 +119,14 @@ def test_services_spread_and_keep_their_gpus(shared, node):
     node.call("service.delete", name="x")
     node.call("service.delete", name="y")
     assert output(node, "late") == "n1 no 0"
+
+
+def test_a_worker_service_passes_its_resources_on(shared, node):
+    shared.runner("remote", node, workers="remote", resources={"gpus": 99})
+    payload = f"exec {BINARY} worker --runner remote"
+    node.call("service.create", name="worker", runner="remote", worker=True, payload=payload, resources={"gpus": 2})
+    submit(node, job("passed", "remote", "echo $CUDA_VISIBLE_DEVICES $HERO_RESOURCE_GPUS"))
+    assert output(node, "passed") == "a,b a,b"
 
 
 def test_definitions(node):
