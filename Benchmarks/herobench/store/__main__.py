@@ -14,7 +14,7 @@ import tempfile
 from ..command import Command
 from ..figures import Figures
 
-from . import arrays, beanstalk, bulk, confinement, each_file, growth, large, queues, refusals
+from . import arrays, beanstalk, bulk, chain, confinement, each_file, growth, large, queues, refusals
 from . import scaling, servers, tasks, transactions, workers
 
 PARTS = {
@@ -27,6 +27,7 @@ PARTS = {
     "tasks-stops": tasks.measure_stops,
     "tasks-package": tasks.compare_packages,
     "arrays": arrays.measure,
+    "chain": chain.measure,
     "each-file": each_file.measure,
     "confinement": confinement.measure,
     **{f"large-{store}": functools.partial(large.measure, store) for store in ("sqlite", "postgres")},

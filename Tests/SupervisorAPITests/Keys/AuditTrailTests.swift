@@ -80,7 +80,7 @@ struct AuditTrailTests {
       for verb in ["create", "update", "scale", "restart", "stop", "start", "delete", "get", "logs"] {
         _ = try await node.error("service.\(verb)", ["secret": .string(Key.admin), "name": "v"])
       }
-      for verb in ["set", "delete", "get"] {
+      for verb in ["set", "delete", "get", "run", "runs"] {
         _ = try await node.error("template.\(verb)", ["secret": .string(Key.admin), "name": "t"])
       }
       _ = try await node.error("token.create", ["secret": .string(Key.admin)])
@@ -143,6 +143,7 @@ struct AuditTrailTests {
           "admin key 1 service.stop service=v: -32002", "admin key 1 service.start service=v: -32002",
           "admin key 1 service.delete service=v: -32002",
           "admin key 1 template.set template=t: -32602", "admin key 1 template.delete template=t: -32002",
+          "admin key 1 template.run template=t: -32002",
           "admin key 1 token.create: -32003", "admin key 1 token.revoke token=00: -32002",
           "no key cluster.join node=n9 token=ba7816bf8f01: -32001",
           "register key 1 runner.update runner=r: ok", "register key 1 runner.pause runner=r: ok",
@@ -153,9 +154,13 @@ struct AuditTrailTests {
           "user key 1 schedule.create schedule=s: ok",
         ] + ofSchedules.map { "user key 1 \($0) schedule=s: ok" } + ["user key 1 config.apply named=file: ok"])
       // All methods were called, so that a new one that changes something is not forgotten.
-      let called = Set(reading.map(\.0) + ["schedule.get", "files.get", "service.get", "service.logs", "template.get"])
-        .union(
-          lines.compactMap { $0.firstMatch(of: #/ key(?: \d)? ([a-z_.]+)/#)?.1 }.map(String.init))
+      let called = Set(
+        reading.map(\.0) + [
+          "schedule.get", "files.get", "service.get", "service.logs", "template.get", "template.runs",
+        ]
+      )
+      .union(
+        lines.compactMap { $0.firstMatch(of: #/ key(?: \d)? ([a-z_.]+)/#)?.1 }.map(String.init))
       let all = SupervisorAPI.openRPCDocument["methods"]?.arrayValue?.compactMap { $0["name"]?.stringValue } ?? []
       // Subscriptions need a WebSocket; workers have a test of their own.
       let others = all.filter { $0 != "job.result" && !$0.hasSuffix("subscribe") && !$0.hasPrefix("work.") }

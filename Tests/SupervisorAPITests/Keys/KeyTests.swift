@@ -112,6 +112,7 @@ struct KeyTests {
     ("service.logs", [.user, .read], ["name": "v"], .nothing),
     ("service.list", [.user, .read], ["runner": "r"], .runner),
     ("template.set", [.user], ["name": "t"], .nothing), ("template.delete", [.user], ["name": "t"], .nothing),
+    ("template.run", [.user], ["name": "t"], .nothing), ("template.runs", [.user, .read], ["name": "t"], .nothing),
     ("template.get", [.user, .read], ["name": "t"], .nothing), ("template.list", [.user, .read], [:], .nothing),
     ("token.create", [], [:], .nothing), ("token.list", [], [:], .nothing),
     ("token.revoke", [], ["id": "00"], .nothing),

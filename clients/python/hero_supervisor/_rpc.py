@@ -27,7 +27,7 @@ REPEATABLE = frozenset(
     "key.list key.current rpc.discover jobs.create job.start jobs.submit jobs.start register_runner runner.get schedule.get schedule.list "
     "token.list token.revoke cluster.join "
     "service.get service.list service.logs service.create "
-    "template.get template.list template.set "
+    "template.get template.list template.set template.runs "
     "node.features files.commit files.put files.get job.artifacts work.inputs secret.set secret.list config.apply "
     "node.status node.decommission "
     # A lease can be renewed repeatedly but ended only once. If the response to a fetch is lost, its jobs return to the
@@ -39,7 +39,7 @@ REPEATABLE = frozenset(
 #: job's ID instead (`JobWait`).
 ONCE = frozenset(
     "job.run job.retry job.delete jobs.retry jobs.delete start_runner start_all cluster.forget key.create key.revoke "
-    "secret.delete template.delete webhook.create webhook.update webhook.delete webhook.test "
+    "secret.delete template.delete template.run webhook.create webhook.update webhook.delete webhook.test "
     "service.update service.scale service.restart service.start "
     "store.confirm_clock runner.update runner.pause runner.resume schedule.create schedule.update schedule.pause "
     "schedule.resume schedule.delete schedule.trigger store.resume token.create".split()

@@ -209,3 +209,30 @@ class Files(Feature):
         self.call("runner.resume", name=self.runner)
         self.wait("second")
         assert self.get("second")["result"] == {"success": "input\tinput\toutput\tartifact\n"}
+
+
+class Runs(Feature):
+    title = "Runs of templates"
+
+    def start(self):
+        return self.call("template.run", name=self.runner, id=self.id("run"), caller_id=self.runner)
+
+    def arrange(self):
+        retry = {"max_attempts": 2, "retry_on": ["failed"], "backoff": {"seconds": 9999, "max_seconds": 9999}}
+        steps = {
+            "bad": {"payload": self.job("bad")["payload"] + "; false"},
+            "slow": {"payload": f"test -e {self.gates.path}/{self.id('slow')}.open", **retry},
+        }
+        self.call("template.set", name=self.runner, runner=self.runner, steps=steps)
+        self.stored = [self.start()["id"]]
+        self.wait("run.bad", "failed")
+        wait_for("the backoff", lambda: "not_before" in self.get("run.slow"))
+
+    def check(self):
+        self.start()
+        assert self.get("run")["status"] == "queued"
+        self.gates.open(self.id("slow"))
+        self.call("job.start", job_id=self.id("run.slow"), now=True)
+        self.wait("run", "failed")
+        assert self.get("run")["result"] == {"error": f"step {self.id('run.bad')} did not complete"}
+        assert self.get("run.slow")["run"] == {"template": self.runner, "id": self.id("run"), "role": "step"}

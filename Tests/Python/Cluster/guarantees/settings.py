@@ -95,6 +95,23 @@ class Schedules(Feature):
         assert self.call("job.result", job_id=job_id) == {"success": "large\n"}
 
 
+class Templates(Feature):
+    title = "Templates and their schedules"
+
+    def arrange(self):
+        owner, steps = self.scene.owner, {"only": {"payload": "echo $WORD #".ljust(40_000, "x")}}
+        for name in ("kept", "deleted"):
+            owner.call("template.set", name=name, runner=self.runner, params={"WORD": {}}, steps=steps)
+        owner.call("template.delete", name="deleted")
+        owner.call("schedule.create", name=self.runner, every_seconds=86400, template="kept", params={"WORD": "large"})
+
+    def check(self):
+        assert "deleted" not in [template["name"] for template in self.call("template.list")["templates"]]
+        run = self.call("schedule.trigger", name=self.runner)
+        assert self.call("job.result", job_id=run) == {"success": ""}
+        assert self.call("job.result", job_id=f"{run}.only") == {"success": "large\n"}
+
+
 class Outcomes(Feature):
     title = "Schedule outcomes"
 

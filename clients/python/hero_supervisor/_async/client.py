@@ -525,6 +525,13 @@ class AsyncClient:
         await self._submissions.confirm(self.call, job)
         return dict(await self.call("schedule.create", {"name": name, "job": dict(job), **timing}))
 
+    async def schedule_template(
+        self, name: str, template: str, params: Optional[Mapping[str, str]] = None, **timing: Any
+    ) -> dict[str, Any]:
+        """Creates a schedule that runs a template. `timing` is as for `create_schedule`."""
+        fields = {"name": name, "template": template, "params": dict(params or {})}
+        return dict(await self.call("schedule.create", {**fields, **timing}))
+
     async def update_schedule(self, name: str, **changes: Any) -> dict[str, Any]:
         """Changes the given fields of a schedule and keeps the others."""
         await self._submissions.confirm(self.call, changes.get("job") or {})
@@ -601,6 +608,24 @@ class AsyncClient:
         """Returns the templates, without their `job` or `steps`."""
         result = await self.call("template.list")
         return [dict(template) for template in result["templates"]]
+
+    async def run_template(
+        self,
+        name: str,
+        params: Optional[Mapping[str, str]] = None,
+        *,
+        id: Optional[str] = None,
+        caller_id: Optional[str] = None,
+    ) -> str:
+        """Starts a run and returns its ID, which `result`, `stop` and `retry` take. Calls with one `id` run once."""
+        fields = {"name": name, "params": dict(params or {}), "id": id, "caller_id": caller_id}
+        run = await self.call("template.run", {key: value for key, value in fields.items() if value is not None})
+        return str(run["id"])
+
+    async def template_runs(self, name: str, *, limit: int = 20) -> list[dict[str, Any]]:
+        """Returns a template's latest runs, newest first."""
+        result = await self.call("template.runs", {"name": name, "limit": limit})
+        return [dict(run) for run in result["runs"]]
 
     async def delete_template(self, name: str) -> None:
         """Deletes a template but not its runs."""
