@@ -20,6 +20,8 @@ struct ContextWatch {
   /// The creation time of the last reported job. Queries skip older jobs.
   private var since: String?
   private var pause = Duration.zero
+  /// Ends with the run, or after a few seconds.
+  private var earlyEnd: Task<Void, Never>?
   private var failingSince: ContinuousClock.Instant?
   private(set) var endedCount = 0
   private(set) var failedCount = 0
@@ -41,7 +43,7 @@ struct ContextWatch {
   mutating func next() async throws(CommandFailure) -> [End]? {
     guard reported < ids.count else { return nil }
     if ends[reported] == nil {
-      try? await Task.sleep(for: pause)
+      await rest()
       let start = ContinuousClock.now
       do throws(CommandFailure) {
         try await poll()
@@ -63,6 +65,24 @@ struct ContextWatch {
     reported += ready.count
     since = ready.last?.createdAt ?? since
     return ready
+  }
+
+  /// Lets the end of the context's closing job cut a pause short, which would otherwise be much of a short run.
+  mutating func watchClosingJob() {
+    earlyEnd = Task { [node, context] in
+      _ = try? await node.silent.call("job.result", ["job_id": .string(context), "wait_seconds": 5])
+    }
+  }
+
+  private mutating func rest() async {
+    let sleep = Task { [pause] in (try? await Task.sleep(for: pause)) != nil }
+    if let earlyEnd {
+      Task {
+        await earlyEnd.value
+        sleep.cancel()
+      }
+    }
+    if await !sleep.value { earlyEnd = nil }
   }
 
   private mutating func poll() async throws(CommandFailure) {

@@ -43,6 +43,7 @@ final class ForegroundGroup: Sendable {
     defer { console.clearProgress() }
     let start = ContinuousClock.now
     var watch = ContextWatch(group.members.map(\.id), context: group.run.context, on: group.node)
+    if group.source == .template { watch.watchClosingJob() }
     var incomplete: Set<String> = []
     // With --flatten, nothing is saved until all are known not to clash.
     var unsaved: [JobGraph.Member] = []
