@@ -1,0 +1,100 @@
+"""Each fault begins, yields the problems that it must raise, and ends. The cluster gets no help with recovery."""
+
+import uuid
+
+from live_nodes import job, wait_for
+from machines import DATABASE, OFFICE
+
+SQUARE = '{"task": "shop.square", "args": [0]}'
+
+
+def kill(scene):
+    machine = scene.choose(to_stop=True)
+    machine.kill()
+    yield [("node_down", machine.name)]
+    machine.start()
+
+
+def crash(scene):
+    """The service manager restarts the node immediately."""
+    machine = scene.choose(to_stop=True)
+    machine.kill()
+    machine.start()
+    yield []
+
+
+def restart(scene):
+    scene.choose(to_stop=True)
+    for machine in scene.mortals:
+        machine.stop()
+        machine.start()
+    yield []
+
+
+def partition(scene, also=()):
+    """Clients and the receiver still reach both sides."""
+    machine = scene.choose()
+    machine.cut_off([DATABASE, *also, *[peer.address for peer in scene.site.machines if peer is not machine]])
+    yield [("node_down", machine.name)]
+    machine.reconnect()
+
+
+def unplugged(scene):
+    yield from partition(scene, also=[OFFICE])
+
+
+def sick_node(scene):
+    machine = scene.choose()
+    machine.tool.unlink()
+    yield [("node_unhealthy", machine.name)]
+    machine.install_tool()
+
+
+def full_disk(scene):
+    machine = scene.choose()
+    with scene.filling(machine):
+        yield [("disk_low", machine.name), ("node_unhealthy", machine.name)]
+
+
+def restart_on_full_disk(scene):
+    machine = scene.choose(to_stop=True)
+    problems = [("disk_low", machine.name)]
+    with scene.filling(machine):
+        scene.expect_alerts(problems)
+        machine.stop()
+        machine.start()
+        yield problems
+
+
+def absent_worker(scene):
+    scene.workload.worker.kill()
+    yield [("queue_unserved", "mail")]
+    scene.workload.start_worker()
+
+
+def absent_worker_in_partition(scene):
+    """With SQLite, both sides announce the same problem."""
+    unserved = ("queue_unserved", "mail")
+    for problems in partition(scene):
+        scene.workload.worker.kill()
+        scene.expect_alerts([*problems, unserved])
+        for machine in scene.site.machines:
+            machine.ask("jobs.submit", jobs=[job(uuid.uuid4().hex, "mail", SQUARE, executor="task")])
+        if scene.store == "sqlite":
+            wait_for("an alert from each side", lambda: scene.receiver.open_problems().count(unserved) == 2)
+        yield [*problems, unserved]
+    scene.workload.start_worker()
+
+
+def database_crash(scene):
+    scene.site.database("kill")
+    scene.expect_any_alert()
+    scene.site.start_database()
+    yield []
+
+
+COMMON = [
+    kill, crash, restart, partition, unplugged, sick_node, full_disk, restart_on_full_disk, absent_worker,
+    absent_worker_in_partition,
+]
+FAULTS = {"sqlite": COMMON, "postgres": [*COMMON, database_crash]}
