@@ -62,7 +62,8 @@ actor ProblemAlerts {
     }
     let known = stored.mapValues { notice, record in
       ProblemDuty.Stored(
-        witness: notice.witness, sender: notice.isPending ? record.author : nil, endsWithReturn: notice.isAboutAbsence)
+        witness: notice.witness, sender: notice.isPending ? record.author : nil, endsWithReturn: notice.isAboutAbsence,
+        needsJobs: notice.isAboutOutcomes)
     }
     let standings = await self.standings(of: members, silent: silent, witnesses: known.values.map(\.witness))
     let steps = duty.steps(in: round, current: current.mapValues { $0.witnesses }, stored: known, members: standings)

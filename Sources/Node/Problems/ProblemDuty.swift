@@ -21,6 +21,8 @@ struct ProblemDuty {
     let sender: MemberName?
     /// Whether the problem is the witness's own absence.
     var endsWithReturn = false
+    /// Whether the witness finds it only from the outcomes of later jobs, which may be rare.
+    var needsJobs = false
   }
 
   enum Standing: Equatable {
@@ -42,6 +44,8 @@ struct ProblemDuty {
   private static let roundsAfterRestart = 30
   /// After a restart of the whole cluster, members may be unknown until they return.
   private static let roundsForUnknown = 3600
+  /// As long as the evidence that a restart has erased would have lasted.
+  private static let roundsForJobs = 3600
 
   private let node: MemberName
   /// The witness's standing when it last reported each problem.
@@ -86,6 +90,7 @@ struct ProblemDuty {
     guard let standing = members[known.witness] else { return (.resolve, Self.roundsForUnknown) }
     if standing == .down { return nil }
     let isCertain = standing == .removed || standing == confirmed[name] || known.endsWithReturn
-    return (.resolve, isCertain ? Self.roundsToResolve : Self.roundsAfterRestart)
+    if isCertain { return (.resolve, Self.roundsToResolve) }
+    return (.resolve, known.needsJobs ? Self.roundsForJobs : Self.roundsAfterRestart)
   }
 }

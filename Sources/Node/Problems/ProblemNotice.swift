@@ -15,6 +15,7 @@ struct ProblemNotice: Sendable {
 
   var isResolved: Bool { field("event") == Alert.Kind.problemResolved.rawValue }
   var isAboutAbsence: Bool { field("kind") == Problem.Kind.nodeDown.rawValue }
+  var isAboutOutcomes: Bool { field("kind") == Problem.Kind.nodeFailsJobs.rawValue }
 
   var alert: Alert {
     Alert(id: "problem_\(isResolved ? "resolved" : "opened"):\(field("problem"))", data: .object(data))

@@ -9,6 +9,7 @@ import Testing
 private struct ProblemHistory {
   static let names = ["a", "b", "c"].map { MemberName($0) }
   var hasProblem = true
+  var needsJobs = false
   var isReceiverUp = true
   var delivered: [ProblemDuty.Step] = []
   private var duties = ProblemHistory.names.map { ProblemDuty(node: $0) }
@@ -36,8 +37,9 @@ private struct ProblemHistory {
 
   private mutating func step(_ index: Int) {
     let (name, node, witness) = (ExactText("notice"), Self.names[index], Self.names[2])
-    let isReported = hasProblem && responds(2) && round - starts[2] > 20
-    let stored = notice.map { [name: ProblemDuty.Stored(witness: witness, sender: $0.sender)] } ?? [:]
+    let isReported = hasProblem && responds(2) && round - starts[2] > (needsJobs ? 200 : 20)
+    let stored =
+      notice.map { [name: ProblemDuty.Stored(witness: witness, sender: $0.sender, needsJobs: needsJobs)] } ?? [:]
     let members = Dictionary(uniqueKeysWithValues: zip(Self.names, standings))
     let steps = duties[index].steps(
       in: round, current: isReported ? [name: [witness]] : [:], stored: stored, members: members)
@@ -71,6 +73,18 @@ struct ProblemDutyTests {
       history.run(rounds: 40)
       #expect(history.delivered == [.open, .resolve], "seed \(seed)")
     }
+  }
+
+  @Test func `a problem that only later jobs reveal stays open after a restart`() {
+    var history = ProblemHistory()
+    history.needsJobs = true
+    history.run(rounds: 220)
+    history.restart(2)
+    history.run(rounds: 220)
+    #expect(history.delivered == [.open])
+    history.hasProblem = false
+    history.run(rounds: 12)
+    #expect(history.delivered == [.open, .resolve])
   }
 
   @Test func `a problem that comes and goes stays open until its node is removed`() {
