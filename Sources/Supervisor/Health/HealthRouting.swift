@@ -115,18 +115,24 @@ actor HealthRouting: NodeActor, SiteDirectory {
       if !isFull, await !isStalled(runner) { continue }
       let worst = health.grade == .failsSomeStarts ? NodeHealth.Grade.healthy : .failsSomeStarts
       let better = fittingPeers(of: runner).filter { view.ownership.health(of: $0.member).grade <= worst }
-      move(runner.queue.name, toOneOf: better.filter { hasExecutors($0, forJobsOf: runner) })
+      move(runner.queue.name, toOneOf: equipped(better, for: runner))
     }
   }
 
-  /// An owner fails the jobs of a local runner whose executor it lacks, so those had better wait here.
-  private nonisolated func hasExecutors(_ peer: NodeName, forJobsOf runner: Runner) -> Bool {
-    guard runner.workers == .local else { return true }
-    let needs = runner.queue.assumeIsolated { $0.waitingNeeds }
-    return needs.allSatisfy { need in
-      let work = WorkKind(runner: runner.name, executor: need.executor)
-      return !runner.executors.contains(need.executor) || hasExecutor(peer, for: work) == true
+  /// An owner fails or rejects the jobs of a local runner whose executor it lacks, so those had better wait here.
+  /// Peers with all of the runner's executors are preferred, because a later job may need any of them.
+  private nonisolated func equipped(_ peers: [NodeName], for runner: Runner) -> [NodeName] {
+    guard runner.workers == .local else { return peers }
+    func having(_ executors: [ExecutorName]) -> [NodeName] {
+      peers.filter { peer in
+        executors.allSatisfy { hasExecutor(peer, for: WorkKind(runner: runner.name, executor: $0)) == true }
+      }
     }
+    let complete = having(runner.executors)
+    guard complete.isEmpty else { return complete }
+    let waiting = runner.queue.assumeIsolated { $0.waitingNeeds }.map(\.executor)
+    let needed = runner.assumeIsolated { $0.usedExecutors }.union(waiting)
+    return having(runner.executors.filter { needed.contains($0) })
   }
 
   private func staysFull() async -> Bool {

@@ -191,6 +191,7 @@ extension Runner {
     if case .process(let process) = executor {
       try process.check(job, execution.settings.environment(of: job, process, runner: name))
     }
+    usedExecutors.insert(job.executor)
     return executor
   }
 

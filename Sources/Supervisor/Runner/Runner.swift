@@ -43,6 +43,8 @@ public actor Runner: QueueConsumer {
   /// Whether the runner is taking jobs, stopping or stopped.
   public private(set) var state: RunnerState
   var running: [JobID: HeldAttempt] = [:]
+  /// Those of the jobs and schedules that it has accepted on this node.
+  var usedExecutors: Set<ExecutorName> = []
   /// Set when the node shuts down or loses its lease on a shared store.
   var requeuesOnStop = false
   /// The reason, once the runner is removed. Jobs that in-flight calls write afterwards have no runner and must fail.

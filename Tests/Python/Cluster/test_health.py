@@ -194,16 +194,17 @@ def test_jobs_stay_on_a_full_disk_if_no_peer_has_their_executor(sandbox):
     n1, n2 = cluster.add(config=tool(sandbox, "n1")), cluster.add()
     volume = Volume(sandbox, n1.data, 64)
     cluster.start(n1, n2)
-    for name in ("r", "portable"):
+    for name in ("r", "idle", "portable"):
         cluster.runner(name, n1)
     n1.call("runner.pause", name="r")
     ids = submit(n1, "a", 2, executor="tool")
+    sites(n1, submit(n1, "earlier", 1, "idle", executor="tool"))
     volume.fill()
     wait_for("the move", lambda: owned(n2)["n2"] > 0)
     settled(n2, "runner.resume", name="r")
     assert sites(n2, submit(n2, "b", 1, "portable", "sleep 0.5; echo $HERO_NODE")) == {"n2"}
     volume.free()
-    assert sites(n2, ids) == {"n1"}
+    assert sites(n2, ids + submit(n2, "later", 1, "idle", executor="tool")) == {"n1"}
 
 
 def test_labels_cause_a_warning_only_if_no_node_has_them(sandbox):
