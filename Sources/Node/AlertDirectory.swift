@@ -26,6 +26,7 @@ final class AlertDirectory: Sendable {
   static let kind = RecordKind.alert
   private let state = Mutex<[ExactText: (entry: Entry, record: Record)]>([:])
   private let noticeState = Mutex<[ExactText: (notice: ProblemNotice, record: Record)]>([:])
+  private let displaced = Mutex<[(notice: ProblemNotice, record: Record)]>([])
 
   /// The notices of problems by record name.
   var notices: [ExactText: (notice: ProblemNotice, record: Record)] { noticeState.withLock { $0 } }
@@ -33,10 +34,22 @@ final class AlertDirectory: Sendable {
   /// The entries by record name.
   var all: [ExactText: (entry: Entry, record: Record)] { state.withLock { $0 } }
 
+  /// Returns, once, the open notices that another opening of the same problem has overwritten.
+  func takeDisplaced() -> [(notice: ProblemNotice, record: Record)] {
+    displaced.withLock { list in
+      defer { list = [] }
+      return list
+    }
+  }
+
   /// Applies an alert's record. Ignores records of other kinds.
   func learn(_ record: Record) {
     if record.kind == .problemNotice {
-      noticeState.withLock { notices in notices[record.name] = ProblemNotice(record).map { ($0, record) } }
+      let new = ProblemNotice(record)
+      if let new, let old = notices[record.name], !old.notice.isResolved, old.notice.problemID != new.problemID {
+        displaced.withLock { $0.append(old) }
+      }
+      noticeState.withLock { notices in notices[record.name] = new.map { ($0, record) } }
     }
     guard record.kind == Self.kind else { return }
     guard !record.isRemoved, let json = try? JSON.parse(record.body), let webhook = json["webhook"]?.stringValue,

@@ -34,6 +34,10 @@ actor ProblemAlerts {
     var lastSurvey = 0
     for round in 1... {
       guard (try? await loop.sleep(for: AlertMonitor.round)) != nil else { return }
+      // Both sides of a partition may have announced a problem, and each announcement needs its resolution.
+      for (notice, record) in records.alerts.takeDisplaced() where record.author == node {
+        await write(notice, to: AlertCondition.hash([notice.webhook, notice.problemID]), over: nil)
+      }
       let usable = await webhooks.hooks
       let hooks = usable.filter { !$0.alerts.isDisjoint(with: [.problemOpened, .problemResolved]) }
       for (notice, record) in records.alerts.notices.values where record.author == node {
@@ -60,6 +64,7 @@ actor ProblemAlerts {
         current[name] = (open, hook, registry.witnesses(of: open))
       }
     }
+    for (name, entry) in stored { current[name] = current[entry.notice.recordName] }
     let known = stored.mapValues { notice, record in
       ProblemDuty.Stored(
         witness: notice.witness, sender: notice.isPending ? record.author : nil, endsWithReturn: notice.isAboutAbsence,

@@ -13,12 +13,15 @@ struct ProblemNotice: Sendable {
   /// The latest message.
   private var data: JSONObject
 
+  var problemID: String { field("problem") }
+  /// Where it was first written.
+  var recordName: ExactText { AlertCondition.hash([webhook, field("kind"), field("subject")]) }
   var isResolved: Bool { field("event") == Alert.Kind.problemResolved.rawValue }
   var isAboutAbsence: Bool { field("kind") == Problem.Kind.nodeDown.rawValue }
   var isAboutOutcomes: Bool { field("kind") == Problem.Kind.nodeFailsJobs.rawValue }
 
   var alert: Alert {
-    Alert(id: "problem_\(isResolved ? "resolved" : "opened"):\(field("problem"))", data: .object(data))
+    Alert(id: "problem_\(isResolved ? "resolved" : "opened"):\(problemID)", data: .object(data))
   }
 
   /// The record of the event that reports the same as `problem.opened`, if there is one.
