@@ -13,11 +13,22 @@ extension Node {
     problems += await expiringCertificates()
 
     problems += await failingWebhooks()
-    problems += await registry.spaceProblems()
+    problems += await spaceProblems(registry)
     if await !registry.isLastMember() { problems += await cluster?.node?.addressProblems() ?? [] }
     problems += await records.setAside.update(from: records.keeper)
 
     return problems
+  }
+
+  /// A Landlock rule keeps its file's blocks until the confined process ends, even after the file is deleted.
+  private func spaceProblems(_ registry: RunnerRegistry) async -> [Problem] {
+    let found = await registry.spaceProblems()
+    guard configuration.jobs.confines else { return found }
+    let hint = "if deleting a file beside or above the data directory frees nothing, run `service restart`"
+    return found.map { problem in
+      guard problem.subject == configuration.nodeName.rawValue else { return problem }
+      return Problem(problem.kind, subject: problem.subject, cause: problem.cause, remedy: "\(problem.remedy); \(hint)")
+    }
   }
 
   private func expiringCertificates() async -> [Problem] {

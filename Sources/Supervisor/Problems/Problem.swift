@@ -26,7 +26,9 @@ package struct Problem: Hashable, Sendable {
 
     /// For how many checks the condition must hold. These also occur briefly in a failover or a restart.
     var patience: Int {
-      [.nodeAlone, .queueUnserved, .scheduleFailing, .webhookFailing, .serviceUnplaced].contains(self) ? 5 : 1
+      // A store can find the disk full before the next measurement, which the cause quotes.
+      if self == .diskLow { return 2 }
+      return [.nodeAlone, .queueUnserved, .scheduleFailing, .webhookFailing, .serviceUnplaced].contains(self) ? 5 : 1
     }
   }
 

@@ -11,6 +11,7 @@ import pytest
 from harness import members
 from live_nodes import BINARY, ENVIRONMENT, PATIENCE, Node, Sandbox, job, wait_for
 from test_join import NOBODY, Machine
+from volumes import MIB, Volume
 
 ABI = ctypes.CDLL(None).syscall(444, 0, 0, 1)
 pytestmark = pytest.mark.skipif(ABI < 2, reason="needs Landlock")
@@ -186,3 +187,17 @@ def test_without_landlock(sandbox):
     assert node.run("config", "check") == "ok\n"
     done = subprocess.run([old, "node"], env=ENVIRONMENT | node.variables, capture_output=True, timeout=PATIENCE)
     assert done.returncode == 2 and b"Linux 5.19" in done.stderr
+
+
+def test_the_remedy_for_a_full_disk_frees_a_deleted_file_that_a_service_could_read(sandbox):
+    volume = Volume(sandbox, sandbox.path / "disk", 64)
+    volume.filler.touch()
+    node = Node(sandbox, BINARY, "n1", {"jobs": {"confine": True}, "runners": [{"name": "r"}]})
+    node.variables["HERO_DATA_DIR"] = str(volume.path / "data")
+    node.start().cli("service", "create", "idle", "--runner=r", "exec sleep 600")
+    volume.filler.write_bytes(bytes(48 * MIB))
+    volume.free()
+    wait_for("the remedy", lambda: "`service restart`" in str(node.call("cluster.problems")))
+    assert volume.free_bytes < 16 * MIB
+    node.call("service.restart", name="idle")
+    wait_for("the space", lambda: volume.free_bytes > 48 * MIB)
