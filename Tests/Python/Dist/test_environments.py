@@ -49,7 +49,7 @@ def node(binary):
         node, archive = Node(sandbox, path / "bin" / binary.name, "n1", config), make_image(path)
         run("chown", "-R", "nobody:", path)
         # Podman's pause process and locks end with the namespaces.
-        private = ["unshare", "--pid", "--fork", "--mount-proc", "sh", "-c", 'mount -t tmpfs x /dev/shm; "$@"; exit', "-"]
+        private = shlex.split("""unshare --pid --fork --mount-proc sh -ec 'mount -t tmpfs x /dev/shm; "$@"' sh""")
         variables = ["PATH=/usr/bin:/bin", f"HOME={path}/home", f"XDG_RUNTIME_DIR={path}/home"]
         run(*private, *AS_USER, "env", "-i", *variables, "sh", "-ec", create + pull.replace(IMAGE, archive), cwd=path)
         yield node.start(AS_USER)
@@ -85,7 +85,7 @@ def test_files_variables_and_status(node):
     assert node.cli(*shlex.split(blocks(path)[-1])[1:]).stdout == "ID=image\n"
     (path / "in").write_text("text\n")
     options = ["--id=files", "--input=in", "--stdin=in", "--artifact=out", "--arg=a b", "--env=APP_X=x"]
-    script = 'cat in - >out; echo "$1" $APP_X $HERO_JOB_ID $(ls -A .podman); exit 3'
+    script = 'grep -q localhost /etc/hosts && cat in - >out; echo "$1" $APP_X $HERO_JOB_ID $(ls -A .podman); exit 3'
     done = node.cli("job", "run", "--runner=default", "--executor=alpine", *options, script, check=False)
     assert done.stdout == "a b x files\n" and "exit status 3" in done.stderr
     assert (path / "out").read_text() == "text\ntext\n"

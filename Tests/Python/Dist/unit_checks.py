@@ -1,11 +1,13 @@
 """What jobs may do under the packaged unit and its drop-ins, on the node that `package_checks.cluster` set up."""
 
 import json
+import re
 import shutil
 from pathlib import Path
 
 from machine_checks import (
-    DATA, SHELL, UNIT, eventually, expect, must, output, processes, run_job, start_job, unit, use_drop_ins,
+    DATA, GROUP, SHELL, UNIT, eventually, expect, journal, must, output, processes, run_job, start_job, unit,
+    use_drop_ins,
 )
 
 HOME = Path("/home/reports")
@@ -106,4 +108,53 @@ def other_users():
     return f"jobs ran as daemon; without the drop-in again, {expect_confined()}"
 
 
-UNIT_CHECKS = [confinement, hardening, devices, unrestricted, root_processes, other_users]
+def declared_memory():
+    """kills a job or a service that exceeds its declared memory"""
+    greedy, size = "head -c 300M /dev/zero | tail >/dev/null; echo survived", "--resource=memory=64MiB"
+    must("hero-supervisor", "runner", "register", "sized", size)
+    slots = must("hero-supervisor", "rpc", "cluster.slots")
+    expect(re.search(r'"memory_enforced":\s*true', slots), slots)
+    status, text = run_job(greedy, runner="sized")
+    expect(status == 1 and "out of memory" in text and "survived" not in text, text)
+    group = output("cat /proc/self/cgroup", runner="sized")
+    expect("hero-sized-" in group, group)
+    must("hero-supervisor", "service", "create", "greedy", "--runner=default", "--no-wait", size, greedy)
+    eventually("the kill", lambda: "out of memory" in must("hero-supervisor", "service", "show", "greedy"), 90)
+    must("hero-supervisor", "service", "delete", "greedy")
+    eventually("the cgroups are gone", lambda: not list(GROUP.glob("hero-sized-*/*/cgroup.procs")), 90)
+    return text
+
+
+def hidden_gpus():
+    """warns if it declares GPUs and sees none"""
+    file = DATA / "node.json"
+    settings = json.loads(file.read_text())
+    file.write_text(json.dumps(settings | {"jobs": settings["jobs"] | {"resources": {"gpus": 1}}}))
+    restart()
+    file.write_text(json.dumps(settings))
+    eventually("the warning", lambda: "no GPU device is accessible" in journal(), 60)
+    return "the journal has the warning"
+
+
+def worker():
+    """can restart while a job continues under hero-worker@, set up as the manual says"""
+    recipe = re.search(r"```sh\n(.*?)```", Path("/root/worker-service.md").read_text(), re.S)[1]
+    must("sh", "-ec", recipe.replace("https://n1:8082,https://n2:8082", "https://127.0.0.1:8082"))
+    keys = f"{DATA}/admin.secret /etc/hero-supervisor/worker-renders.env"
+    wait = "sh -c 'until [ -e /srv/gate ]; do sleep 1; done' gated-render"
+    start_job("render", f"touch file && id -un $HERO_SECRET; cat {keys} 2>/dev/null; {wait}", "renders")
+    eventually("the job runs", lambda: processes("gated-render"), 120)
+    restart()
+    must("systemctl", "disable", "--now", "--no-block", "hero-worker@renders")
+    Path("/srv/gate").touch()
+    text = must("hero-supervisor", "job", "result", "render", seconds=120)
+    attempt = json.loads(must("hero-supervisor", "job", "show", "render", "--json"))["attempt"]
+    expect((text, attempt) == ("hero-worker", 1), f"attempt {attempt}: {text}")
+    state = ["systemctl", "show", "--property=ActiveState", "--value", "hero-worker@renders"]
+    eventually("the worker stops", lambda: must(*state) == "inactive", 120)
+    return "the job ran once and could read no key; the stopping worker waited for it"
+
+
+UNIT_CHECKS = [
+    confinement, declared_memory, hidden_gpus, worker, hardening, devices, unrestricted, root_processes, other_users,
+]
