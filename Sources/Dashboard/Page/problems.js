@@ -36,6 +36,7 @@ export function describeProblem({kind, subject, since, cause, remedy, reported_b
   const known = {
     address_shared: {text: `${subject} shares its address with another node`, isSevere: true},
     certificate_expiring: {text: `A certificate of ${subject} needs renewal`},
+    database_unavailable: {text: `The database is unavailable to ${someOf(nodes)}`, isSevere: true},
     disk_low: {text: `Disk space is low on ${subject}`},
     node_alone: {text: `${subject} has no peers`},
     node_fails_jobs: {text: `${subject} fails jobs that succeed elsewhere`},

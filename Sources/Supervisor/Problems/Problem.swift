@@ -6,6 +6,7 @@ package struct Problem: Hashable, Sendable {
 
     package static let certificateExpiring = Kind(rawValue: "certificate_expiring")
 
+    package static let databaseUnavailable = Kind(rawValue: "database_unavailable")
     package static let diskLow = Kind(rawValue: "disk_low")
 
     package static let nodeDown = Kind(rawValue: "node_down")
@@ -28,7 +29,10 @@ package struct Problem: Hashable, Sendable {
     var patience: Int {
       // A store can find the disk full before the next measurement, which the cause quotes.
       if self == .diskLow { return 2 }
-      return [.nodeAlone, .queueUnserved, .scheduleFailing, .webhookFailing, .serviceUnplaced].contains(self) ? 5 : 1
+      let brief: [Kind] = [
+        .databaseUnavailable, .nodeAlone, .queueUnserved, .scheduleFailing, .webhookFailing, .serviceUnplaced,
+      ]
+      return brief.contains(self) ? 5 : 1
     }
   }
 

@@ -32,7 +32,15 @@ extension RunnerRegistry {
     let failed = failedMembers(except: await replacedMembers())
     var findings = await others + localJobs.unservedQueues() + failed + failingSchedules
     findings += await serviceKeeper.problems()
+    findings += await databaseProblems()
     local.problemList.withLock { $0.update(findings, of: node, at: .now) }
+  }
+
+  /// All nodes use one subject, so that an outage is one problem.
+  private func databaseProblems() async -> [Problem] {
+    guard local.abilities.shared != nil, let cause = await localJobs.services.store.unavailability() else { return [] }
+    let remedy = "repair the PostgreSQL server or the network to it; nodes reconnect by themselves"
+    return [Problem(.databaseUnavailable, subject: "database", cause: cause, remedy: remedy)]
   }
 
   private func failedMembers(except replaced: Set<MemberName>) -> [Problem] {

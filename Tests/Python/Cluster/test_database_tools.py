@@ -6,6 +6,7 @@ import subprocess
 import pytest
 from harness import Cluster, settled, sql
 from live_nodes import BINARY, ENVIRONMENT, PATIENCE, ROOT, Node, job, wait_for
+from test_problems import expect
 
 CONFIG = {"runners": [{"name": "r"}]}
 
@@ -32,15 +33,18 @@ def test_a_migration_waits_for_a_dump_without_blocking_others(sandbox, new_store
     wait_for("the migration", n2.is_ready)
 
 
-def test_sequences_catch_up_with_the_rows(sandbox):
+def test_an_outage_is_a_problem_and_sequences_catch_up_with_the_rows(sandbox):
     store = sandbox.store("postgres")
     url = store["postgres"]["url"]
     node = Node(sandbox, BINARY, "n1", CONFIG | {"store": store}).start()
     [server] = sandbox.path.glob("postgres-*")
 
     def restart_server():
-        for words in (["stop", server], ["start", server, server.name.split("-")[1], "fsync=off"]):
-            subprocess.run([ROOT / "scripts/postgres", *words], check=True, cwd=sandbox.path, env=ENVIRONMENT)
+        script, options = ROOT / "scripts/postgres", dict(check=True, cwd=sandbox.path, env=ENVIRONMENT)
+        subprocess.run([script, "stop", server], **options)
+        expect(node, ("database_unavailable", "database"))
+        subprocess.run([script, "start", server, server.name.split("-")[1], "fsync=off"], **options)
+        expect(node)
 
     sql(url, "SELECT setval('hero_order', 5000), setval('hero_log_order', 5000)")
     echo(node, "a")

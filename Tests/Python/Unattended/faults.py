@@ -1,5 +1,6 @@
 """Each fault begins, yields the problems that it must raise, and ends. The cluster gets no help with recovery."""
 
+import time
 import uuid
 
 from live_nodes import job, wait_for
@@ -88,7 +89,8 @@ def absent_worker_in_partition(scene):
 
 def database_crash(scene):
     scene.site.database("kill")
-    scene.expect_any_alert()
+    scene.expect_alerts([("database_unavailable", "database")])
+    time.sleep(scene.random.uniform(0, 20))
     scene.site.start_database()
     yield []
 

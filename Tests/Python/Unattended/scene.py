@@ -88,9 +88,6 @@ class Scene:
     def expect_alerts(self, problems):
         wait_for(f"the alerts {problems}", lambda: set(problems) <= set(self.receiver.open_problems()))
 
-    def expect_any_alert(self):
-        wait_for("an alert", self.receiver.open_problems)
-
     def expect_recovery(self):
         self.workload.expect_results()
         wait_for(lambda: f"the end of {self.trouble()}", lambda: not self.trouble() or time.sleep(1))
