@@ -77,6 +77,7 @@ def upgrade(store):
                 features.use(cluster.nodes[-1], BINARY)
                 features.store_template(node, OLD_BINARY)
                 features.declare_resources(node, OLD_BINARY)
+                features.collect_pattern(node, OLD_BINARY)
                 features.page_through_all_nodes()
                 versions = {member["name"]: member["version"] for member in node.call("cluster.members")}
                 print(f"{store}: replaced {node.name}, versions {versions}", flush=True)

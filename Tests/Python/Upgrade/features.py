@@ -96,6 +96,14 @@ class Features:
             expect(entry.cli("job", "run", "--runner", "sized", "echo $HERO_CPUS").stdout, "1\n")
             entry.call("remove_runner", actor_id="sized")
 
+    def collect_pattern(self, entry, old_binary):
+        """A pattern is refused until all members are upgraded. Then the old command line downloads its matches."""
+        response = entry.respond("job.run", {"job": job("pattern", "applied", "touch a.x b.y", artifacts=["*.x"])})
+        if any(node.binary == old_binary for node in self.nodes):
+            assert "an artifact pattern is not supported by" in response["error"]["message"], response
+        else:
+            expect(entry.cli("job", "artifacts", "pattern", binary=old_binary).stdout, "a.x\n")
+
     def page_through_all_nodes(self):
         listed, cursor = [], None
         for node in itertools.islice(itertools.cycle(self.nodes), 4):
