@@ -63,8 +63,9 @@ public actor WorkExecution {
     }
     let workspace = Workspace(in: workspaces, for: executor, groups)
     let making = Task(executorPreference: loop) {
-      await Result.of { () async throws(UVError) in
-        try await workspace.make(declaredMemory: attempt.resources?.memoryBytes)
+      let payload = await source.expectedPayload()
+      return await Result.of { () async throws(UVError) in
+        try await workspace.make(expecting: payload, declaredMemory: attempt.resources?.memoryBytes)
       }
     }
     guard var assignment = await source.fetch() else { return await workspace.remove(try? await making.value.get()) }

@@ -56,7 +56,7 @@ package actor WorkLoop {
     if first.end <= .now { await renew(lease, at: source) }
     guard let term = terms[lease] else { return }
     let renewer = DelayedTask(after: term.renewal - .now, on: loop) { await self.keepRenewing(lease, at: source) }
-    let retrying = Retrying(base: source, lease: lease, work: self)
+    let retrying = Retrying(base: source, payload: job.payload, lease: lease, work: self)
     if takesLeases {
       await execution.run(job, by: lease, until: term.guardDeadline, from: retrying, holding: resources)
     } else {
@@ -149,10 +149,12 @@ package actor WorkLoop {
 
   private struct Retrying: WorkSource {
     let base: any WorkSource
+    let payload: String
     let lease: WorkLease
     let work: WorkLoop
 
     func fetch() async -> Assignment? { await base.fetch() }
+    func expectedPayload() async -> String? { payload }
     func noteLaunch(after time: Duration) { base.noteLaunch(after: time) }
 
     func renew(within time: Duration) async throws(WorkSourceError) -> RenewalState {

@@ -1,5 +1,6 @@
 import EventLoop
 import Glibc
+import Synchronization
 
 /// A job's private resources: a working directory, a payload file if its executor needs one, and a control group where
 /// available. They are created before the process starts, and removed with all contents after it ends.
@@ -9,11 +10,16 @@ import Glibc
 ///     let payloadFile = try await workspace.write(payload: job.payload)
 ///     // … run the child in `workspace.path` …
 ///     await workspace.remove(group)
-package struct Workspace: Sendable {
+package final class Workspace: Sendable {
   private let workspaces: Workspaces
   private let executor: ProcessExecutor
   private let groups: ControlGroups?
   private let name = FileName.random()
+  /// What `make` has written to the payload's file.
+  private let writtenPayload = Mutex<String?>(nil)
+
+  /// A larger payload must not block `workspaces.changes`, which all jobs share.
+  private static var smallPayloadBytes: Int { 65_536 }
 
   package init(in workspaces: Workspaces, for executor: ProcessExecutor, _ groups: ControlGroups? = nil) {
     self.workspaces = workspaces
@@ -31,12 +37,19 @@ package struct Workspace: Sendable {
   private var names: [FileName] { passesFile ? [payloadName, name] : [name] }
 
   /// Creates the directory and the control group. Call `remove` afterwards, even on failure.
+  /// - Parameter payload: written now if it is small, so that `write(payload:)` need not wait for another thread.
   /// - Returns: the control group, if jobs get any.
-  package func make(declaredMemory: Int? = nil) async throws(UVError) -> ControlGroups.Group? {
+  package func make(
+    expecting payload: String? = nil, declaredMemory: Int? = nil
+  ) async throws(UVError) -> ControlGroups.Group? {
     // Mark the entries as in use before they exist, so that the sweep does not remove them.
     await workspaces.hold(names)
-    return try await workspaces.changes.run { () throws(UVError) -> ControlGroups.Group? in
+    return try await workspaces.changes.run { [self] () throws(UVError) -> ControlGroups.Group? in
       try makeDirectory(in: workspaces.directory)
+      if passesFile, let payload, payload.utf8.count <= Self.smallPayloadBytes {
+        try write(payload, in: workspaces.directory)
+        writtenPayload.withLock { $0 = payload }
+      }
       // Create the group last: it would leak if a later step failed.
       return try groups?.make(.random(), limits: executor.configuration.limits.group, declaredMemory: declaredMemory)
     }
@@ -47,22 +60,27 @@ package struct Workspace: Sendable {
   package func write(payload: String) async throws(UVError) -> String? {
     guard passesFile else { return nil }
     let directory = workspaces.directory
-    if payload.utf8.count <= 65_536 {
-      try await workspaces.changes.run { () throws(UVError) in try write(payload, in: directory) }
+    let file = "\(workspaces.path)/\(payloadName)"
+    if let written = writtenPayload.withLock({ $0.take() }) {
+      if written.utf8.elementsEqual(payload.utf8) { return file }
+      // The job was deleted and submitted again under the same id.
+      await workspaces.changes.run { [payloadName] in _ = unlinkat(directory.descriptor, payloadName.bytes, 0) }
+    }
+    if payload.utf8.count <= Self.smallPayloadBytes {
+      try await workspaces.changes.run { [self] () throws(UVError) in try write(payload, in: directory) }
     } else {
-      // A large payload must not block `workspaces.changes`, which all jobs share.
-      do { try await workspaces.loop.blocking { try write(payload, in: directory) } } catch {
+      do { try await workspaces.loop.blocking { try self.write(payload, in: directory) } } catch {
         throw error as? UVError ?? UVError(errno: EIO, operation: "write \(path)")
       }
     }
-    return "\(workspaces.path)/\(payloadName)"
+    return file
   }
 
   /// After `make`: writes a small file into the directory, for the executor's user alone.
   /// - Returns: its path.
   func write(_ bytes: [UInt8], as file: String) async throws(UVError) -> String {
     let target = "\(path)/\(file)"
-    try await workspaces.changes.run { () throws(UVError) in
+    try await workspaces.changes.run { [self] () throws(UVError) in
       let directory = workspaces.directory.open(name)
       guard directory >= 0 else { throw UVError(errno: errno, operation: "open \(path)") }
       defer { close(directory) }

@@ -13,6 +13,12 @@ final class LocalSource: WorkSource {
   func finish(_ report: AttemptReport) async { await runner.finish(ticket.id, report) }
   func noteRunning(_ pid: Int32) async { await runner.recordProcess(pid, of: ticket.id) }
 
+  func expectedPayload() async -> String? {
+    // An embedded store loads the record for the start anyway. Any other would need a further query.
+    guard case .embedded = runner.abilities else { return nil }
+    return try? await runner.store.record(ticket.id).job.payload
+  }
+
   func keep(_ pieces: [OutputPiece]) async throws(WorkSourceError) {
     do throws(JobStoreError) { try await runner.keep(pieces, of: ticket.id) } catch { throw .transient("\(error)") }
   }
