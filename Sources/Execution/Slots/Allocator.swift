@@ -156,8 +156,9 @@ package struct Allocator: Sendable {
     guard waiting[claim] == nil else { return }
     lastNumber += 1
     waiting[claim] = (lastNumber, claim.size == nil ? nil : now())
-    guard claim.copy != nil else { return }
-    let place = overdue.firstIndex { $0.copy == nil } ?? overdue.count
+    guard let rank = claim.copy else { return }
+    // Copies go by their numbers, and ahead of all jobs.
+    let place = overdue.firstIndex { ($0.copy ?? UInt64.max) > rank } ?? overdue.count
     overdue.insert(claim, at: place)
   }
 

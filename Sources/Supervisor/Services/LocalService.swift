@@ -1,11 +1,14 @@
 import EventLoop
 import Logging
+import Synchronization
 
 /// The copies of one service on this node.
 actor LocalService {
   private struct Replica {
     let copy: ServiceCopy
     let revision: ServiceRevision
+    /// Its place among the copies that wait for resources. A successor inherits it, so a restart loses none.
+    var rank: UInt64?
     /// The resources that the copy waits for.
     var claim: SlotClaim?
     /// Those that it holds, also between its restarts.
@@ -42,6 +45,7 @@ actor LocalService {
 
   /// How long a silent peer delays a start with SQLite, and before it is reported with PostgreSQL.
   private static var patience: Duration { .seconds(5) }
+  private static let lastRank = Atomic<UInt64>(0)
 
   init(
     _ service: Service, node: NodeName, factory: CopyFactory, slots: NodeSlots, records: RolloutRecords,
@@ -132,7 +136,7 @@ actor LocalService {
     }
   }
 
-  private func start(_ number: Int, _ revision: ServiceRevision) async {
+  private func start(_ number: Int, _ revision: ServiceRevision, rank inherited: UInt64? = nil) async {
     guard number < count, replicas[number] == nil, !needsPermit else { return }
     let copy = factory.copy(number, of: service, revision.program, isExclusive: isExclusive)
     replicas[number] = Replica(copy: copy, revision: revision)
@@ -140,7 +144,9 @@ actor LocalService {
       "service copy starting",
       metadata: ["service": "\(service.name)", "replica": "\(number)", "revision": "\(revision.number)"])
     guard !revision.program.resources.isEmpty else { return await copy.start() }
-    let claim = SlotClaim(service.runner, size: revision.program.resources, copy: UInt64.random(in: 0...UInt64.max))
+    let rank = inherited ?? Self.lastRank.add(1, ordering: .relaxed).newValue
+    let claim = SlotClaim(service.runner, size: revision.program.resources, copy: rank)
+    replicas[number]?.rank = rank
     replicas[number]?.claim = claim
     admit(number, claim)
   }
@@ -161,7 +167,7 @@ actor LocalService {
     replicas[number] = nil
     logger.info("service copy stopped", metadata: ["service": "\(service.name)", "replica": "\(number)"])
     stops.resumeAll()
-    if let successor = replica.successor { await start(number, successor) }
+    if let successor = replica.successor { await start(number, successor, rank: replica.rank) }
     await startMissing()
     // Only now, so that the successor is ahead of the jobs that wait.
     if let slot = replica.slot { slots.release(slot) }
