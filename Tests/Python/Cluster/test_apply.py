@@ -17,9 +17,10 @@ def node(request, new_store):
     """A node whose peer has a runner and a schedule in its configuration."""
     with Sandbox() as sandbox:
         cluster = Cluster(sandbox, new_store(request.param), size=0, config={"secrets": {"keys": ["5a" * 32]}})
-        config = {"runners": [{"name": "fixed"}], "schedules": [schedule("fixed", "fixed")]}
-        config["runners"].append({"name": "default", "workers": "cluster", "concurrency": 2})
-        audited = {"log": {"audit_file": str(sandbox.path / "audit")}}
+        # As after `cluster init` and `cluster join`, both nodes configure this one.
+        default = {"name": "default", "workers": "cluster", "concurrency": 2}
+        config = {"runners": [{"name": "fixed"}, default], "schedules": [schedule("fixed", "fixed")]}
+        audited = {"runners": [default], "log": {"audit_file": str(sandbox.path / "audit")}}
         cluster.start(cluster.add(config=config), node := cluster.add(config=audited))
         wait_for("the schedule", lambda: [entry["source"] for entry in node.call("schedule.list")] == ["config"])
         yield node
@@ -293,9 +294,12 @@ def test_payloads_come_from_files_and_differ_by_lines(node):
 
 
 def test_a_file_overrides_the_configured_default_runner(node):
+    def settings():
+        runner = node.call("runner.get", name="default")
+        return runner["concurrency"], runner["workers"]
+
     def settings_become(*values):
-        fields = "concurrency", "workers"
-        wait_for("the settings", lambda: tuple(map(node.call("runner.get", name="default").get, fields)) == values)
+        wait_for(lambda: f"the settings {values} instead of {settings()}", lambda: settings() == values)
 
     node.call("config.apply", name="first", runners=[{"name": "default", "concurrency": 7}])
     settings_become(7, "cluster")
