@@ -171,7 +171,8 @@ struct EverydayCommandTests {
       hero job stop x y
       """#)
     let retried = "c  failed\nqueued a\nqueued b\nqueued c\nqueued 3 jobs\nc  completed\n"
-    #expect(output == retried + "stopped y\nstopped x\nstopped 2 jobs\n")
+    let notice = "note: \"a\" does not exist yet; waiting for a job with that id\n"
+    #expect(output == notice + retried + "stopped y\nstopped x\nstopped 2 jobs\n")
   }
 
   @Test func `flags take values as people write them`() async throws {
