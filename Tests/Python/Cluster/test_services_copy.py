@@ -126,7 +126,7 @@ def test_a_cursor_returns_every_line_once(node):
 
 def test_logs_rotate(node):
     create(node, "loud", "exec yes $(seq -f %05000g 1)")
-    directory = node.data / "services/loud"
+    (directory,) = wait_for("its log", lambda: list(node.data.glob("services/loud-*")))
     wait_for("a fifth file", lambda: any(int(file.stem) > 30 << 20 for file in directory.glob("*.log")))
     node.call("service.stop", name="loud")
     assert sum(file.stat().st_size for file in directory.iterdir()) <= 32 << 20
@@ -136,10 +136,13 @@ def test_logs_rotate(node):
 
 
 def test_output_that_cannot_be_written_is_counted(node):
-    obstacle = node.data / "services/blocked"
-    obstacle.parent.mkdir(exist_ok=True)
+    create(node, "blocked", "sleep 600")
+    (obstacle,) = wait_for("its log", lambda: list(node.data.glob("services/blocked-*")))
+    node.call("service.stop", name="blocked")
+    obstacle.rename(node.sandbox.path / "blocked-log")
     obstacle.touch()
-    create(node, "blocked", "yes $(seq -f %0999g 1) | head -n 20000; sleep 600")
+    node.call("service.update", name="blocked", payload="yes $(seq -f %0999g 1) | head -n 20000; sleep 600")
+    node.call("service.start", name="blocked")
     total = 20_000_000 + len("starting\n")
     wait_for("the count", lambda: node.call("service.logs", name="blocked")["dropped_bytes"] == total)
     obstacle.unlink()
