@@ -101,6 +101,9 @@ actor PlacementLoop: NodeActor {
     }
     view.setExpected([])
     guard await storeCheck.admit(to: cluster), await !cluster.isClosed else { return }
+    while (try? await ownership.learnRunners()) == nil {
+      guard (try? await services.loop.sleep(for: .milliseconds(100))) != nil, await !cluster.isClosed else { return }
+    }
     await hosting.health.check()
     await hosting.reclaim()
     guard services.lifecycle.phase == .joining else { return }

@@ -5,7 +5,7 @@ import signal
 from pathlib import Path
 
 import pytest
-from harness import Cluster, settled
+from harness import Cluster, settled, sql
 from live_nodes import BINARY, KEY, PATIENCE, STORES, job, wait_for
 from test_cluster_workers import SQLITE, get, result, start, submit
 
@@ -115,3 +115,18 @@ def test_a_clone_is_refused_until_the_original_is_dead(sandbox, new_store, gates
     # This is also how a node looks after a power cut.
     cluster.kill(n1)
     assert settled(clone.start(), "job.run", job=job("later", "r")) == {"success": ""}
+
+
+@pytest.mark.parametrize("kind", [kind for kind in STORES if kind == "postgres"])
+def test_a_ready_node_knows_the_runners_of_a_slow_database(sandbox, new_store, kind):
+    store = new_store(kind)
+    cluster = Cluster(sandbox, store, 1)
+    (n1,) = cluster.nodes
+    cluster.runner("r", n1)
+    cluster.stop(n1)
+    slow_join = """
+        CREATE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(1); RETURN NEW; END';
+        CREATE TRIGGER slow BEFORE UPDATE OF address ON hero_nodes FOR EACH ROW EXECUTE FUNCTION slow()"""
+    sql(store["postgres"]["url"], slow_join)
+    assert n1.start().call("list_runners") == ["r"]
+    assert settled(n1, "job.run", job=job("j", "r")) == {"success": ""}

@@ -40,6 +40,9 @@ final class GossipOwnership: NodeComponent, RunnerOwnership {
     for runner in released { await giver.begin(runner) }
   }
 
+  /// Does nothing, because `recover` has hosted the runners of this node's store.
+  func learnRunners() {}
+
   func open(at address: String?) async -> [PlacementAction] {
     if address != nil { await resumePulls() }
     return []

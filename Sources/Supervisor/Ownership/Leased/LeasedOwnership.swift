@@ -39,6 +39,11 @@ actor LeasedOwnership: NodeActor, RunnerOwnership {
     }
   }
 
+  func learnRunners() async throws(SupervisorError) {
+    // A node without a lease refuses calls with its own reason.
+    if !services.lifecycle.isSuspended { try await learnOwners() }
+  }
+
   func open(at address: String?) async -> [PlacementAction] {
     // A failure is only logged: the store keeps the address in memory, and writes it if it inserts the lease again.
     do { if let address { try await shared.noteJoined(at: address) } } catch {
