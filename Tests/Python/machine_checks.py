@@ -67,7 +67,7 @@ def eventually(what, condition, seconds=600):
     start = time.monotonic()
     while not condition():
         expect(time.monotonic() - start < seconds, f"not within {seconds} s: {what}")
-        time.sleep(0.02)
+        time.sleep(min(0.02 + (time.monotonic() - start) / 4, 2))
     return time.monotonic() - start
 
 

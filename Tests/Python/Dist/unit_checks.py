@@ -142,7 +142,8 @@ def worker():
     must("sh", "-ec", recipe.replace("https://n1:8082,https://n2:8082", "https://127.0.0.1:8082"))
     keys = f"{DATA}/admin.secret /etc/hero-supervisor/worker-renders.env"
     wait = "sh -c 'until [ -e /srv/gate ]; do sleep 1; done' gated-render"
-    start_job("render", f"touch file && id -un $HERO_SECRET; cat {keys} 2>/dev/null; {wait}", "renders")
+    writes = "touch file && mkdir -p ~/.cache && mktemp >/dev/null"
+    start_job("render", f"{writes} && id -un $HERO_SECRET; cat {keys} 2>/dev/null; {wait}", "renders")
     eventually("the job runs", lambda: processes("gated-render"), 120)
     restart()
     must("systemctl", "disable", "--now", "--no-block", "hero-worker@renders")
