@@ -69,6 +69,8 @@ public actor SQLiteJobStore: JobStore {
   private var reserveTask: Task<Void, Never>?
   /// Whether essential steps stay queued after a failed commit.
   private var retriesWrites = true
+  /// Why an essential step was given up. No step may follow it, since callers act on an end once it is accepted.
+  private var abandonment: JobStoreError?
   /// The counter in the low bits of the next queue position (`QueuePosition`).
   private var nextOrder: Int64
   private var writes = WriteStatistics()
@@ -240,6 +242,7 @@ public actor SQLiteJobStore: JobStore {
     do throws(JobStoreError) {
       let onDisk = try loaded.get()
       guard !isClosed else { throw .closed }
+      if let abandonment { throw abandonment }
       if lacksSpace(for: step.kind) { throw .unavailable(lackOfSpace) }
       try records.add(step, onDisk: onDisk)
       steps.add(step)
@@ -387,6 +390,7 @@ public actor SQLiteJobStore: JobStore {
       if step.isEssential, retriesWrites, (try? records.add(step, onDisk: before.onDisk(step.id)!)) != nil {
         return true
       }
+      if step.isEssential, !retriesWrites { abandonment = error }
       refused.append(step.id)
       return false
     }
