@@ -57,7 +57,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: A schedule cannot create jobs
+          summary: A schedule cannot create or start jobs
           runbook: docs/operations/troubleshooting.md#a-schedule-does-not-run
       - alert: HeroScheduleMissed
         # A node counts the runs that it missed while down before its first scrape, so increase() cannot see them.
@@ -90,3 +90,31 @@ groups:
         annotations:
           summary: The peer certificate expires within 14 days
           runbook: docs/operations/troubleshooting.md#a-certificate-expires
+      - alert: HeroNodeUnhealthy
+        expr: max by (job, kind, subject) (hero_problem{kind=~"node_unhealthy|node_fails_jobs"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A node or worker cannot run jobs reliably
+          runbook: docs/operations/troubleshooting.md#a-node-is-unhealthy
+      - alert: HeroDiskLow
+        expr: max by (job, kind, subject) (hero_problem{kind="disk_low"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A node is running out of disk space
+          runbook: docs/operations/troubleshooting.md#the-disk-is-full
+      - alert: HeroQueueUnserved
+        expr: max by (job, kind, subject) (hero_problem{kind="queue_unserved"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: No node or worker can run a runner's jobs
+          runbook: docs/operations/troubleshooting.md#a-job-does-not-start
+      - alert: HeroServiceFailing
+        expr: max by (job, kind, subject) (hero_problem{kind=~"service_failing|service_halted|service_unplaced"})
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: A service is not healthy
+          runbook: docs/operations/troubleshooting.md#a-service-is-not-healthy

@@ -112,7 +112,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: hero-supervisor, schedule: nightly, severity: critical}
             exp_annotations:
-              summary: A schedule cannot create jobs
+              summary: A schedule cannot create or start jobs
               runbook: docs/operations/troubleshooting.md#a-schedule-does-not-run
   - interval: 1m
     input_series:
@@ -185,3 +185,63 @@ tests:
             exp_annotations:
               summary: The peer certificate expires within 14 days
               runbook: docs/operations/troubleshooting.md#a-certificate-expires
+  - interval: 1m
+    input_series:
+      - series: hero_problem{job="hero-supervisor",instance="n1",kind="node_unhealthy",subject="n1"}
+        values: _x10 1x30
+      - series: hero_problem{job="hero-supervisor",instance="n1",kind="node_down",subject="n2"}
+        values: 1x40
+    alert_rule_test:
+      - {alertname: HeroNodeUnhealthy, eval_time: 10m, exp_alerts: []}
+      - alertname: HeroNodeUnhealthy
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: hero-supervisor, kind: node_unhealthy, subject: n1, severity: warning}
+            exp_annotations:
+              summary: A node or worker cannot run jobs reliably
+              runbook: docs/operations/troubleshooting.md#a-node-is-unhealthy
+  - interval: 1m
+    input_series:
+      - series: hero_problem{job="hero-supervisor",instance="n1",kind="disk_low",subject="n1"}
+        values: _x10 1x30
+      - series: hero_problem{job="hero-supervisor",instance="n1",kind="node_down",subject="n2"}
+        values: 1x40
+    alert_rule_test:
+      - {alertname: HeroDiskLow, eval_time: 10m, exp_alerts: []}
+      - alertname: HeroDiskLow
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: hero-supervisor, kind: disk_low, subject: n1, severity: warning}
+            exp_annotations:
+              summary: A node is running out of disk space
+              runbook: docs/operations/troubleshooting.md#the-disk-is-full
+  - interval: 1m
+    input_series:
+      - series: hero_problem{job="hero-supervisor",instance="n1",kind="queue_unserved",subject="train"}
+        values: _x10 1x30
+      - series: hero_problem{job="hero-supervisor",instance="n1",kind="node_down",subject="n2"}
+        values: 1x40
+    alert_rule_test:
+      - {alertname: HeroQueueUnserved, eval_time: 10m, exp_alerts: []}
+      - alertname: HeroQueueUnserved
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: hero-supervisor, kind: queue_unserved, subject: train, severity: warning}
+            exp_annotations:
+              summary: No node or worker can run a runner's jobs
+              runbook: docs/operations/troubleshooting.md#a-job-does-not-start
+  - interval: 1m
+    input_series:
+      - series: hero_problem{job="hero-supervisor",instance="n1",kind="service_failing",subject="web"}
+        values: _x10 1x30
+      - series: hero_problem{job="hero-supervisor",instance="n1",kind="node_down",subject="n2"}
+        values: 1x40
+    alert_rule_test:
+      - {alertname: HeroServiceFailing, eval_time: 10m, exp_alerts: []}
+      - alertname: HeroServiceFailing
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: hero-supervisor, kind: service_failing, subject: web, severity: critical}
+            exp_annotations:
+              summary: A service is not healthy
+              runbook: docs/operations/troubleshooting.md#a-service-is-not-healthy
