@@ -8,8 +8,9 @@ package struct HeroSupervisor: AsyncParsableCommand {
     abstract: "A distributed job queue and process supervisor for Linux.",
     discussion: """
       `hero-supervisor node` starts a node. The other commands call a running node,
-      except `store export`, `store import`, `config`, `cluster keygen`, `cluster
-      certs`, `cluster init`, `profile` and `version`.
+      except `store export`, `store import`, `store compact`, `config`, `profile`,
+      `cluster keygen`, `cluster certs`, `cluster init`, `cluster recovery-file` and
+      `version`.
 
       EXAMPLES
         hero-supervisor node

@@ -10,8 +10,9 @@ struct StoreExport: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "export", abstract: "Write a backup of a store or a cluster.",
     discussion: """
-      The export is a snapshot of jobs, histories, output, runners, settings, API
-      keys, schedules and pending webhooks. Nodes can keep running. The file gets
+      The export is a snapshot of jobs with their output and files, and of runners,
+      templates, schedules, services, webhooks, API keys and encrypted secrets.
+      Nodes can keep running. The file gets
       mode 0600. See docs/operations/backup.md.
 
       By default it reads the store directly, which with SQLite covers one node.
