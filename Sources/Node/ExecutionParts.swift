@@ -63,7 +63,9 @@ package struct ExecutionParts: Sendable {
     let controllers = executors.controllers
     do {
       if policy == .never { throw ControlGroupsUnavailable(reason: "jobs.control_groups is false") }
-      let groups = try await loop.blocking { try ControlGroups(instance: instance, controllers: controllers) }
+      let groups = try await loop.blocking {
+        try ControlGroups(instance: instance, controllers: controllers, logger: logger)
+      }
       logger.info("jobs are contained by cgroups", metadata: ["path": "\(groups.path)"])
       return groups
     } catch {

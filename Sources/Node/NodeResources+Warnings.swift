@@ -8,7 +8,8 @@ extension NodeResources {
 
   /// Logs what the node has, and what keeps jobs from using it.
   func log(to logger: Logger, executors: Executors, groups: ControlGroups?) {
-    let memory = groups?.enforcesMemory == true ? "enforced" : "only counted, without a cgroup v2 memory controller"
+    let obstacle = groups?.memoryObstacle ?? "jobs have no cgroups"
+    let memory = groups?.enforcesMemory == true ? "enforced" : "only counted: \(obstacle)"
     logger.info("resources for jobs", metadata: ["resources": "\(amounts)", "declared_memory": "\(memory)"])
     guard amounts[ResourceAmounts.gpus] > 0 else { return }
     if !Self.gpuDevices.contains(where: { access($0, R_OK | W_OK) == 0 }) {

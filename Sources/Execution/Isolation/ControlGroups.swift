@@ -2,6 +2,7 @@ import CDirectories
 import EventLoop
 import Glibc
 import JobModel
+import Logging
 
 /// Control groups (cgroup v2) for the jobs of a node: one each, below the group that the node itself is in.
 ///
@@ -60,9 +61,10 @@ public final class ControlGroups: Sendable {
   public let boundsProcesses: Bool
   /// An open descriptor of `path`.
   private let directory: Int32
-  /// A sibling with the memory controller, for the jobs that declare memory. Others are spared the controller's cost.
-  private let sized: ControlGroups?
-  package var enforcesMemory: Bool { sized != nil }
+  private let sized: MemoryGroups?
+  package var enforcesMemory: Bool { sized != nil && memoryObstacle == nil }
+  /// Why declared memory is only counted.
+  package var memoryObstacle: String? { sized?.obstacle }
 
   /// Creates the parent group of all jobs inside this process's group and kills any orphans that a previous run of the
   /// node left there. Blocks while they exit.
@@ -73,18 +75,23 @@ public final class ControlGroups: Sendable {
   ///     moves into a sibling of the jobs' group, since a group with processes cannot delegate controllers.
   /// - Throws: `ControlGroupsUnavailable`.
   public convenience init(instance: String, controllers: Set<String>) throws(ControlGroupsUnavailable) {
+    try self.init(instance: instance, controllers: controllers, logger: nil)
+  }
+
+  /// - Parameter logger: is told if declared memory turns out not to be enforceable.
+  package convenience init(instance: String, controllers: Set<String>, logger: Logger?) throws(ControlGroupsUnavailable)
+  {
     let parent = try Self.ownGroupPath()
-    let sized = try? ControlGroups(
-      in: parent, instance: instance, controllers: controllers.union(["memory"]), kind: "sized")
+    let sized = MemoryGroups(in: parent, instance: instance, controllers: controllers, logger: logger)
     try self.init(in: parent, instance: instance, controllers: controllers, sized: sized)
   }
 
   /// - Parameter parent: the directory of a group.
   init(
-    in parent: String, instance: String, controllers: Set<String>, kind: String = "jobs", sized: ControlGroups? = nil
+    in parent: String, instance: String, controllers: Set<String>, kind: String = "jobs", sized: MemoryGroups? = nil
   ) throws(ControlGroupsUnavailable) {
     self.sized = sized
-    path = "\(parent)/hero-\(kind)-\(instance.prefix(16))"
+    path = Self.groupPath(in: parent, kind: kind, instance: instance)
     boundsProcesses = Self.tryEnablingPids(controllers, in: parent)
     let controllers = boundsProcesses ? controllers.union(["pids"]) : controllers
     if !controllers.isEmpty { try Self.enable(controllers, in: parent) }
@@ -95,7 +102,7 @@ public final class ControlGroups: Sendable {
       rmdir(path)
       throw ControlGroupsUnavailable(reason: "the kernel has no cgroup.kill (Linux 5.14)")
     }
-    removeLeftoverGroups()
+    Self.removeLeftoverGroups(in: path)
     if !controllers.isEmpty { try Self.enable(controllers, in: path) }
   }
 
@@ -105,6 +112,10 @@ public final class ControlGroups: Sendable {
   public func remove() {
     sized?.remove()
     rmdir(path)
+  }
+
+  static func groupPath(in parent: String, kind: String, instance: String) -> String {
+    "\(parent)/hero-\(kind)-\(instance.prefix(16))"
   }
 
   /// The group that this process is in, as a directory.
@@ -140,8 +151,8 @@ public final class ControlGroups: Sendable {
     controllers.contains("pids") || (try? enable(controllers.union(["pids"]), in: group)) != nil
   }
 
-  /// Enables controllers for the children of a group.
-  private static func enable(_ controllers: Set<String>, in group: String) throws(ControlGroupsUnavailable) {
+  /// Throws what would keep `enable` from working, and changes nothing.
+  static func check(_ controllers: Set<String>, in group: String) throws(ControlGroupsUnavailable) {
     let available = Set(
       KernelFiles.lines("\(group)/cgroup.controllers").first?.split(separator: " ").map(String.init) ?? [])
     let missing = controllers.subtracting(available).sorted()
@@ -149,8 +160,25 @@ public final class ControlGroups: Sendable {
       throw ControlGroupsUnavailable(
         reason: "\(group) has no controller \(missing.joined(separator: ", ")) (systemd: Delegate=yes)")
     }
+    _ = try occupants(of: group)
+    guard access("\(group)/cgroup.subtree_control", W_OK) == 0 else { throw .cannot("enable controllers in \(group)") }
+  }
+
+  /// The processes that must leave a group before it can delegate controllers.
+  private static func occupants(of group: String) throws(ControlGroupsUnavailable) -> [Int32] {
     // Only the root group, which has no `cgroup.type`, may both contain processes and delegate controllers.
-    if access("\(group)/cgroup.type", F_OK) == 0 { try vacate(group) }
+    guard access("\(group)/cgroup.type", F_OK) == 0 else { return [] }
+    let pids = KernelFiles.lines("\(group)/cgroup.procs").compactMap { Int32($0) }
+    guard pids.allSatisfy({ $0 == getpid() || ProcessTable.entry($0)?.parent == getpid() }) else {
+      throw ControlGroupsUnavailable(reason: "processes other than the node's are in \(group)")
+    }
+    return pids
+  }
+
+  /// Enables controllers for the children of a group.
+  private static func enable(_ controllers: Set<String>, in group: String) throws(ControlGroupsUnavailable) {
+    try check(controllers, in: group)
+    try vacate(group)
     let value = controllers.sorted().map { "+\($0)" }.joined(separator: " ")
     guard write(value, to: "\(group)/cgroup.subtree_control") else { throw .cannot("enable \(value) in \(group)") }
   }
@@ -160,11 +188,8 @@ public final class ControlGroups: Sendable {
   /// While a group contains processes, the kernel refuses some controllers. It accepts others (`cpu`, `pids`) but makes
   /// the group a thread root, below which no job can run.
   private static func vacate(_ group: String) throws(ControlGroupsUnavailable) {
-    let pids = KernelFiles.lines("\(group)/cgroup.procs").compactMap { Int32($0) }
+    let pids = try occupants(of: group)
     if pids.isEmpty { return }
-    guard pids.allSatisfy({ $0 == getpid() || ProcessTable.entry($0)?.parent == getpid() }) else {
-      throw ControlGroupsUnavailable(reason: "processes other than the node's are in \(group)")
-    }
     let node = "\(group)/hero-node"
     guard mkdir(node, 0o755) == 0 || errno == EEXIST else { throw .cannot("make \(node)") }
     for pid in pids where !write("\(pid)", to: "\(node)/cgroup.procs") && errno != ESRCH {
@@ -173,7 +198,7 @@ public final class ControlGroups: Sendable {
   }
 
   /// Kills the processes in all job groups and removes the groups. Gives up after about a second.
-  private func removeLeftoverGroups() {
+  static func removeLeftoverGroups(in path: String) {
     for attempt in 0..<200 {
       let names = KernelFiles.directories(in: path)
       if names.isEmpty { return }
@@ -229,7 +254,7 @@ public final class ControlGroups: Sendable {
 
   /// Makes a group that also enforces declared memory, if that is possible and the executor's limit is not lower.
   func make(_ name: FileName, limits: Limits, declaredMemory: Int?) throws(UVError) -> Group {
-    guard let sized, let declaredMemory, declaredMemory <= limits.memoryBytes ?? Int.max else {
+    guard let declaredMemory, declaredMemory <= limits.memoryBytes ?? Int.max, let sized = sized?.prepared() else {
       return try make(name, limits: limits)
     }
     var lowered = limits

@@ -138,7 +138,9 @@ package actor JobProcess {
     if let cause { return cause }
     guard case .ended(let status, let hasSurvivors) = report else { return .lost(signal: launcherSignal) }
     self.hasSurvivors = hasSurvivors
-    if status.signal == SIGKILL, let events = group?.memoryEvents, events["oom_kill", default: 0] > 0 {
+    // The kernel kills its victim before the rest of the group, so a shell may see that and exit first.
+    let mayLackMemory = status.signal == SIGKILL || group?.declaredMemory != nil
+    if mayLackMemory, let events = group?.memoryEvents, events["oom_kill", default: 0] > 0 {
       if let bytes = group?.declaredMemory, events["oom", default: 0] > 0 { return .overDeclaredMemory(bytes: bytes) }
       return .outOfMemory(byOwnLimit: events["oom", default: 0] > 0)
     }
