@@ -71,7 +71,8 @@ package struct ApplyPlan: Sendable {
 
   /// What all members must support before the first change.
   package var features: [ClusterFeature] {
-    let hasSizes = changedRunners.contains { $0.overrides.resources?.isEmpty == false }
+    let ofServices = changes.compactMap { ($0.value as? Service)?.current.program.resources }
+    let hasSizes = (changedRunners.compactMap(\.overrides.resources) + ofServices).contains { !$0.isEmpty }
     return batches.map(\.kind.feature) + (hasSizes ? [ClusterFeature.resources] : [])
   }
 

@@ -21,6 +21,8 @@ package struct Allocator: Sendable {
   /// The sum of the sizes that are held.
   package private(set) var declared = ResourceAmounts()
   var refusesClusterWork = false
+  /// What jobs with a size must leave for services that are about to claim it.
+  var promised = ResourceAmounts()
 
   /// The part of `declared` that services hold.
   private var lasting = ResourceAmounts()
@@ -53,6 +55,8 @@ package struct Allocator: Sendable {
   /// What is left beside the services.
   package var attainable: ResourceAmounts { capacity.amounts.subtracting(lasting) }
 
+  private var unpromised: ResourceAmounts { capacity.amounts.subtracting(declared).subtracting(promised) }
+
   /// Whether a claim would have room if all jobs ended.
   package func couldFit(_ claim: SlotClaim) -> Bool {
     (total > 0 || !needsSlot(claim)) && claim.size?.fits(in: attainable) != false
@@ -62,6 +66,7 @@ package struct Allocator: Sendable {
     guard caps(claim) else { return true }
     if refusesClusterWork, claim.owner != nil { return false }
     if claim.size == nil, declared.isEmpty, overdue.isEmpty { return slotsInUse < total }
+    if claim.copy == nil, !promised.isEmpty, claim.size?.fits(in: unpromised) == false { return false }
     let (free, reserver) = unreserved(for: claim)
     guard claim.size?.without(ResourceAmounts.cpus).fits(in: free) != false else { return false }
     let reservedSlots = reserver.map { needsSlot($0) ? 1 : 0 } ?? 0

@@ -29,6 +29,13 @@ package final class NodeSlots: @unchecked Sendable {
     }
   }
 
+  /// Keeps resources from jobs until the next call, for services that cannot claim them yet.
+  package func promise(_ amounts: ResourceAmounts) {
+    guard amounts != allocator.promised else { return }
+    allocator.promised = amounts
+    distribute()
+  }
+
   /// - Parameter timing: runs `review`; without it, the caller does.
   package init(limit: Int?, capacity: NodeResources, timing: (tasks: BackgroundTasks, loop: EventLoop)? = nil) {
     let allocator = Allocator(limit: limit, capacity: capacity)

@@ -113,6 +113,8 @@ actor PlacementLoop: NodeActor {
   /// Lets the node take calls, and starts the reconciliation task.
   /// - Parameter address: where peers reach the node; `nil` without a cluster.
   func open(at address: String?) async {
+    // Queued jobs start before `ServiceKeeper`, which then corrects this.
+    local.execution.slots.promise(local.overrides.services.footprint)
     services.lifecycle.enter(.open)
     await carryOut(await ownership.open(at: address))
     await local.open()

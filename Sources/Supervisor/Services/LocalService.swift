@@ -40,6 +40,8 @@ actor LocalService {
   private var permit = Permit.absent
   private var isSeekingPermit = false
   private var isRolling = false
+  /// Whether new copies wait, because they could take what an older service is about to claim.
+  private var isDeferred = false
   /// Why the permit is overdue.
   private(set) var obstacle: String?
 
@@ -95,8 +97,11 @@ actor LocalService {
   // MARK: Starting and stopping
 
   /// Begins to start and stop copies until `count` of them run.
-  func keep(_ count: Int, of service: Service) async {
+  /// - Parameter promised: the `unclaimed` resources of older services.
+  func keep(_ count: Int, of service: Service, leaving promised: ResourceAmounts) async {
     (self.count, self.service) = (count, service)
+    let free = slots.allocator.capacity.amounts.subtracting(slots.allocator.declared)
+    isDeferred = unclaimed.exceeding(free.subtracting(promised)).names.contains { promised[$0] > 0 }
     if count == 0 || service.nodes == .all { permit = .absent }
     for (number, replica) in replicas where number >= count || replica.copy.program.isExclusive != isExclusive {
       stop(number, kills: service.runnerStop == .forced)
@@ -129,6 +134,7 @@ actor LocalService {
       isSeekingPermit = true
       return
     }
+    if isDeferred { return }
     for number in 0..<count { await start(number, records.provenRevision(of: service)) }
     if needsRolling, !isRolling {
       isRolling = true
@@ -174,6 +180,9 @@ actor LocalService {
   }
 
   // MARK: Resources
+
+  /// What the copies need that should run here and do not exist yet.
+  var unclaimed: ResourceAmounts { service.current.program.resources.times(max(0, count - replicas.count)) }
 
   /// Why a copy would not start even if all jobs ended.
   var shortage: String? {

@@ -64,7 +64,8 @@ actor ServiceKeeper {
   private func reconcile() async {
     guard let factory, let records, lifecycle.phase == .open else { return }
     packing = ServicePacking(ownership: view.ownership, local: local)
-    for service in directory.all {
+    var promised = ResourceAmounts()
+    for service in directory.bySeniority {
       let copies =
         kept[service.name]
         ?? LocalService(
@@ -73,8 +74,10 @@ actor ServiceKeeper {
       kept[service.name] = copies
       let isFenced = service.nodes == .one && lifecycle.isSuspended
       let runsHere = lifecycle.phase == .open && !isFenced && sites(of: service).nodes.contains(node)
-      await copies.keep(runsHere ? service.count : 0, of: service)
+      await copies.keep(runsHere ? service.count : 0, of: service, leaving: promised)
+      promised = promised.adding(await copies.unclaimed)
     }
+    local.execution.slots.promise(promised)
     for (name, copies) in kept where directory[name] == nil {
       await copies.stopAll(kills: false)
       guard await !copies.isOccupied, kept[name] === copies else { continue }

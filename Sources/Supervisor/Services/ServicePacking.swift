@@ -9,8 +9,7 @@ struct ServicePacking {
   init() {}
 
   init(ownership: Ownership, local: LocalNode) {
-    let sized = local.overrides.services.all.filter { !$0.current.program.resources.isEmpty }
-    for service in sized.sorted(by: { ($0.sizedAt, $0.name.rawValue) < ($1.sizedAt, $1.name.rawValue) }) {
+    for service in local.overrides.services.bySeniority where !service.current.program.resources.isEmpty {
       earlier[service.name] = held
       for node in ServiceSites(service, ownership: ownership, local: local, held: held).nodes {
         for _ in 0..<service.count {
@@ -22,4 +21,17 @@ struct ServicePacking {
   }
 
   func holdings(before name: ServiceName) -> Holdings { earlier[name] ?? held }
+}
+
+extension Service {
+  /// What its copies on one node need together.
+  var footprint: ResourceAmounts { current.program.resources.times(count) }
+}
+
+extension ServiceDirectory {
+  /// All services, from the oldest request for resources.
+  var bySeniority: [Service] { all.sorted { ($0.sizedAt, $0.name.rawValue) < ($1.sizedAt, $1.name.rawValue) } }
+
+  /// The most that services could need on one node.
+  var footprint: ResourceAmounts { all.filter(\.shouldRun).reduce(ResourceAmounts()) { $0.adding($1.footprint) } }
 }
