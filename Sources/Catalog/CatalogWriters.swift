@@ -50,7 +50,7 @@ package protocol CatalogHost: Actor {
   func problem(of job: Job, queue: QueueName, overrides: RunnerOverrides) async -> String?
   func require(_ feature: ClusterFeature, for subject: String?) async throws(SupervisorError)
   func requireSupport(for schedule: Schedule) async throws(SupervisorError)
-  func register(_ name: RunnerName, queue: QueueName) async throws(SupervisorError)
+  func register(_ name: RunnerName, queue: QueueName, overrides: RunnerOverrides) async throws(SupervisorError)
   func remove(_ name: RunnerName) async throws(SupervisorError)
 }
 

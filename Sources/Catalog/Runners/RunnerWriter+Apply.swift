@@ -66,7 +66,7 @@ extension RunnerWriter: DefinitionWriter {
 
   func apply(_ values: [RunnerDefinition], _ access: any CatalogAccess) async throws {
     for value in values {
-      try await create(value.runner, queue: value.queue)
+      try await create(value.runner, queue: value.queue, placedFor: value.overrides)
       try await change(value.runner) { value.overrides.paused($0.isPaused) }
     }
   }

@@ -13,15 +13,16 @@ package struct RunnerWriter: Sendable {
   package func register(_ name: RunnerName, queue: QueueName, settings: Params = Params([:])) async throws {
     // Validate first, so that invalid settings do not leave a runner registered.
     try await requireSupport(for: settings)
-    try await requireEqualSize(name, queue: queue, settings.runnerOverrides(over: host.overrides[name]))
-    try await create(name, queue: queue)
+    let overrides = try settings.runnerOverrides(over: host.overrides[name])
+    try await requireEqualSize(name, queue: queue, overrides)
+    try await create(name, queue: queue, placedFor: overrides)
     if RunnerOverrides.fields.contains(where: { settings.object[$0] != nil }) { try await update(name, settings) }
   }
 
-  func create(_ name: RunnerName, queue: QueueName) async throws {
+  func create(_ name: RunnerName, queue: QueueName, placedFor overrides: RunnerOverrides) async throws {
     // A removal that was interrupted must not leave its secrets to the next runner of this name.
     if host.wasRemoved(name) { await secrets.removeAll(of: name) }
-    try await host.register(name, queue: queue)
+    try await host.register(name, queue: queue, overrides: overrides)
     if host.overrides.hasRemoval(of: name) { await noteRemoval(of: name, .set(body: [])) }
   }
 

@@ -219,6 +219,25 @@ struct Ownership: Sendable {
     return Rendezvous.winner(of: queue.rawValue, among: inOneZone(candidates, queue))?.nodeName
   }
 
+  /// Picks the first owner of a queue: a node that suits it, and if possible one where the other queues leave room
+  /// for a job. This node wins a tie. Returns `nil` if the queue has an owner, or the demand singles out no node.
+  func home(of name: RunnerName, in queue: QueueName, _ wanted: NodeDemand) -> NodeName? {
+    guard !wanted.isEmpty, owner(of: queue) == nil else { return nil }
+    var planned = self
+    planned.queueDemands = [queue: [name: wanted]]
+    var nodes = planned.fitting(eligible, queue)
+    if !wanted.size.isEmpty, nodes.count > 1 {
+      var left = labels.mapValues(\.resources)
+      for other in queueDemands.keys {
+        guard let size = demand(of: other)?.size, let host = runnerCounts[other]?.keys.min() else { continue }
+        left[host] = left[host]?.subtracting(size)
+      }
+      let roomy = nodes.filter { wanted.size.fits(in: left[$0] ?? ResourceAmounts()) }
+      if !roomy.isEmpty { nodes = roomy }
+    }
+    return nodes.contains(me) ? me.nodeName : planned.place(queue, among: Set(nodes.map(\.nodeName)))
+  }
+
   /// The queues and where each may live: on its configured node, or else on one that
   /// fits its labels best. Queues that are changing their owner anyway are left out.
   var spread: QueueSpread {

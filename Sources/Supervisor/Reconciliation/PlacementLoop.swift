@@ -60,15 +60,7 @@ actor PlacementLoop: NodeActor {
   /// Refreshes a runner's placement constraints and schedules a reconciliation, as it may have to move.
   private func refreshConstraints(of name: RunnerName) {
     let settings = local.configured[name]
-    let overrides = local.overrides[name]
-    var demand = settings?.nodes ?? NodeDemand()
-    // The labels of a cluster runner select the nodes that execute its jobs. Its owner needs none of them.
-    let isClustered = (overrides.workers ?? settings?.workers) == .cluster
-    demand.required = isClustered ? [] : overrides.required ?? demand.required
-    demand.preferred = overrides.preferred ?? demand.preferred
-    if !isClustered, (overrides.workers ?? settings?.workers) != .remote {
-      demand.size = overrides.resources ?? settings?.resources ?? ResourceAmounts()
-    }
+    let demand = local.overrides[name].demandOnOwner(configured: settings)
     view.learn(demand, of: name, queue: settings?.queue)
     view.changed()
     reconciliation.request(isUrgent: false)

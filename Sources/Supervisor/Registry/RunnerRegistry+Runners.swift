@@ -19,6 +19,21 @@ extension RunnerRegistry {
     view.claim(of: name).map(\.queueName)
   }
 
+  /// Registers a runner on a node that suits the settings that it is about to get.
+  package func register(_ name: RunnerName, queue: QueueName, overrides: RunnerOverrides) async throws(SupervisorError)
+  {
+    try context.lifecycle.requireOpen()
+    let demand = overrides.demandOnOwner(configured: local.configured[name])
+    if !isKnown(name), let home = view.ownership.home(of: name, in: queue, demand), home != node {
+      // The node may have just failed. Placement then corrects what the runner cannot do without.
+      let done: Void? = try? await router.ask(home, "registering runner \(name)") {
+        try await $0.register(name, queue: queue)
+      }
+      if done != nil { return }
+    }
+    try await register(name, queue: queue)
+  }
+
   /// Registers and starts a runner on the node that hosts its queue, or else on this node if it is fit. Idempotent.
   /// - Throws: `queueConflict` if the runner is registered with another queue.
   public func register(_ name: RunnerName, queue: QueueName) async throws(SupervisorError) {
