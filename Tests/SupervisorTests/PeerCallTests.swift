@@ -283,7 +283,7 @@ private func callClusterWork(_ node: NodeSupervisor, _ peer: PeerCallTests.Recor
   let offers = [WorkOffer(runner: runner, size: size), WorkOffer(runner: runner, size: nil)]
   try await peer.returning(offers) { try await node.awaitOffers(me, capacity: size, known: offers) }
   try await peer.returning([LeasedJob]()) { try await node.takeSizedWork(order, size: size) }
-  let load = ResourceLoad(total: size, used: ResourceAmounts(), enforcesMemory: true)
+  let load = ResourceLoad(total: size, used: ResourceAmounts(), enforcesMemory: true, spare: size)
   let activity = NodeActivity(slots: usage, uncappedJobs: 1, uptimeMilliseconds: 5, resources: load)
   try await peer.returning(activity) { try await node.activity() }
   try await peer.returning(["n", nil] as [String?]) { try await node.executionSites(of: [lease.job, lease.job]) }

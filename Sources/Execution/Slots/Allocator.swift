@@ -57,6 +57,15 @@ package struct Allocator: Sendable {
 
   private var unpromised: ResourceAmounts { capacity.amounts.subtracting(declared).subtracting(promised) }
 
+  /// What the job of another runner could have now, without delaying a waiter.
+  package var spare: ResourceAmounts {
+    if let limit, slotsInUse >= limit { return ResourceAmounts() }
+    var rest = unpromised
+    rest[ResourceAmounts.cpus] -= impliedCPUs * ResourceAmounts.oneCPU
+    for waiter in waiting.keys where couldFit(waiter) { rest = rest.subtracting(waiter.size ?? ResourceAmounts()) }
+    return rest
+  }
+
   /// Whether a claim would have room if all jobs ended.
   package func couldFit(_ claim: SlotClaim) -> Bool {
     (total > 0 || !needsSlot(claim)) && claim.size?.fits(in: attainable) != false

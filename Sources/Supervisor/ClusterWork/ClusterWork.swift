@@ -62,7 +62,7 @@ final class ClusterWork: Sendable {
     let allocator = execution.slots.allocator
     return ResourceLoad(
       total: allocator.capacity.amounts, used: allocator.declared,
-      enforcesMemory: execution.work.execution.enforcesMemory)
+      enforcesMemory: execution.work.execution.enforcesMemory, spare: allocator.spare)
   }
 
   /// Call it on the loop.

@@ -6,10 +6,11 @@ import Logging
 /// the whole queue moves.
 actor HealthRouting: NodeActor, SiteDirectory {
   nonisolated let services: NodeServices
-  private nonisolated let hosting: RunnerHosting
+  nonisolated let hosting: RunnerHosting
   private nonisolated let offers: WorkOffers
   private nonisolated let jobs: LocalJobs
-  private var moving: Set<QueueName> = []
+  var moving: Set<QueueName> = []
+  var isSeekingRoom = false
   /// Since when this node's own store has refused work for lack of space.
   private var fullSince: ContinuousClock.Instant?
 
@@ -33,7 +34,10 @@ actor HealthRouting: NodeActor, SiteDirectory {
       let seen = detours.ownFailures.count
       await hosting.health.read()
       await detours.review()
-      if services.lifecycle.unreadiness == nil, view.cluster != nil { await moveStrandedQueues() }
+      if services.lifecycle.unreadiness == nil, view.cluster != nil {
+        await moveStrandedQueues()
+        await moveCrowdedQueues()
+      }
       await detours.ownFailures.wait(after: seen, atMost: .seconds(1))
     }
   }
@@ -72,7 +76,7 @@ actor HealthRouting: NodeActor, SiteDirectory {
   }
 
   /// The peers that take work, and have the labels for a queue.
-  private nonisolated func fittingPeers(of runner: Runner) -> [NodeName] {
+  nonisolated func fittingPeers(of runner: Runner) -> [NodeName] {
     let ownership = view.ownership
     return ownership.peers.filter {
       ownership.takesRunners($0.member) && !ownership.isolated.contains($0.member)
@@ -121,7 +125,7 @@ actor HealthRouting: NodeActor, SiteDirectory {
 
   /// An owner fails or rejects the jobs of a local runner whose executor it lacks, so those had better wait here.
   /// Peers with all of the runner's executors are preferred, because a later job may need any of them.
-  private nonisolated func equipped(_ peers: [NodeName], for runner: Runner) -> [NodeName] {
+  nonisolated func equipped(_ peers: [NodeName], for runner: Runner) -> [NodeName] {
     guard runner.workers == .local else { return peers }
     func having(_ executors: [ExecutorName]) -> [NodeName] {
       peers.filter { peer in

@@ -5,6 +5,8 @@ package struct ResourceLoad: Sendable {
   package let total: ResourceAmounts
   package let used: ResourceAmounts
   package let enforcesMemory: Bool
+  /// See `Allocator.spare`.
+  let spare: ResourceAmounts
 }
 
 extension ResourceLoad: WireValue {
@@ -12,12 +14,14 @@ extension ResourceLoad: WireValue {
     writer.add(total)
     writer.add(used)
     writer.add(enforcesMemory)
+    writer.add(spare)
   }
 
   package init(from reader: inout WireReader) throws(MalformedWire) {
     total = try reader.value()
     used = try reader.value()
     enforcesMemory = try reader.value()
+    spare = try reader.value()
   }
 }
 

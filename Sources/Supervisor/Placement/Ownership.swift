@@ -194,6 +194,11 @@ struct Ownership: Sendable {
     return suitable.filter { $0.1 == bestScore }.map(\.0)
   }
 
+  /// Whether a peer is as good an owner of a queue as this node, by labels, preferences and health.
+  func isAlternative(_ peer: NodeName, for queue: QueueName) -> Bool {
+    preferences[queue]?.member != me && fitting([me, peer.member], queue).contains(peer.member)
+  }
+
   /// Local queues whose required label terms this node does not satisfy, each with a node that does.
   var misplacedQueues: [(queue: QueueName, place: NodeName)] {
     queueDemands.keys.compactMap { queue in

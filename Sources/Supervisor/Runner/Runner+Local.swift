@@ -26,6 +26,9 @@ extension Runner {
     return workers == .cluster || !execution.slots.allocator.hasRoom(for: claim)
   }
 
+  /// Whether a local runner has a job that waits only for this node's resources.
+  var isCrowdedOut: Bool { workers == .local && !resources.isEmpty && lacksCapacity && hasJob(for: claim) }
+
   /// Takes a slot for a dequeued job, and has it executed.
   func execute(_ ticket: Backlog.Ticket) {
     let slot = execution.slots.take(claim)
