@@ -41,6 +41,10 @@ struct RunnerRegister: AsyncParsableCommand {
     var params: JSONObject = ["name": .string(name), "queue": .string(queue ?? name)]
     try settings.add(to: &params)
     try await client.perform("register_runner", .object(params), confirmation: "registered \(name)")
+    guard settings.mayExpectSpreading, !client.json else { return }
+    if let stored = try? await client.call("runner.get", ["name": .string(name)]) {
+      settings.noteSingleNode(name, stored)
+    }
   }
 }
 

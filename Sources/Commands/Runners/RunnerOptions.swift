@@ -33,6 +33,20 @@ struct RunnerOptions: ParsableArguments {
     throw ValidationError("--rate: expected \(StartRate.expectation), got \(quoted(rate))")
   }
 
+  /// Warns one who declares resources and may expect that to spread the jobs.
+  /// - Parameter settings: the result of `runner.get`.
+  func noteSingleNode(_ name: String, _ settings: JSON) {
+    guard mayExpectSpreading, settings["workers"]?.stringValue == "local",
+      settings["resources"]?.objectValue?.isEmpty == false
+    else { return }
+    let count = settings["concurrency"]?.intValue ?? 1
+    StandardStreams.error(
+      "note: runner \(name) runs its jobs on one node, \(count) at a time; --workers cluster uses all nodes with room\n"
+    )
+  }
+
+  var mayExpectSpreading: Bool { workers == nil && !resources.resource.isEmpty }
+
   /// Adds a field for each option that was given.
   func add(to params: inout JSONObject) throws(CommandFailure) {
     if let concurrency { params["concurrency"] = .int(Int64(concurrency)) }

@@ -76,5 +76,6 @@ struct RunnerSet: AsyncParsableCommand {
     for (key, value) in settings.objectValue?.members ?? [] {
       StandardStreams.out("\(key): \(key == "resources" ? ResourceFlags.text(value) : value.cell)\n")
     }
+    changes.noteSingleNode(name, settings)
   }
 }
