@@ -112,7 +112,8 @@ let package = Package(
     .target(
       name: "Cluster",
       dependencies: [
-        "COpenSSL", "EventLoop", "ExactText", "Gossip", "TLS", .product(name: "Logging", package: "swift-log"),
+        "CDirectories", "COpenSSL", "EventLoop", "ExactText", "Gossip", "TLS",
+        .product(name: "Logging", package: "swift-log"),
       ], swiftSettings: swift),
     .target(
       name: "HTTPServer",
@@ -161,7 +162,7 @@ let package = Package(
     .target(
       name: "SQLiteJobStore",
       dependencies: [
-        "CSQLite", "EventLoop", "ExactText", "JobModel", "JobStoreSupport",
+        "CDirectories", "CSQLite", "EventLoop", "ExactText", "JobModel", "JobStoreSupport",
         .product(name: "Logging", package: "swift-log"), .product(name: "DequeModule", package: "swift-collections"),
       ], swiftSettings: swift),
     .target(

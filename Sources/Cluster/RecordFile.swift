@@ -1,3 +1,4 @@
+import CDirectories
 import EventLoop
 import Glibc
 import Gossip
@@ -24,6 +25,7 @@ package struct RecordFile: Sendable {
 
   private static let head = Array("hero-supervisor records \(ClusterVersions.records)\n".utf8)
   private static let headerBytes = header(end: 0).count
+  private static let spareBytes = 64 << 10
 
   let path: String
   var damaged: RecordsUnreadable { RecordsUnreadable(path: path, reason: "it is damaged, or not a records file") }
@@ -54,7 +56,13 @@ package struct RecordFile: Sendable {
   package func write(_ records: [Record]) throws(UVError) -> Extent {
     let block = Self.block(records)
     let end = Self.headerBytes + block.count
-    try DurableFile.write(Self.header(end: end) + block, to: path)
+    let bytes = Self.header(end: end) + block
+    // Room for the changes, and for the next snapshot beside them.
+    defer { reserve(4 * end + Self.spareBytes) }
+    do throws(UVError) { try DurableFile.write(bytes, to: path) } catch {
+      guard releaseReserve() else { throw error }
+      try DurableFile.write(bytes, to: path)
+    }
     removeFormat1Parts()
     return Extent(snapshotEnd: end, end: end)
   }
@@ -74,6 +82,20 @@ package struct RecordFile: Sendable {
       guard fdatasync(descriptor) == 0 else { throw UVError(errno: errno, operation: operation) }
     }
     return Extent(snapshotEnd: extent.snapshotEnd, end: end)
+  }
+
+  /// Allocates blocks beyond the file's end, as far as there are any. On a full disk, a node must still note which alerts
+  /// it has sent and which keys are revoked.
+  private func reserve(_ bytes: Int) {
+    let descriptor = open(path, O_WRONLY | O_CLOEXEC)
+    guard descriptor >= 0 else { return }
+    defer { close(descriptor) }
+    for part in (1...16).reversed() where hero_allocate_blocks(descriptor, bytes * part / 16) == 0 { return }
+  }
+
+  private func releaseReserve() -> Bool {
+    var status = stat()
+    return stat(path, &status) == 0 && truncate(path, status.st_size) == 0
   }
 
   private static func header(end: Int) -> [UInt8] { head + end.wireBytes + (~end).wireBytes }

@@ -1,3 +1,4 @@
+import CDirectories
 import CSQLite
 import Glibc
 import JobModel

@@ -6,10 +6,3 @@ static inline sqlite3_destructor_type hero_sqlite_transient(void) { return SQLIT
 /* Turns off SQLite's memory statistics, which take a process-wide lock for each allocation. Only effective before the
    first connection is opened. Swift cannot call the variadic sqlite3_config. */
 static inline void hero_sqlite_disable_memory_statistics(void) { sqlite3_config(SQLITE_CONFIG_MEMSTATUS, 0); }
-
-/* Allocates blocks for a file without changing its length (FALLOC_FL_KEEP_SIZE). Glibc declares fallocate only with
-   _GNU_SOURCE, so Swift does not see it. */
-static inline int hero_allocate_blocks(int descriptor, long bytes) {
-  extern int fallocate(int, int, long, long);
-  return fallocate(descriptor, 1, 0, bytes);
-}

@@ -67,8 +67,9 @@ def test_a_problem_opens_once_across_a_restart_and_resolves_once(sandbox, new_st
     assert types(both, "replacing") == ["schedule.failing", "problem.resolved"]
 
 
-def test_a_single_node_with_a_full_disk_alerts(sandbox, inbox):
-    node = Node(sandbox, BINARY, "n1", {"webhooks": [inbox.hook("hook", events=PROBLEMS, **SIGNED)]})
+def test_a_single_node_with_a_full_disk_alerts_once(sandbox, inbox):
+    hooks = [inbox.hook("hook", events=PROBLEMS, **SIGNED)]
+    node = Node(sandbox, BINARY, "n1", {"webhooks": hooks, "runners": [{"name": "r"}]})
     volume = Volume(sandbox, node.data, 16)
     node.start()
 
@@ -78,6 +79,14 @@ def test_a_single_node_with_a_full_disk_alerts(sandbox, inbox):
         return sorted(message["data"]["kind"] for message in inbox.accepted["hook"])
 
     wait_for(lambda: f"two alerts, not {kinds()}", lambda: kinds() == ["disk_low", "node_unhealthy"])
+    wait_for("the responses", lambda: kinds() and not node.call("webhook.list")[0]["waiting"])
+    node.stop()
+    node.start()
+    wait_for("the problem", lambda: kinds() and ("disk_low", "n1") in problems(node))
+    # A repeated alert would come before this one.
+    node.call("schedule.create", name="s", every_seconds=1, job={"runner": "r", "payload": ""})
+    wait_for("a later alert", lambda: "schedule_failing" in kinds())
+    assert kinds().count("disk_low") == 1
     volume.free()
 
 

@@ -21,6 +21,8 @@ int hero_open_directory_path(int parent, const char *name);
 int hero_describe(int descriptor, struct hero_file *file);
 /* getdents64(2). */
 ssize_t hero_read_entries(int descriptor, void *buffer, size_t size);
+/* Allocates blocks for a file without changing its length (FALLOC_FL_KEEP_SIZE). */
+int hero_allocate_blocks(int descriptor, long bytes);
 /* The kernel's Landlock ABI, or -1 with errno set. */
 long hero_landlock_version(void);
 
