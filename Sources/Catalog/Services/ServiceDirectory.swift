@@ -8,6 +8,8 @@ package final class ServiceDirectory: Sendable {
   private struct State {
     var services: [ServiceName: Service] = [:]
     var settled: [ServiceName: Int] = [:]
+    /// The service of each log name whose deletion this process has seen.
+    var obsoleteLogs: [String: ServiceName] = [:]
     var observers: [@Sendable (ServiceName) -> Void] = []
   }
   private let state = Mutex(State())
@@ -26,13 +28,25 @@ package final class ServiceDirectory: Sendable {
     service.previous == nil || state.withLock { $0.settled[service.name] } == service.current.id
   }
 
+  /// Returns, once, the log names of deleted services, except of those whose copies may still write.
+  package func takeObsoleteLogs(except active: Set<ServiceName>) -> [String] {
+    state.withLock { state in
+      let names = state.obsoleteLogs.filter { !active.contains($0.value) }.map(\.key)
+      for name in names { state.obsoleteLogs[name] = nil }
+      return names
+    }
+  }
+
   /// Ignores records of other kinds.
   package func learn(_ record: Record) {
     guard record.kind == .service || record.kind == .settledRevision else { return }
     let name = ServiceName(trusted: record.name.rawValue)
     let observers = state.withLock { state in
       if record.kind == .service {
-        state.services[name] = Service(record)
+        let new = Service(record)
+        if let old = state.services[name], record.isRemoved || new != nil { state.obsoleteLogs[old.logName] = name }
+        if let new { state.obsoleteLogs[new.logName] = nil }
+        state.services[name] = new
       } else {
         state.settled[name] = record.text.flatMap { Int($0) }
       }

@@ -86,8 +86,10 @@ actor ServiceKeeper {
     }
   }
 
+  /// A missing record proves no deletion: this node's records may be lost or outdated while its peers are down.
   private func removeOrphans(from logs: ServiceLogs) async {
-    let names = await logs.names()
+    let abandoned = await logs.names(unchangedForDays: 30)
+    let names = abandoned.union(directory.takeObsoleteLogs(except: Set(kept.keys)))
     for name in names.subtracting(directory.all.map(\.logName)) { await logs.remove(service: name) }
   }
 

@@ -64,6 +64,28 @@ def test_a_node_that_missed_a_deletion_does_not_show_the_old_log(sandbox):
     assert output() == ["new"]
 
 
+def test_a_node_that_lacks_its_records_keeps_its_logs(sandbox):
+    cluster = Cluster(sandbox, sandbox.store("sqlite"), size=2)
+    n1, n2 = cluster.nodes
+
+    def starts():
+        return [line["text"] for line in n1.call("service.logs", name="web", node="n2")["lines"]].count("up")
+
+    cluster.runner("r", n1)
+    n1.call("service.create", name="web", runner="r", nodes="all", payload="echo up; exec sleep 9999")
+    wait_for("the output", starts)
+    cluster.stop(n2, n1)
+    (n2.data / "records").unlink()
+    abandoned = n2.data / f"services/gone-1/{0:016}.log"
+    abandoned.parent.mkdir()
+    abandoned.touch()
+    os.utime(abandoned, (0, 0))
+    n2.start()
+    wait_for("the removal of an abandoned log", lambda: not abandoned.exists())
+    cluster.start(n1)
+    wait_for("the output of both starts", lambda: starts() >= 2)
+
+
 def test_chaos_never_runs_a_single_service_twice(sandbox, new_store):
     """Each round has every fault once, in a seeded order. HERO_SERVICE_ROUNDS sets their number."""
     store = new_store("postgres")

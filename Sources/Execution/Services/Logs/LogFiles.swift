@@ -41,6 +41,13 @@ struct LogFiles: Sendable {
     }
   }
 
+  /// The time since the last write; 0 if it is unknown.
+  var idleSeconds: Int {
+    var status = stat()
+    guard let last = extents().last, stat(path(at: last.lowerBound), &status) == 0 else { return 0 }
+    return time(nil) - status.st_mtim.tv_sec
+  }
+
   /// Writes lines until the first error.
   /// - Returns: how many of the chunks' bytes were written.
   func append(_ chunks: [LogChunk]) -> Int {

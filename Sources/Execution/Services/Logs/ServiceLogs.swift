@@ -38,10 +38,11 @@ package actor ServiceLogs {
   /// How much output did not reach the log since the node started.
   package func droppedBytes(of service: String) -> Int { backlogs[service]?.droppedBytes ?? 0 }
 
-  /// The services that have a log here.
-  package func names() async -> Set<String> {
-    let stored = await writes.run { [directory] in LogFiles.names(in: directory) }
-    return stored.union(backlogs.keys)
+  /// The services that have an old log here.
+  package func names(unchangedForDays days: Int) async -> Set<String> {
+    await writes.run { [directory] () -> Set<String> in
+      LogFiles.names(in: directory).filter { LogFiles(parent: directory, service: $0).idleSeconds > days * 86_400 }
+    }
   }
 
   /// Deletes the log of a service whose copies have stopped.
