@@ -29,14 +29,51 @@ struct ServiceLogsCommand: AsyncParsableCommand {
     var earlier = JSON.null
     while true {
       warnOfGaps(in: page, after: earlier)
-      let lines = page["lines"]?.elements ?? []
+      var lines = page["lines"]?.elements ?? []
+      var cursor = page["cursor"]?.objectValue ?? JSONObject()
+      for (node, start) in page["truncated"]?.objectValue?.members ?? [] {
+        let whole = try await read(node, from: start, toEndOf: page, params, connection)
+        lines = Self.merge(lines.filter { $0[cell: "node"] != node }, whole.lines)
+        cursor[node] = whole.next
+      }
+      if earlier == JSON.null { lines = Array(lines.suffix(tail)) }
       StandardStreams.out(lines.map { client.json ? "\($0.text)\n" : Self.text(of: $0) }.joined())
       guard follow else { return }
       if page["cursor"] == earlier["cursor"] { try await Task.sleep(for: .milliseconds(250)) }
-      params["cursor"] = page["cursor"]
+      params["cursor"] = .object(cursor)
       earlier = page
       page = try await connection.poll("service.logs", .object(params))
     }
+  }
+
+  /// Reads a node's tail that did not fit in one response.
+  private func read(
+    _ node: String, from start: JSON, toEndOf first: JSON, _ filter: JSONObject, _ connection: NodeConnection
+  ) async throws -> (lines: [JSON], next: JSON) {
+    var (params, position) = (filter, start)
+    var lines: [JSON] = []
+    let end = first["cursor"]?[node]?.intValue ?? 0
+    params["node"] = .string(node)
+    while let offset = position.intValue, offset < end {
+      params["cursor"] = .object([node: position])
+      let page = try await connection.poll("service.logs", .object(params))
+      warnOfGaps(in: page, after: first)
+      lines += page["lines"]?.elements ?? []
+      guard let next = page["cursor"]?[node], next != position else { break }
+      position = next
+    }
+    return (lines, position)
+  }
+
+  /// Merges by time. Each list keeps its order, even if a clock was set back.
+  private static func merge(_ lines: [JSON], _ others: [JSON]) -> [JSON] {
+    var rest = others[...]
+    var merged: [JSON] = []
+    for line in lines {
+      while let other = rest.first, other[cell: "time"] < line[cell: "time"] { merged.append(rest.removeFirst()) }
+      merged.append(line)
+    }
+    return merged + rest
   }
 
   private static func text(of line: JSON) -> String {

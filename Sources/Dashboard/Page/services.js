@@ -50,9 +50,11 @@ function showOne(main, name, signal, report) {
 function followLog(name, signal, report) {
   const log = h("pre", {class: "output wrap", tabindex: 0, role: "region", "aria-label": "Log"});
   const dropped = h("p", {class: "warning", hidden: true});
+  const cut = h("p", {class: "warning", hidden: true}, `Only the last 1 MiB of each node is shown. For more, use: hero-supervisor service logs ${name} --tail ${LOG_LINES}`);
   let shown;
   keepFresh(async () => {
-    const {lines, cursor, dropped_bytes: bytes} = await connection.call("service.logs", {name, tail: LOG_LINES});
+    const {lines, cursor, truncated, dropped_bytes: bytes} = await connection.call("service.logs", {name, tail: LOG_LINES});
+    cut.hidden = !Object.keys(truncated).length;
     dropped.hidden = !bytes;
     dropped.textContent = `${size(bytes)} of output could not be written.`;
     // Leave the text alone while the user reads further up.
@@ -62,7 +64,7 @@ function followLog(name, signal, report) {
       h("span", {class: stream === "stderr" && stream}, `${new Date(time).toLocaleString()} ${node}/${replica} ${plainText(text)}`)));
     log.scrollTop = log.scrollHeight;
   }, signal, report, REGULARLY);
-  return h("div", {}, h("h2", {}, `Log (last ${LOG_LINES} lines)`), dropped, log);
+  return h("div", {}, h("h2", {}, `Log (last ${LOG_LINES} lines)`), dropped, cut, log);
 }
 
 const showServices = (list, services, refresh) =>

@@ -10,6 +10,8 @@ package struct MergedServiceLog: Sendable {
   package private(set) var skippedBytes = 0
   /// Output that the nodes could not write since they started.
   package private(set) var droppedBytes = 0
+  /// Where the tail begins on the nodes that returned only its end.
+  package private(set) var truncated: [NodeName: Int] = [:]
   package let unreachable: [NodeName]
 
   init(_ pages: [NodeLogPage], after cursor: [NodeName: Int]?, tail: Int, unreachable: [NodeName]) {
@@ -18,6 +20,7 @@ package struct MergedServiceLog: Sendable {
     var timed: [(time: Int64, node: NodeName, line: ServiceLogLine)] = []
     for page in pages {
       next[page.node] = page.next
+      truncated[page.node] = page.tailStart
       skippedBytes += page.skippedBytes
       droppedBytes += page.droppedBytes
       var time = Int64.min
@@ -39,12 +42,14 @@ struct NodeLogPage: Sendable {
   var next = 0
   var skippedBytes = 0
   var droppedBytes = 0
+  var tailStart: Int?
 }
 
 extension NodeLogPage: WireValue {
   func encode(into writer: inout WireWriter) {
     writer.add(node)
     for number in [next, skippedBytes, droppedBytes] { writer.add(number) }
+    writer.add(tailStart)
     writer.addInteger(UInt32(lines.count))
     for line in lines {
       writer.addInteger(line.unixMilliseconds)
@@ -59,6 +64,7 @@ extension NodeLogPage: WireValue {
     next = try reader.value()
     skippedBytes = try reader.value()
     droppedBytes = try reader.value()
+    tailStart = try reader.value(Int?.self)
     let count = try reader.integer(UInt32.self)
     for _ in 0..<count {
       let time = try reader.integer(Int64.self)

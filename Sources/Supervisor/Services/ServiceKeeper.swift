@@ -155,7 +155,7 @@ actor ServiceKeeper {
     let page = await logs.read(service: logName, after: cursor.map { Int64($0) }, tail: tail, replica: replica)
     return NodeLogPage(
       node: node, lines: page.lines, next: Int(page.next), skippedBytes: Int(page.skippedBytes),
-      droppedBytes: await logs.droppedBytes(of: logName))
+      droppedBytes: await logs.droppedBytes(of: logName), tailStart: page.tailStart)
   }
 
   func problems() async -> [Problem] {

@@ -24,11 +24,14 @@ extension SupervisorAPI {
         "text": .string(entry.line.text),
       ]
     }
-    var cursor = JSONObject()
-    for (name, position) in log.next.sorted(by: { $0.key < $1.key }) { cursor[name.rawValue] = .int(Int64(position)) }
+    func cursor(_ positions: [NodeName: Int]) -> JSON {
+      var object = JSONObject()
+      for (name, offset) in positions.sorted(by: { $0.key < $1.key }) { object[name.rawValue] = .int(Int64(offset)) }
+      return .object(object)
+    }
     let result: JSON = [
-      "lines": .array(lines), "cursor": .object(cursor), "skipped_bytes": .int(Int64(log.skippedBytes)),
-      "dropped_bytes": .int(Int64(log.droppedBytes)),
+      "lines": .array(lines), "cursor": cursor(log.next), "skipped_bytes": .int(Int64(log.skippedBytes)),
+      "dropped_bytes": .int(Int64(log.droppedBytes)), "truncated": cursor(log.truncated),
     ]
     return call.marking(result, lacking: log.unreachable)
   }

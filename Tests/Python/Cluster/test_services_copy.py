@@ -124,6 +124,16 @@ def test_a_cursor_returns_every_line_once(node):
     assert begun - 1 < datetime.fromisoformat(read[0]["time"]).timestamp() < time.time()
 
 
+def test_a_tail_that_exceeds_one_response(node):
+    create(node, "wide", "seq -f %05000g 300; echo end; sleep 600")
+    wait_for("the last line", lambda: lines(node, "wide")[-1:] == ["end"])
+    printed = node.cli("service", "logs", "wide", "--tail=251").stdout.splitlines()
+    assert [int(line.split()[-1].lstrip("0")) for line in printed[:-1]] == list(range(51, 301))
+    assert node.call("service.logs", name="wide", tail=5)["truncated"] == {}
+    start = node.call("service.logs", name="wide", tail=251)["truncated"]
+    assert node.call("service.logs", name="wide", cursor=start)["lines"][0]["text"].lstrip("0") == "51"
+
+
 def test_logs_rotate(node):
     create(node, "loud", "exec yes $(seq -f %05000g 1)")
     (directory,) = wait_for("its log", lambda: list(node.data.glob("services/loud-*")))

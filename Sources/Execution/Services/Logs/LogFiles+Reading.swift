@@ -35,7 +35,7 @@ extension LogFiles {
     let files = extents()
     var newestFirst: [ServiceLogLine] = []
     var next: Int?
-    var size = 0
+    var (size, found, tailStart) = (0, 0, 0)
     search: for file in files.reversed() {
       var end = file.upperBound
       while end > file.lowerBound {
@@ -47,14 +47,16 @@ extension LogFiles {
         end = start + (lines.first?.startIndex ?? 0)
         if next == nil { next = start + rest.startIndex }
         for line in lines.reversed() {
-          if newestFirst.count >= count || size + line.count > Self.tailBytes { break search }
+          if found >= count { break search }
           guard let parsed = ServiceLogLine(stored: line, of: replica) else { continue }
-          newestFirst.append(parsed)
-          size += line.count
+          (size, found, tailStart) = (size + line.count, found + 1, start + line.startIndex)
+          if size <= Self.tailBytes { newestFirst.append(parsed) }
         }
       }
     }
-    return ServiceLogPage(lines: newestFirst.reversed(), next: Int64(next ?? files.last?.upperBound ?? 0))
+    var page = ServiceLogPage(lines: newestFirst.reversed(), next: Int64(next ?? files.last?.upperBound ?? 0))
+    if found > newestFirst.count { page.tailStart = tailStart }
+    return page
   }
 
   private func bytes(_ range: Range<Int>, of file: Range<Int>) -> ArraySlice<UInt8> {

@@ -47,6 +47,8 @@ package struct ServiceLogPage: Sendable {
   package var next: Int64
   /// How much was rotated away between the requested cursor and these lines.
   package var skippedBytes: Int64
+  /// If a tail did not fit, the cursor for reading all of it.
+  package var tailStart: Int?
 
   package init(lines: [ServiceLogLine] = [], next: Int64 = 0, skippedBytes: Int64 = 0) {
     self.lines = lines

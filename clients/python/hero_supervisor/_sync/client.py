@@ -679,7 +679,10 @@ class Client:
         replica: Optional[int] = None,
         cursor: Optional[Mapping[str, int]] = None,
     ) -> dict[str, Any]:
-        """Returns the last `lines`, or those after the `cursor` of an earlier result."""
+        """Returns the last `lines`, or those after the `cursor` of an earlier result.
+
+        If a node's tail exceeds 1 MiB, only its end is returned, and `truncated` is the cursor for all of it.
+        """
         params = {"name": name, "tail": tail, "node": node, "replica": replica, "cursor": cursor}
         return dict(self.call("service.logs", params))
 
