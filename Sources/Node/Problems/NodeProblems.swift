@@ -23,8 +23,11 @@ extension Node {
   /// A Landlock rule keeps its file's blocks until the confined process ends, even after the file is deleted.
   private func spaceProblems(_ registry: RunnerRegistry) async -> [Problem] {
     let found = await registry.spaceProblems()
-    guard configuration.jobs.confines else { return found }
-    let hint = "if deleting a file beside or above the data directory frees nothing, run `service restart`"
+    guard !found.isEmpty, let services = await registry.confinedServices() else { return found }
+    let names = services.map(\.rawValue).joined(separator: ", ")
+    let hint =
+      "empty a file beside or above the data directory before you delete it, or its space stays in use until the "
+      + "running confined jobs end" + (services.isEmpty ? "" : " and you run `service restart` for \(names)")
     return found.map { problem in
       guard problem.subject == configuration.nodeName.rawValue else { return problem }
       return Problem(problem.kind, subject: problem.subject, cause: problem.cause, remedy: "\(problem.remedy); \(hint)")

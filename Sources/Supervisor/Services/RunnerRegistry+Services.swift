@@ -53,6 +53,9 @@ extension RunnerRegistry {
       pages.compactMap { $0 }, after: cursor, tail: tail, unreachable: Set(silent + absent).sorted())
   }
 
+  /// See `ServiceKeeper.confinedServices`.
+  package func confinedServices() async -> [ServiceName]? { await serviceKeeper.confinedServices() }
+
   /// This node's copies, and the output that it has dropped for each service.
   package func localServices() async -> (copies: [CopyReport], dropped: [(service: ServiceName, bytes: Int)]) {
     let names = overrides.services.all.map(\.name)

@@ -134,6 +134,17 @@ actor ServiceKeeper {
 
   func occupies(_ name: ServiceName) async -> Bool { await kept[name]?.isOccupied ?? false }
 
+  /// The services with confined copies here; `nil` if this node confines nothing.
+  func confinedServices() async -> [ServiceName]? {
+    let confined = local.execution.executors.names(isolatedAs: .ofConfinement)
+    if confined.isEmpty { return nil }
+    var names: [ServiceName] = []
+    for service in directory.all where confined.contains(service.current.program.job.executor) {
+      if await occupies(service.name) { names.append(service.name) }
+    }
+    return names
+  }
+
   func reports(of names: [ServiceName], measuresMemory: Bool) async -> [CopyReport] {
     var reports: [CopyReport] = []
     for name in names { reports += await kept[name]?.reports(measuresMemory: measuresMemory) ?? [] }

@@ -192,12 +192,20 @@ def test_without_landlock(sandbox):
 def test_the_remedy_for_a_full_disk_frees_a_deleted_file_that_a_service_could_read(sandbox):
     volume = Volume(sandbox, sandbox.path / "disk", 64)
     volume.filler.touch()
-    node = Node(sandbox, BINARY, "n1", {"jobs": {"confine": True}, "runners": [{"name": "r"}]})
+    node = Node(sandbox, BINARY, "n1", {"executors": {"shell": {"confine": True}}, "runners": [{"name": "r"}]})
     node.variables["HERO_DATA_DIR"] = str(volume.path / "data")
     node.start().cli("service", "create", "idle", "--runner=r", "exec sleep 600")
     volume.filler.write_bytes(bytes(48 * MIB))
     volume.free()
-    wait_for("the remedy", lambda: "`service restart`" in str(node.call("cluster.problems")))
+    wait_for("the remedy", lambda: "`service restart` for idle" in str(node.call("cluster.problems")))
     assert volume.free_bytes < 16 * MIB
     node.call("service.restart", name="idle")
+    wait_for("the space", lambda: volume.free_bytes > 48 * MIB)
+
+    wait_for("the node to notice", node.is_ready)
+    node.call("service.stop", name="idle")
+    # The rules that a launcher keeps for its next job hold nothing for long.
+    volume.filler.write_bytes(bytes(16 * MIB))
+    run(node, f"test -s {volume.filler}", runner="r")
+    volume.free()
     wait_for("the space", lambda: volume.free_bytes > 48 * MIB)
