@@ -25,6 +25,8 @@ struct AlertDuty {
     let occurrence: Int64
     /// The node that has to send the message; `nil` once it is delivered or given up.
     let sender: MemberName?
+    /// Whether it reports the failure of a present member. Its sender may be about to return and drop it.
+    var isDoubtful = false
   }
 
   static let roundsPerRank = 3
@@ -58,7 +60,7 @@ struct AlertDuty {
         next = (.raise, condition.delay)
       } else if let sender = known?.sender {
         if sender == node || present.contains(sender) { continue }
-        next = (.adopt, 0)
+        next = (.adopt, known?.isDoubtful == true ? DoubtfulAbsences.roundsToHeal : 0)
       } else if let known, known.occurrence != condition?.occurrence {
         // This includes a record that is ahead, from a wrong clock or a former cluster. It would hide new occurrences.
         next = (.clear, Self.roundsToClear)

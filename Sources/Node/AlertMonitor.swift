@@ -2,6 +2,8 @@ import Cluster
 import EventLoop
 import ExactText
 import Gossip
+import JSONRPC
+import Logging
 import Supervisor
 import Webhooks
 
@@ -19,6 +21,9 @@ actor AlertMonitor {
   private var duty: AlertDuty
   private let registry: RunnerRegistry
   private let dashboard: String
+  private let logger: Logger
+  /// By webhook.
+  private var doubts: [String: DoubtfulAbsences] = [:]
   private var tasks: [Task<Void, Never>] = []
 
   static let round = Duration.seconds(1)
@@ -27,7 +32,7 @@ actor AlertMonitor {
 
   init?(
     _ webhooks: Webhooks?, _ registry: RunnerRegistry, _ records: NodeRecords, cluster: ClusterNode?, node: NodeName,
-    dashboard: String, on loop: EventLoop
+    dashboard: String, on loop: EventLoop, logger: Logger
   ) {
     guard let webhooks else { return nil }
     self.webhooks = webhooks
@@ -37,6 +42,7 @@ actor AlertMonitor {
     self.node = node
     self.dashboard = dashboard
     self.loop = loop
+    self.logger = logger
     duty = AlertDuty(node: node.member)
   }
 
@@ -103,11 +109,14 @@ actor AlertMonitor {
       let isDoubtful = condition.kind == .scheduleFailing && !lasting.contains(name)
       delayed[name] = .init(occurrence: condition.occurrence, delay: isDoubtful ? Self.roundsToFail : 0)
     }
+    let present = Set(members.filter(\.isPresent).map(\.name))
     let steps = duty.round(
       current: delayed,
       stored: stored.mapValues { entry, record in
-        .init(occurrence: entry.occurrence, sender: entry.pending == nil ? nil : record.author)
-      }, present: Set(members.filter(\.isPresent).map(\.name)))
+        let isDoubtful = entry.pending?.absentMember.map { present.contains($0) } ?? false
+        return AlertDuty.Stored(
+          occurrence: entry.occurrence, sender: entry.pending == nil ? nil : record.author, isDoubtful: isDoubtful)
+      }, present: present)
     for (name, step) in steps where !Task.isCancelled {
       let record = stored[name]?.record
       switch step {
@@ -125,6 +134,7 @@ actor AlertMonitor {
 
   /// Passes this node's pending alerts to the senders, and records those that they have finished.
   private func deliver() async {
+    doubts = doubts.filter { entry in hooks.contains { $0.name == entry.key } }
     for hook in hooks {
       let stored = records.alerts.all.values.filter { $0.entry.webhook == hook.name }
       let own = stored.filter { $0.record.author == node.member }
@@ -136,7 +146,9 @@ actor AlertMonitor {
         if stored.contains(where: { $0.record.name == twin && $0.entry.pending != nil }) { continue }
         alerts.append(notice.alert)
       }
-      let finished = await webhooks.setAlerts(alerts, of: hook.name)
+      let verdicts = await judge(alerts, of: hook.name)
+      let finished = await webhooks.setAlerts(alerts.filter { verdicts[$0.id] == nil }, of: hook.name)
+      for (id, verdict) in verdicts where verdict == .drop && !finished.contains(id) { await drop(id, of: hook.name) }
       for (notice, record) in notices where finished.contains(notice.alert.id) {
         var done = notice
         done.isPending = false
@@ -150,8 +162,45 @@ actor AlertMonitor {
     }
   }
 
+  private func judge(_ alerts: [Alert], of webhook: String) async -> [String: DoubtfulAbsences.Verdict] {
+    let members = await cluster?.members ?? []
+    var pending: [String: DoubtfulAbsences.Subject] = [:]
+    for alert in alerts {
+      guard let name = alert.absentMember, let member = members.first(where: { $0.name == name }) else { continue }
+      pending[alert.id] = DoubtfulAbsences.Subject(isPresent: member.isPresent, run: member.profile.startedAt)
+    }
+    let alive = members.count(where: { $0.state == .alive })
+    let expected = members.count(where: { $0.state != .left })
+    let isUnreachable = await webhooks.isUnreachable(webhook)
+    return doubts[webhook, default: DoubtfulAbsences()].round(
+      pending: pending, hasMajority: 2 * alive > expected, reachesReceiver: !isUnreachable)
+  }
+
+  /// Removes an undelivered alert, and the notice that would resolve it.
+  private func drop(_ id: String, of webhook: String) async {
+    let event = records.alerts.all.values.first { $0.entry.webhook == webhook && $0.entry.pending?.id == id }?.record
+    for (notice, record) in records.alerts.notices.values where notice.webhook == webhook {
+      let isTwin = event != nil && notice.twinRecordName == event?.name
+      if isTwin || notice.alert.id == id { await records.keeper.replace(record, of: record.subject, with: nil) }
+    }
+    if let event { await write(nil, to: event.name, replacing: event) }
+    logger.info(
+      "dropped an alert about a member that kept running while this node was cut off",
+      metadata: ["webhook": "\(webhook)", "alert": "\(id)"])
+  }
+
   /// Does nothing if the record has changed meanwhile. Without a body, removes it.
   private func write(_ body: [UInt8]?, to name: ExactText, replacing expected: Record?) async {
     await records.keeper.replace(expected, of: Record.Subject(kind: AlertDirectory.kind, name: name), with: body)
+  }
+}
+
+extension Alert {
+  /// The member whose failure it announces.
+  fileprivate var absentMember: MemberName? {
+    let kind = Kind(rawValue: data["event"]?.stringValue ?? "")
+    let isDown = kind == .problemOpened && data["kind"]?.stringValue == Problem.Kind.nodeDown.rawValue
+    guard isDown || kind == .nodeFailed, let name = data[isDown ? "subject" : "node"]?.stringValue else { return nil }
+    return MemberName(name)
   }
 }

@@ -167,7 +167,7 @@ package actor Node {
       let scheduler = Scheduler(registry, records.schedules, records.keeper, logger: logger)
       let alerts = AlertMonitor(
         webhooks, registry, records, cluster: await cluster?.node, node: configuration.nodeName,
-        dashboard: dashboardURL, on: loop)
+        dashboard: dashboardURL, on: loop, logger: logger)
       if failure == nil {
         await alerts?.start()
         await webhooks?.deliverForOtherNodes()

@@ -4,6 +4,7 @@ struct DeliveryFailure: Sendable {
   /// Whether the receiver wants no more messages.
   private(set) var isGone = false
   private(set) var isRateLimit = false
+  private(set) var hasResponse = false
   /// How long to send nothing to the receiver; `nil` unless it is overloaded.
   private(set) var hold: Duration?
 
@@ -16,6 +17,7 @@ struct DeliveryFailure: Sendable {
   /// Interprets a response; returns `nil` for a success.
   init?(status: Int, retryAfterSeconds: Int) {
     if (200..<300).contains(status) { return nil }
+    hasResponse = true
     isRateLimit = status == 429
     if status == 410 {
       reason = "status 410; disabled until the node restarts"

@@ -61,6 +61,8 @@ actor WebhookSender {
   private var now: Duration { created.duration(to: .now) }
   /// Why the latest attempt failed; `nil` after a success.
   private var problem: String?
+  /// When the first request since the receiver's last response began.
+  private var silentSince: Duration?
   /// Counts of delivered messages, failed attempts, and messages dropped after `maximumAttempts`.
   private var (delivered, failures, givenUp) = (0, 0, 0)
   /// Signaled when a delivery succeeds or is abandoned.
@@ -98,6 +100,12 @@ actor WebhookSender {
     WebhookStatus(
       name: hook.name, node: node, server: hook.server, delivered: delivered, failures: failures, givenUp: givenUp,
       waiting: undelivered.count + pendingAlerts.count, problem: hook.isHeld() ? RestoreHold.notice : problem)
+  }
+
+  /// See `Webhooks.isUnreachable`.
+  var isUnreachable: Bool {
+    guard let silentSince, !undelivered.isEmpty || !pendingAlerts.isEmpty else { return false }
+    return now - silentSince > .seconds(2)
   }
 
   /// Reads the log and sends, until it is cancelled.
@@ -289,7 +297,9 @@ actor WebhookSender {
     var batch = deliveries
     let first = batch[0]
     if batch.count == 1, let event = first.event, case .none = first.data { batch[0].data = await describe(event) }
+    silentSince = silentSince ?? now
     let failure = await hook.send(compose(batch), on: loop)
+    if failure?.hasResponse != false { silentSince = nil }
     requestsInFlight -= 1
     pace.record(failure, jobs: first.event == nil ? 0 : batch.count, at: now)
     if let failure, failure.isGone, !isDisabled {

@@ -148,6 +148,11 @@ public actor Webhooks {
     await senders.first { $0.sender.hook.name == webhook }?.sender.setAlerts(alerts) ?? []
   }
 
+  /// Whether messages wait for a receiver that does not respond at all.
+  package func isUnreachable(_ webhook: String) async -> Bool {
+    await senders.first { $0.sender.hook.name == webhook }?.sender.isUnreachable ?? false
+  }
+
   /// Each webhook's delivery counts and latest error, in configuration order.
   public var statuses: [WebhookStatus] {
     get async {

@@ -77,6 +77,9 @@ actor ProblemAlerts {
       switch step {
       case .open:
         guard let (open, hook, witnesses) = current[name], let witness = witnesses.first else { continue }
+        // For a moment after a partition, a peer still reports the members of this side.
+        let isHearsay = open.problem.kind == .nodeDown && !open.reporters.contains(where: { $0.member == node })
+        if isHearsay, standings[witness]?.isPresent == true { continue }
         notice = ProblemNotice(opening: open, for: hook, witness: witness, dashboard: dashboard)
       case .resolve:
         notice?.resolve(dashboard: dashboard)

@@ -84,7 +84,11 @@ struct ProblemDuty {
   {
     guard let known else { return (.open, 0) }
     // A pending message goes first, so that the receiver gets them in order.
-    if let sender = known.sender { return members[sender]?.isPresent == true ? nil : (.adopt, 0) }
+    if let sender = known.sender {
+      // See `AlertDuty.Stored.isDoubtful`.
+      let isDoubtful = known.endsWithReturn && members[known.witness]?.isPresent == true
+      return members[sender]?.isPresent == true ? nil : (.adopt, isDoubtful ? DoubtfulAbsences.roundsToHeal : 0)
+    }
     if let witnesses { return witnesses.contains(known.witness) ? nil : (.follow, Self.roundsToResolve) }
     if members.values.contains(.silent) { return nil }
     guard let standing = members[known.witness] else { return (.resolve, Self.roundsForUnknown) }

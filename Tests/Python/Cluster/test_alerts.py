@@ -26,6 +26,8 @@ def inbox():
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_POST(self):
             message = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+            if server.is_silent:
+                return
             is_down = self.path[1:] in server.down
             requests = server.refused if is_down else server.accepted[self.path[1:]]
             requests.append(message | {"id": self.headers["webhook-id"]})
@@ -46,6 +48,7 @@ def inbox():
 
     with http.server.HTTPServer(("127.0.0.1", 0), Handler) as server:
         server.down, server.accepted, server.refused, server.hook = set(), {}, [], hook
+        server.is_silent = False
         threading.Thread(target=server.serve_forever, args=[0.05]).start()
         yield server
         server.shutdown()

@@ -2,6 +2,7 @@
 
 import re
 import shlex
+import signal
 
 import test_alerts
 from harness import Cluster, error_code, members
@@ -88,6 +89,41 @@ def test_a_single_node_with_a_full_disk_alerts_once(sandbox, inbox):
     wait_for("a later alert", lambda: "schedule_failing" in kinds())
     assert kinds().count("disk_low") == 1
     volume.free()
+
+
+def test_a_node_that_was_cut_off_does_not_blame_its_peer_afterwards(sandbox, inbox):
+    hooks = [
+        inbox.hook("plain", events=[*PROBLEMS, "job.failed"], **SIGNED),
+        inbox.hook("both", events=[*PROBLEMS, "job.failed", "node.failed"], **SIGNED),
+    ]
+    cluster = Cluster(sandbox, sandbox.store("sqlite"), 0)
+    cluster.start(cluster.add(config={"webhooks": hooks}), cluster.add())
+    n1, n2 = cluster.nodes
+    cluster.runner("r", n1)
+    inbox.is_silent = True
+    n1.respond("job.run", {"job": job("bad", "r", "exit 1")})
+    n2.process.send_signal(signal.SIGSTOP)
+    try:
+        wait_for("the lost peer", lambda: members(n1)["n2"] == "failed")
+        # This problem takes five rounds, by which the alerts about the peer are pending.
+        n1.call("runner.update", name="r", workers="remote")
+        n1.call("schedule.create", name="s", every_seconds=1, job={"runner": "r", "payload": ""})
+        wait_for("a later problem", lambda: ("queue_unserved", "r") in problems(n1))
+        n1.call("schedule.delete", name="s")
+    finally:
+        n2.process.send_signal(signal.SIGCONT)
+    wait_for("the peer", cluster.is_connected)
+    inbox.is_silent = False
+
+    def blame():
+        messages = [each["data"] for hook in inbox.accepted.values() for each in hook]
+        return [each["event"] for each in messages if each["event"] == "node.failed" or each.get("kind") == "node_down"]
+
+    wait_for("the decision", lambda: blame() or (sandbox.path / "n1.log").read_text().count("dropped an alert") == 2)
+    assert blame() == []
+    wait_for("a delivery", lambda: all(inbox.accepted.values()))
+    cluster.kill(n2)
+    wait_for("the alerts about a real failure", lambda: sorted(blame()) == ["node.failed", "problem.opened"])
 
 
 def test_messages_name_the_cause_and_the_machine_and_scaling_down_is_quiet(sandbox, new_store, inbox):

@@ -1,0 +1,31 @@
+import Testing
+
+@testable import Node
+
+struct DoubtfulAbsencesTests {
+  /// The verdicts of 50 rounds that follow a long outage.
+  private func verdicts(hadMajority: Bool = false, isPresent: Bool, run: UInt64 = 1) -> [DoubtfulAbsences.Verdict?] {
+    var doubts = DoubtfulAbsences()
+    let absent = DoubtfulAbsences.Subject(isPresent: false, run: 1)
+    for _ in 0..<500 { _ = doubts.round(pending: ["a": absent], hasMajority: hadMajority, reachesReceiver: false) }
+    let subject = DoubtfulAbsences.Subject(isPresent: isPresent, run: run)
+    return (0..<50).map { _ in doubts.round(pending: ["a": subject], hasMajority: false, reachesReceiver: true)["a"] }
+  }
+
+  @Test func `an alert about a member that kept running is never sent`() {
+    let all = verdicts(isPresent: true)
+    #expect(!all.contains(nil))
+    #expect(all[49] == .drop)
+  }
+
+  @Test func `an alert about a member that stays down is only delayed`() {
+    let all = verdicts(isPresent: false)
+    #expect(all[0] == .hold)
+    #expect(all[49] == nil)
+  }
+
+  @Test func `a restart or a majority leaves no doubt`() {
+    #expect(verdicts(isPresent: true, run: 2)[0] == nil)
+    #expect(verdicts(hadMajority: true, isPresent: true)[0] == nil)
+  }
+}
