@@ -41,7 +41,16 @@ def partition(scene, also=()):
 
 
 def unplugged(scene):
-    yield from partition(scene, also=[OFFICE])
+    earlier = len(scene.receiver.events("problem.opened"))
+    for problems in partition(scene, also=[OFFICE]):
+        scene.expect_alerts(problems)
+        # A request that has yet to time out would complete when the network returns.
+        time.sleep(25)
+        yield problems
+    scene.expect_recovery()
+    for event in scene.receiver.events("problem.opened")[earlier:]:
+        if event["kind"] == "node_down" and ("node_down", event["subject"]) not in problems:
+            scene.false_alarms.append(event)
 
 
 def sick_node(scene):

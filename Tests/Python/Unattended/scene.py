@@ -6,6 +6,7 @@ import os
 import random
 import re
 import shutil
+import sys
 import threading
 import time
 from pathlib import Path
@@ -21,6 +22,8 @@ from workload import Workload
 class Scene:
     def __init__(self, sandbox, store, seed):
         self.store, self.random, self.samples = store, random.Random(seed), []
+        self.false_alarms = []
+        self.log = sandbox.enter_context((sandbox.path / "scene.log").open("w"))
         self.site = Site(sandbox, store)
         self.receiver = Receiver(sandbox, self.note)
         self.workload = Workload(self.site, self.receiver)
@@ -29,7 +32,8 @@ class Scene:
         self.note(f"seed {seed}; {self.survivor.name} stays up")
 
     def note(self, text):
-        print(f"{time.strftime('%T', time.gmtime())} {self.store:8} {text}", flush=True)
+        for file in (sys.stdout, self.log):
+            print(f"{time.strftime('%T', time.gmtime())} {self.store:8} {text}", file=file, flush=True)
 
     def play(self, faults, seconds):
         self.workload.expect_progress()

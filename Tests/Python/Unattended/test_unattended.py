@@ -61,6 +61,10 @@ def test_every_problem_opened_and_then_resolved(scene):
     assert {key: events for key, events in histories.items() if events != ["problem.opened", "problem.resolved"]} == {}
 
 
+def test_an_unplugged_node_blamed_no_peer(scene):
+    assert scene.false_alarms == []
+
+
 @pytest.mark.skipif(STORE == "sqlite", reason="it runs on both sides of a partition")
 def test_a_single_service_never_ran_twice(scene):
     overlaps = scene.site.app / "overlaps"
