@@ -11,7 +11,7 @@ struct WebhookReading {
 
   private static let finalEvents = [JobEvent.Kind.completed, .failed, .timeout]
   private static let jobEventNames = finalEvents.map { "job.\($0.rawValue)" }
-  private static let eventNames = jobEventNames + Alert.Kind.allCases.map(\.rawValue)
+  private static let eventNames = jobEventNames + Alert.Kind.allCases.map(\.rawValue) + [StoredWebhook.failedRuns]
 
   init?(_ entry: SettingReader) {
     var entry = entry
@@ -26,8 +26,7 @@ struct WebhookReading {
     let runner: RunnerName? = entry.optional("runner", .name)
     // Empty placeholders let the remaining keys be validated; the entry is dropped below.
     options = Webhook(name: name ?? "", url: "")
-    options.filter.kinds = Set(Self.finalEvents.filter { events.contains("job.\($0.rawValue)") })
-    options.alerts = Set(events.compactMap(Alert.Kind.init(rawValue:)))
+    options.subscribe(to: events)
     options.format = format
     options.filter.runners = runner.map { [$0] }
     options.filter.callerID = entry.optional("caller_id", .string())

@@ -6,15 +6,9 @@ extension Webhook {
     self.init(name: stored.name, url: stored.url ?? stored.server)
     self.revision = revision
     if stored.url == nil { obstacle = "this node cannot decrypt the URL; add its key to secrets.keys" }
-    let events = stored.events
-    let kinds = Set([JobEvent.Kind.completed, .failed, .timeout].filter { events.contains("job.\($0.rawValue)") })
-    if events.contains(StoredWebhook.failedRuns) {
-      scheduledOnly = Set<JobEvent.Kind>([.failed, .timeout]).subtracting(kinds)
-    }
-    filter.kinds = kinds.union(scheduledOnly)
+    subscribe(to: stored.events)
     filter.runners = stored.runner.map { [$0] }
     filter.callerID = stored.callerID
-    alerts = Set(events.compactMap(Alert.Kind.init(rawValue:)))
     format = stored.format.flatMap(WebhookFormat.init(rawValue:)) ?? .standard
     secrets = stored.signingSecrets
     allowsPrivate = stored.allowsPrivate

@@ -27,10 +27,11 @@ public struct Webhook: Sendable {
   /// Returns the dashboard's URL, for links in messages.
   package var dashboard: @Sendable () async -> String? = { nil }
 
-  // Only stored webhooks have these.
-  var revision: Int?
   /// The kinds of `filter` that are delivered only for the jobs of schedules.
   var scheduledOnly: Set<JobEvent.Kind> = []
+
+  // Only stored webhooks have these.
+  var revision: Int?
   /// CA certificates in PEM format, in place of `authorities`.
   var authorityText: String?
   var mail: MailEnvelope?
@@ -44,6 +45,16 @@ public struct Webhook: Sendable {
   public init(name: String, url: String) {
     self.name = name
     self.url = url
+  }
+
+  /// Selects job events and alerts by name.
+  package mutating func subscribe(to events: [String]) {
+    let kinds = Set([JobEvent.Kind.completed, .failed, .timeout].filter { events.contains("job.\($0.rawValue)") })
+    if events.contains(StoredWebhook.failedRuns) {
+      scheduledOnly = Set<JobEvent.Kind>([.failed, .timeout]).subtracting(kinds)
+    }
+    filter.kinds = kinds.union(scheduledOnly)
+    alerts = Set(events.compactMap(Alert.Kind.init(rawValue:)))
   }
 
   func wants(_ logged: LoggedEvent) -> Bool {

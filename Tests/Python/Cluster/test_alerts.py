@@ -106,6 +106,14 @@ def test_a_miss_from_before_the_start_is_reported(sandbox, new_store, inbox):
     assert (message["data"]["schedule"], message["data"]["outcome"]) == ("s", "refused")
 
 
+def test_a_configured_webhook_can_select_failed_runs(sandbox, new_store, inbox):
+    hooks = [inbox.hook("runs", secret="s" * 32, events=["schedule.run_failed"])]
+    [n1] = Cluster(sandbox, new_store("sqlite"), 1, {"webhooks": hooks, "runners": [{"name": "r"}]}).nodes
+    n1.respond("job.run", {"job": job("manual", "r", "exit 1")})
+    n1.call("schedule.create", name="s", every_seconds=1, job={"runner": "r", "payload": "exit 1"})
+    assert all(each["data"]["job"].startswith("s@") for each in wait_for("a message", lambda: inbox.accepted["runs"]))
+
+
 def test_promtool_accepts_the_rules_and_the_dashboard_queries(tmp_path):
     subprocess.run(["promtool", "test", "rules", RULE_TESTS], check=True)
     rules = [{"record": f"q{n}", "expr": query.replace("$__rate_interval", "5m")} for n, query in enumerate(QUERIES)]
