@@ -43,7 +43,6 @@ package struct ClusterFeature: Hashable, Sendable, CustomStringConvertible {
   package static let keyedLinks = Self(7, "proof of the cluster key beside a certificate")
   package static let storeSizes = Self(7, "a report of disk space")
   package static let templates = Self(7, "a template")
-  package static let artifactPatterns = Self(7, "an artifact pattern")
   package static let resources = Self(7, "a request for resources")
 }
 

@@ -13,10 +13,6 @@ package struct PathPattern: Sendable {
 
   package static func hasWildcards(_ text: String) -> Bool { text.utf8.contains { "*?[".utf8.contains($0) } }
 
-  /// Whether an artifact is kept from nodes and workers that know no patterns. `?` and `[` also occur in the plain names
-  /// that those collect.
-  package static func needsSupport(_ artifact: String) -> Bool { artifact.utf8.contains(UInt8(ascii: "*")) }
-
   static func names(_ path: String) -> [String] { RelativePath.components(path).filter { !$0.isEmpty && $0 != "." } }
 
   /// - Parameter orParent: whether a match of a directory above the path counts.

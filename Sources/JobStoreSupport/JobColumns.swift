@@ -31,7 +31,6 @@ public enum JobColumns {
   package static let features = """
     CAST(CASE WHEN args IS NULL THEN 0 ELSE \(JobFeatures.arguments.rawValue) END
       + CASE WHEN coalesce(stdin, inputs, artifacts, input_from) IS NULL THEN 0 ELSE \(JobFeatures.files.rawValue) END
-      + CASE WHEN artifacts LIKE '%*%' THEN \(JobFeatures.patterns.rawValue) ELSE 0 END
       + CASE WHEN secret_env IS NULL THEN 0 ELSE \(JobFeatures.secrets.rawValue) END AS BIGINT)
     """
 

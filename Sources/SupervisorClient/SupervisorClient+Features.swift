@@ -18,9 +18,6 @@ extension SupervisorClient {
       for (field, feature) in Self.featuresByField where job[field]?.isNull == false {
         _ = try await require(feature, for: field, secret: fields["secret"])
       }
-      if job["artifacts"]?.strings?.contains(where: PathPattern.needsSupport) == true {
-        _ = try await require("patterns", for: "an artifact pattern", since: "0.3.0", secret: fields["secret"])
-      }
     }
   }
 
@@ -41,9 +38,7 @@ extension SupervisorClient {
     return support["file_metadata"] == .bool(true)
   }
 
-  private func require(_ feature: String, for field: String, since release: String = "0.2.0", secret: JSON?)
-    async throws(ClientError) -> JSON
-  {
+  private func require(_ feature: String, for field: String, secret: JSON?) async throws(ClientError) -> JSON {
     func isSupported() -> Bool { support["features"]?.strings?.contains(feature) ?? false }
     if isSupported() { return support }
     var params = JSONObject()
@@ -56,6 +51,6 @@ extension SupervisorClient {
     if isSupported() { return support }
     throw .rpc(
       code: ErrorCode.wrongState,
-      message: "A node is too old for jobs with \(field); upgrade every member to \(release) or later", data: .none)
+      message: "A node is too old for jobs with \(field); upgrade every member to 0.2.0 or later", data: .none)
   }
 }

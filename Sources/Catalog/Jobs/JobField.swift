@@ -110,8 +110,7 @@ extension Job {
   /// What all members must support before the job is accepted.
   package var clusterFeatures: [ClusterFeature] {
     guard let options else { return [] }
-    let byValue: [ClusterFeature] = options.features.contains(.patterns) ? [.artifactPatterns] : []
-    return JobField.options.reduce(into: byValue) { features, field in
+    return JobField.options.reduce(into: []) { features, field in
       guard let feature = field.feature, !features.contains(feature), case .some = field.show?(options) else { return }
       features.append(feature)
     }

@@ -1,5 +1,3 @@
-import JobFiles
-
 /// What a node or worker must support to run a job.
 package struct JobFeatures: OptionSet, Hashable, Sendable {
   package let rawValue: UInt8
@@ -10,12 +8,10 @@ package struct JobFeatures: OptionSet, Hashable, Sendable {
   /// Standard input, inputs, artifacts and the results of other jobs.
   package static let files = JobFeatures(rawValue: 2)
   package static let secrets = JobFeatures(rawValue: 4)
-  /// Artifacts with a `*`.
-  package static let patterns = JobFeatures(rawValue: 8)
-  package static let all: JobFeatures = [.arguments, .files, .secrets, .patterns]
+  package static let all: JobFeatures = [.arguments, .files, .secrets]
 
   private static let named: [(name: String, feature: JobFeatures)] = [
-    ("args", .arguments), ("files", .files), ("secrets", .secrets), ("patterns", .patterns),
+    ("args", .arguments), ("files", .files), ("secrets", .secrets),
   ]
 
   /// Ignores the names that only a newer version knows.
@@ -35,7 +31,6 @@ extension JobOptions {
     var features: JobFeatures = given.arguments.isEmpty ? [] : .arguments
     if given.hasInputs || !given.artifacts.isEmpty { features.insert(.files) }
     if !given.secretEnvironment.isEmpty { features.insert(.secrets) }
-    if given.artifacts.contains(where: PathPattern.needsSupport) { features.insert(.patterns) }
     return features
   }
 }

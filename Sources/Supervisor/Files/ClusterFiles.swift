@@ -109,7 +109,6 @@ package final class ClusterFiles: Sendable {
 extension RunnerRegistry {
   /// The features that every member supports.
   package var features: JobFeatures {
-    guard allMembersSupport(.attachments) else { return [] }
-    return allMembersSupport(.artifactPatterns) ? .all : JobFeatures.all.subtracting(.patterns)
+    allMembersSupport(.attachments) ? .all : []
   }
 }

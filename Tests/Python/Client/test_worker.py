@@ -87,8 +87,7 @@ class WorkerTests(unittest.TestCase):
                 },
             )
             first = {"runner": "reports", "worker": "w1", "executors": list(executors), "max": 2, "wait_seconds": 5}
-            features = ["args", "files", "secrets", "patterns"]
-            self.assertEqual(node.calls[0], ("work.fetch", {**first, "features": features}))
+            self.assertEqual(node.calls[0], ("work.fetch", {**first, "features": ["args", "files", "secrets"]}))
             self.assertEqual(set(node.keys), {"Bearer key"})
 
     def test_tells_what_a_job_writes_while_it_runs(self) -> None:

@@ -362,14 +362,12 @@ def test_a_step_excludes_inputs(node):
     assert node.cli("job", "run", "-r", "local", "--pipeline", "project/p.yaml", "--exclude", ".git").stdout == "a.c\n"
 
 
-def test_a_pattern_waits_for_a_worker_that_knows_patterns(cluster, node):
-    cluster.runner("aged", node, workers="remote", concurrency=2)
-    node.call("jobs.submit", jobs=[job("glob", "aged", artifacts=["*.a"]), job("name", "aged", artifacts=["[id].a"])])
-    # The next owner reads what the jobs need from its store.
+def test_any_worker_gets_a_pattern_and_may_upload_only_its_matches(cluster, node):
+    cluster.runner("aged", node, workers="remote")
+    node.call("jobs.submit", jobs=[job("glob", "aged", artifacts=["*.a"])])
+    # The next owner reads what the job needs from its store.
     node.call("runner.move", name="aged", node=cluster.nodes[1].name)
-    for features, expected in (["files"], "name"), (["files", "patterns"], "glob"):
-        (leased,) = node.call("work.fetch", runner="aged", worker="w", features=features, max=2, wait_seconds=30)
-        assert leased["job"]["id"] == expected
+    (leased,) = node.call("work.fetch", runner="aged", worker="w", features=["files"], wait_seconds=30)
     assert upload(node, b"x", "x.a", lease=leased["lease"])
     for path in "x.b", ".x.a", "d/x.a":
         assert error_code(node, "files.commit", lease=leased["lease"], files=[entry(path, b"x")]) == -32003

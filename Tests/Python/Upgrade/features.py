@@ -97,11 +97,12 @@ class Features:
             entry.call("remove_runner", actor_id="sized")
 
     def collect_pattern(self, entry, old_binary):
-        """A pattern is refused until all members are upgraded. Then the old command line downloads its matches."""
-        response = entry.respond("job.run", {"job": job("pattern", "applied", "touch a.x b.y", artifacts=["*.x"])})
-        if any(node.binary == old_binary for node in self.nodes):
-            assert "an artifact pattern is not supported by" in response["error"]["message"], response
-        else:
+        """A literal name with a star works throughout. The old command line downloads the matches of a pattern."""
+        name = f"star-{entry.name}"
+        entry.cli("job", "run", "--id", name, "--runner", "applied", "--artifact", f"{name}*", f"touch '{name}*'")
+        expect([file["path"] for file in entry.call("job.artifacts", job_id=name)["files"]], [f"{name}*"])
+        if all(node.binary != old_binary for node in self.nodes):
+            entry.call("job.run", job=job("pattern", "applied", "touch a.x b.y", artifacts=["*.x"]))
             expect(entry.cli("job", "artifacts", "pattern", binary=old_binary).stdout, "a.x\n")
 
     def page_through_all_nodes(self):

@@ -43,7 +43,7 @@ _UPLOAD_SECONDS = 1.0
 #: The time between checks for stopped jobs, and the most leases that one call may name.
 _STOP_CHECK_SECONDS, _MAX_LEASES = 0.5, 1000
 #: The optional job fields that this worker handles. Nodes offer it no job that needs others.
-_FEATURES = ["args", "files", "secrets", "patterns"]
+_FEATURES = ["args", "files", "secrets"]
 
 
 class _Execution(Protocol):

@@ -74,18 +74,15 @@ class Submissions:
         self._support: Mapping[str, Any] = {"features": ()}
 
     def confirm(self, call: Caller, job: Mapping[str, Any]) -> None:
-        needs = [(field, feature, "0.2.0") for field, feature in _FEATURES.items() if field in job]
-        if any("*" in str(path) for path in job.get("artifacts") or ()):
-            needs.append(("artifact patterns", "patterns", "0.3.0"))
-        for field, feature, release in needs:
-            if feature in self._support["features"]:
+        for field, feature in _FEATURES.items():
+            if field not in job or feature in self._support["features"]:
                 continue
             try:
                 self._support = call("node.features", {})
             except MethodNotFound:
                 pass
             if feature not in self._support["features"]:
-                raise Unsupported(f"the cluster does not support {field}; upgrade all nodes to {release} or later")
+                raise Unsupported(f"the cluster does not support {field}; upgrade all nodes to 0.2.0 or later")
 
     def encode(self, call: Caller, jobs: Iterable[Job]) -> list[dict[str, Any]]:
         encoded = [job.to_json() for job in jobs]
