@@ -74,8 +74,8 @@ package struct ExportFile {
         switch line {
         case .header(let found): header = found
         case .checkpoint(let checkpoint), .end(let checkpoint):
-          // New lines may follow only a whole line, and only a header of their own version.
-          guard reader.isAtLineStart, reader.isComplete || header?.version == ExportHeader.version else { break }
+          // New lines may follow only a whole line, and only a header that this program could have written.
+          guard reader.isAtLineStart, reader.isComplete || header!.version >= ExportHeader.baseVersion else { break }
           last = Beginning(
             header: header!, checkpoint: checkpoint, seal: reader.seal.copy(), byteCount: reader.byteCount,
             isComplete: reader.isComplete)

@@ -38,12 +38,15 @@ struct ExportHeader: Hashable {
   static let format = "hero-supervisor-export"
   /// Readers ignore the members and job options that they do not know, so raise this whenever one is added.
   /// Version 2 adds records, webhook messages, histories and the output of earlier attempts.
-  static let version: Int64 = 2
+  /// Version 3 adds templates and their runs, services, stored webhooks, resources and `late_after_seconds`.
+  static let version: Int64 = 3
+  /// The version of an export that has none of the later additions.
+  static let baseVersion: Int64 = 2
 
   /// When the export started.
   let createdAt: Timestamp
   let store: StoreIdentity
-  var version = ExportHeader.version
+  var version = ExportHeader.baseVersion
 }
 
 /// Identifies the source of an export by its kind of store and, for SQLite, its file.
@@ -112,6 +115,24 @@ extension ExportLine {
 }
 
 extension ExportHeader {
+  /// The lowest version whose readers understand these records.
+  static func lowestVersion(for records: [Record]) -> Int64 {
+    records.contains { isAddition($0) } ? version : baseVersion
+  }
+
+  private static func isAddition(_ record: Record) -> Bool {
+    // The runs of a deleted template may remain.
+    if record.isRemoved { return record.kind == .template }
+    switch record.kind {
+    case .template, .service, .webhook: return true
+    case .runnerSettings: return RunnerOverrides(text: String(decoding: record.body, as: UTF8.self)).resources != nil
+    case .schedule:
+      let schedule = Schedule(name: ScheduleName(trusted: record.name.rawValue), body: record.body)
+      return schedule.map { $0.template != nil || $0.lateAfterSeconds != Schedule.defaultLateAfterSeconds } ?? false
+    default: return record.subject == .protocolFloor(ClusterFeature.templates.version)
+    }
+  }
+
   init(_ fields: ExportFields) throws(ExportLineError) {
     guard try fields.text("format").isExactly(Self.format) else {
       throw ExportLineError(reason: "is not the beginning of an export")

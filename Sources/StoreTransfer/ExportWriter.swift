@@ -61,7 +61,8 @@ final class ExportWriter {
     }
     switch stage {
     case .header:
-      add(.header(ExportHeader(createdAt: .now, store: source.identity)))
+      let version = ExportHeader.lowestVersion(for: source.records)
+      add(.header(ExportHeader(createdAt: .now, store: source.identity, version: version)))
       for record in source.records { add(.record(record)) }
       for runner in source.runners { add(.runner(runner)) }
       stage = .files(.start)

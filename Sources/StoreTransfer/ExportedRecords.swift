@@ -30,7 +30,8 @@ extension JSON {
       let variables = job.environment.sorted { $0.key < $1.key }
       add("env_vars", .object(JSONObject(members: variables.map { ($0.key.rawValue, .string($0.value)) })))
     }
-    add("options", job.options?.text.map { .string($0) })
+    // A reader of version 2 would drop the mark, but refuses a list. A resumed export's header may predate the template.
+    add("options", job.options?.text.map { job.runMark == nil ? JSON.string($0) : JSON(strings: [$0]) })
     if !job.features.isEmpty { members += job.attachments.storedMembers }
     add("not_before", record.notBefore.map { .string("\($0)") })
     add("unmet", record.unmetDependencies.map { .string($0.text) })
@@ -65,12 +66,13 @@ extension RegisteredRunner {
 
 extension WholeJob {
   init(_ fields: ExportFields) throws(ExportLineError) {
+    var options = fields.object["options"]?.strings?.joined(separator: " ")
+    if options == nil { options = try fields.optional("options", fields.text) }
     let job = Job(
       id: try fields.name("id"), callerID: try fields.text("caller_id"), contextID: try fields.text("context_id"),
       payload: try fields.text("payload"), runner: try fields.name("runner"), executor: try fields.name("executor"),
       timeoutSeconds: try fields.number("timeout"), environment: try fields.variables("env_vars"),
-      options: JobOptions(
-        text: try fields.optional("options", fields.text), attachments: JobAttachments { fields.object[$0] }))
+      options: JobOptions(text: options, attachments: JobAttachments { fields.object[$0] }))
     let status: JobStatus = try fields.word("status")
     let success = try fields.optional("success", fields.text)
     let error = try fields.optional("error", fields.text)

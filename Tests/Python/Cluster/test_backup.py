@@ -195,3 +195,26 @@ def test_an_api_that_a_created_key_closed_stays_closed(sandbox):
     origin.cli("store", "export", "--output", "backup")
     target.cli("store", "import", "backup")
     assert not is_open(target.start())
+
+
+def test_the_format_version_rises_only_with_new_content(sandbox, new_store):
+    def version():
+        return json.loads(node.call("store.export")["data"].splitlines()[0])["version"]
+
+    node = Node(sandbox, BINARY, "alone", {})
+    node.start()
+    node.call("register_runner", name="r", queue="r")
+    node.call("schedule.create", name="s", cron="@yearly", job={"runner": "r", "payload": "true"})
+    assert version() == 2
+    node.call("schedule.update", name="s", late_after_seconds=7)
+    assert version() == 3
+    node.call("schedule.delete", name="s")
+    node.call("template.set", name="t", runner="r", job={"payload": "true"})
+    node.call("job.result", job_id=node.call("template.run", name="t", id="run")["id"])
+    node.call("template.delete", name="t")
+    assert version() == 3
+    text = chunks([node], node.call("store.export"))
+    assert [type(each["options"]) for each in lines(text, "job")] == [list]
+    (sandbox.path / "marked").write_text(text)
+    copy = restored(sandbox, new_store("sqlite"), "copy", "marked")
+    assert copy.call("job.get", job_id="run")["run"] == {"template": "t", "id": "run", "role": "job"}
