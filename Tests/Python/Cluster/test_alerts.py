@@ -114,6 +114,24 @@ def test_a_configured_webhook_can_select_failed_runs(sandbox, new_store, inbox):
     assert all(each["data"]["job"].startswith("s@") for each in wait_for("a message", lambda: inbox.accepted["runs"]))
 
 
+def test_a_failed_scheduled_run_sends_one_message(sandbox, new_store, inbox):
+    hook = inbox.hook("runs", secret="s" * 32, events=["schedule.run_failed", "job.completed"])
+    [node] = Cluster(sandbox, new_store("sqlite"), size=1, config={"webhooks": [hook]}).nodes
+    node.call("register_runner", name="r", queue="r")
+    node.call("template.set", name="t", runner="r", steps={"a": {"payload": "false", "array": "1-2"}})
+    node.call("schedule.create", name="s", cron="@yearly", template="t")
+    scheduled = node.call("schedule.trigger", name="s")
+    for run in scheduled, node.call("template.run", name="t")["id"]:
+        assert "error" in node.call("job.result", job_id=run)
+    node.call("job.run", job=job("last", "r", "true"))
+
+    def jobs():
+        return {message["id"]: message["data"]["job"] for message in inbox.accepted["runs"]}.values()
+
+    wait_for("the messages", lambda: {"last", scheduled} <= set(jobs()))
+    assert sorted(jobs()) == ["last", scheduled]
+
+
 def test_promtool_accepts_the_rules_and_the_dashboard_queries(tmp_path):
     subprocess.run(["promtool", "test", "rules", RULE_TESTS], check=True)
     rules = [{"record": f"q{n}", "expr": query.replace("$__rate_interval", "5m")} for n, query in enumerate(QUERIES)]
