@@ -16,7 +16,8 @@ extension SupervisorAPI {
         }),
       "jobs.query": Method(parameters: ["params"], tooBigHint: "request fewer fields") {
         (params, call, bytes) async throws(JSONRPCError) in
-        let grant = try authenticator.admit(.jobReading, params, call, orTrigger: true).listing(params)
+        let grant = try await authenticator.admit(.jobReading, params, call, orTrigger: true).listing(
+          params, in: registry)
         let (query, view) = try params.jobQuery(grant, maximumBytes: maximumResponseBytes / 2)
         let search = try JobSearch(params, grant)
         if params.optional("view") == nil, params.optional("fields") == nil,

@@ -35,13 +35,17 @@ extension Grant {
 
   /// Checks a call of `jobs.query`, whose results must still be filtered by `jobs`. Without this check, the cursors
   /// would reveal other jobs.
-  func listing(_ params: Params) throws(JSONRPCError) -> Grant {
+  func listing(_ params: Params, in registry: RunnerRegistry) async throws(JSONRPCError) -> Grant {
     guard let templates else { return self }
     let context = try params.optionalString("context_id") ?? ""
-    guard let name = templates.first(where: { Self.isInNamespace(context, of: $0) }) else {
+    if let name = templates.first(where: { Self.isInNamespace(context, of: $0) }) { return try using(name) }
+    // A schedule or another key may have chosen the id.
+    guard let id = try? JobID(context), let mark = try? await registry.details(id, of: jobs).record.job.runMark,
+      mark.role == .closing
+    else {
       throw .unauthorized("a trigger-only key can list only the steps of its runs; give a run's id as the context")
     }
-    return try using(name)
+    return try using(TemplateName(trusted: mark.template.rawValue))
   }
 
   /// A template's name has no colon, so no two namespaces overlap. An id with "@" could be that of a scheduled run.

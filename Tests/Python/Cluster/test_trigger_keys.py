@@ -124,6 +124,14 @@ def test_lists_hold_only_its_runs(ci):
     assert ci.code("template.runs", name="a-b") == ci.code("template.runs", name="absent") == REFUSED
 
 
+def test_it_lists_the_steps_of_its_scheduled_runs(ci):
+    for name in "a", "a-b":
+        ci.node.call("schedule.create", name=name, cron="@yearly", template=name, params={"V": "3"})
+    own, other = (ci.node.call("schedule.trigger", name=name) for name in ("a", "a-b"))
+    assert {each["id"] for each in ci.call("jobs.query", context_id=own)["jobs"]} == {f"{own}.build", f"{own}.ship"}
+    assert ci.code("jobs.query", context_id=other) == REFUSED
+
+
 def test_it_chooses_only_parameters_and_an_id_in_its_namespace(ci):
     def start(**changes):
         return ci.code("template.run", **{"name": "a", "params": {"V": "1"}} | changes)
