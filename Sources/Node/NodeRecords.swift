@@ -38,7 +38,7 @@ struct NodeRecords {
           createdKeys.learn($0)
           secrets.learn($0)
           runnerOverrides.learn($0)
-          schedules.learn($0)
+          schedules.learn($0, templates: runnerOverrides.templates)
           labels.learn($0)
           alerts.learn($0)
         })

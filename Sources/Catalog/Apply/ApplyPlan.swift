@@ -103,7 +103,7 @@ package struct ApplyPlan: Sendable {
     var changes: [Change] = []
     for case let value as Writer.Value in request.definitions[kind.noun] ?? [] {
       let (name, present) = (value.key, all.updateValue(value, forKey: value.key))
-      for runner in value.runners { try access.require(runner) }
+      for runner in value.neededRunners { try access.require(runner) }
       try writer.authorize(value, access)
       if let present, !present.runners.allSatisfy(access.allows) {
         throw kind.conflict(name, "exists for another runner")

@@ -75,10 +75,11 @@ public final class ScheduleDirectory: Sendable {
   /// Returns a schedule with the runners of its current template, if it has one.
   func bound(_ schedule: Schedule) -> Schedule { state.withLock { $0.bound(schedule) } }
 
-  private func learn(template record: Record) {
-    let (name, binding) = (
-      TemplateName(trusted: record.name.rawValue), Template(record).map(ScheduledTemplate.Binding.init)
-    )
+  /// Like `learn`, and also follows the changes of templates, which `templates` must have learned first.
+  package func learn(_ record: Record, templates: TemplateDirectory) {
+    guard record.kind == .template else { return learn(record) }
+    let name = TemplateName(trusted: record.name.rawValue)
+    let binding = templates[name].map(ScheduledTemplate.Binding.init)
     let changed = state.withLock { state -> [ScheduleName] in
       state.bindings[name] = binding
       let users = state.schedules.values.filter { $0.template?.name == name }
@@ -92,9 +93,8 @@ public final class ScheduleDirectory: Sendable {
     for name in changed { observer?(name) }
   }
 
-  /// Applies a schedule, firing, note or template record. Ignores records of other kinds.
+  /// Applies a schedule, firing or note record. Ignores records of other kinds.
   public func learn(_ record: Record) {
-    if record.kind == .template { return learn(template: record) }
     guard
       record.kind == Schedule.kind || record.kind == Schedule.firingKind || ScheduleNotes.kinds.contains(record.kind),
       let name = try? ScheduleName(record.name.rawValue)

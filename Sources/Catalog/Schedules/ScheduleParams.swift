@@ -144,8 +144,6 @@ extension Params {
 extension Schedule: Definition {
   var key: ExactText { ExactText(name.rawValue) }
   var runner: RunnerName { job.runner }
-  /// A template's are unknown until the plan has checked the schedule.
-  var runners: [RunnerName] { template.map { $0.binding?.runners ?? [] } ?? [runner] }
   /// A template speaks for itself, and may be changing its runners.
   var neededRunners: [RunnerName] { template == nil ? [runner] : [] }
 

@@ -58,7 +58,7 @@ package struct ScheduleWriter: Sendable {
       case .api where isRepeat, .configuration where isRepeat: return nil
       case .api: try Self.admit(schedule.name, over: known, isNew: new.contains(subject.name), among: all)
       case .apply(let access):
-        for runner in present.map(host.schedules.bound)?.allRunners ?? [] { try access.require(runner) }
+        for runner in present.map(host.schedules.bound)?.runners ?? [] { try access.require(runner) }
       case .configuration: break
       }
       return .set(body: try schedule.following(present).checkedBody())

@@ -67,7 +67,7 @@ extension Schedule {
   package var startsImmediately: Bool { !isSerial && jitterSeconds == 0 }
 
   /// The runners to which a key needs access.
-  package var allRunners: [RunnerName] { template?.binding?.runners ?? [job.runner] }
+  package var runners: [RunnerName] { template?.binding?.runners ?? [job.runner] }
 
   func bound(to binding: ScheduledTemplate.Binding?) -> Schedule {
     guard var template else { return self }

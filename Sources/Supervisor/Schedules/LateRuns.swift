@@ -98,9 +98,9 @@ actor LateRuns {
   private func findLateStep(_ schedule: Schedule, _ watch: inout Watch) async throws -> String? {
     let now = registry.scheduleTime
     var query = JobQuery(limit: 1, parts: [])
-    (query.callerID, query.runners, query.status) = (schedule.job.callerID, Set(schedule.allRunners), .running)
+    (query.callerID, query.runners, query.status) = (schedule.job.callerID, Set(schedule.runners), .running)
     let isRunning = try await !registry.query(query).jobs.isEmpty
-    if isRunning || schedule.allRunners.contains(where: registry.isSuspended) { watch.excusedAt = now }
+    if isRunning || schedule.runners.contains(where: registry.isSuspended) { watch.excusedAt = now }
     guard now - watch.excusedAt > schedule.lateAfterSeconds else { return nil }
     (query.limit, query.status) = (1000, .queued)
     var queued = try await registry.query(query).jobs.filter { $0.job.runMark != nil }

@@ -27,7 +27,7 @@ extension RunnerRegistry {
     guard !schedule.isPaused else { return nil }
     if let template = schedule.template {
       if let problem = template.problem(with: overrides.templates[template.name]) { return problem }
-      for name in schedule.allRunners where view.claim(of: name) == nil { return "runner \"\(name)\" does not exist" }
+      for name in schedule.runners where view.claim(of: name) == nil { return "runner \"\(name)\" does not exist" }
     }
     let name = schedule.job.runner
     guard let owner = view.claim(of: name)?.owner else { return "runner \"\(name)\" does not exist" }
@@ -65,7 +65,7 @@ extension RunnerRegistry {
     if notes.source == .removedFromConfig, let node = notes.sourceNode {
       warnings.append("no longer in the configuration of node \"\(node.rawValue)\"; delete it, or update it to keep it")
     }
-    for runner in schedule.allRunners where isSuspended(runner) {
+    for runner in schedule.runners where isSuspended(runner) {
       let isStopped = view.claim(of: runner)?.state == .stopped
       warnings.append("runner \"\(runner)\" is \(isStopped ? "stopped" : "paused"), so the jobs stay queued")
     }

@@ -47,7 +47,7 @@ extension SupervisorAPI {
       },
       "schedule.list": Method(parameters: ["runs"], byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(.jobReading, params, call)
-        let entries = registry.schedules.all.filter { $0.schedule.allRunners.allSatisfy(grant.allows) }
+        let entries = registry.schedules.all.filter { $0.schedule.runners.allSatisfy(grant.allows) }
         return .array(await json(of: entries, runs: try params.runCount()))
       },
     ]
@@ -71,7 +71,7 @@ extension SupervisorAPI {
     let id = job.id.rawValue.utf8
     guard grant.runners != nil, let at = id.lastIndex(of: UInt8(ascii: "@")),
       let entry = registry.schedules[ScheduleName(trusted: String(decoding: id[..<at], as: UTF8.self))],
-      !entry.schedule.allRunners.allSatisfy(grant.allows)
+      !entry.schedule.runners.allSatisfy(grant.allows)
     else { return }
     throw .conflict("The id \"\(job.id)\" is reserved for a schedule", data: ["job": .string(job.id.rawValue)])
   }
@@ -89,7 +89,7 @@ extension SupervisorAPI {
 
   /// Looks up a schedule. One that the key may not see is reported as not found.
   private func schedule(_ name: ScheduleName, _ grant: Grant) throws(JSONRPCError) -> ScheduleDirectory.Entry {
-    guard let entry = registry.schedules[name], entry.schedule.allRunners.allSatisfy(grant.allows) else {
+    guard let entry = registry.schedules[name], entry.schedule.runners.allSatisfy(grant.allows) else {
       throw .notFound("schedule", name.rawValue)
     }
     return entry

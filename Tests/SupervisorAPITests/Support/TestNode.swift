@@ -102,7 +102,7 @@ struct TestNode {
       onChange: { [overrides = registry.overrides, schedules = registry.schedules] in
         keys.learn($0)
         overrides.learn($0)
-        schedules.learn($0)
+        schedules.learn($0, templates: overrides.templates)
       })
     let server = server(options, loop, store, registry, keys, records)
     let address = try await server.listen(on: SocketAddress(host: "127.0.0.1", port: 0))
