@@ -101,7 +101,7 @@ struct GroupOptions: ParsableArguments {
     let run = JobGraph.Run(prefix: prefix, context: fields.flags.contextID)
     let node = try NodeConnection.open(client)
     var template = try fields.job(id: prefix)
-    try await NamedDependencies(node: node, context: fields.flags.contextID).expand(in: &template)
+    try await NamedDependencies(fields, on: node).expand(in: &template)
     if steps == nil { try await node.completeRunner(of: &template.fields) }
     let sample = steps?.firstStep(without: template.offsets.map(\.field)) ?? items?.first.map { "\($0.0)" }
     if fields.id != nil, !resume, let sample, let notice = await template.adoptTimes(of: run.id(of: sample), on: node) {

@@ -7,7 +7,12 @@ import Terminal
 struct NamedDependencies: Sendable {
   let node: NodeConnection
   /// The value of `--context-id`, which the dependencies may share.
-  let context: String?
+  private let context: String?
+  private let mustExist: Bool
+
+  init(_ fields: JobFields, on node: NodeConnection) {
+    (self.node, context, mustExist) = (node, fields.flags.contextID, fields.timing.mustExist)
+  }
 
   private enum Target: Sendable {
     case job
@@ -38,10 +43,12 @@ struct NamedDependencies: Sendable {
         groups[name] = members
         StandardStreams.error("\(name): \(counted(members.count, "job"))\n")
       case .absent:
+        if mustExist { throw .usage("--must-exist: there is no job, array or pipeline \(quoted(name))") }
         StandardStreams.error("note: \(quoted(name)) does not exist yet; waiting for a job with that id\n")
       case .unknown(let reason):
         StandardStreams.error(
           "warning: \(quoted(name)) is taken as a job's id, not as an array or pipeline: \(reason)\n")
+        StandardStreams.error("  if it is one, this job will never start; --must-exist refuses such a name\n")
       }
     }
     if groups.isEmpty { return }
@@ -77,7 +84,8 @@ struct NamedDependencies: Sendable {
       if error.isUnsent { throw error }
       // A key may wait for a job that it cannot read.
       if error.status == .refused, error.code != ErrorCode.notFound, !error.isTransient { return .job }
-      if error.isTransient, Self.isGenerated(name) { throw error }
+      // Nothing else tells a group on a node that is down from a plain job, which scripts may depend on.
+      if error.code != ErrorCode.notFound, mustExist || Self.isGenerated(name) { throw error }
       fallback = error.code == ErrorCode.notFound ? .absent : .unknown(reason: error.message)
     }
     if let stepCount {

@@ -64,7 +64,7 @@ struct JobFields {
     var job = try self.job(id: id ?? Self.randomID())
     let node = try NodeConnection.open(client)
     try await node.completeRunner(of: &job.fields)
-    try await NamedDependencies(node: node, context: flags.contextID).expand(in: &job)
+    try await NamedDependencies(self, on: node).expand(in: &job)
     try await upload(into: &job, on: node)
     let run = JobGraph.Run(prefix: job.id, context: flags.contextID ?? "cli")
     job.fields = JobGraph.job(job.fields).expanded(as: run, over: [:])[0].job

@@ -18,6 +18,8 @@ struct JobTiming: ParsableArguments {
     completion: .jobID)
   var after: [String] = []
 
+  @Flag(help: "Refuse a name in --after or --input-from that cannot be found now.") var mustExist = false
+
   @Option(help: "What to do if an --after job fails: fail, run or wait. (default: fail)")
   var onFailure: String?
 

@@ -178,7 +178,14 @@ def test_incomplete_listings_and_unchecked_ids_are_reported(sandbox, new_store):
     cluster.runner("r", owner)
     owner.call("jobs.submit", jobs=members("wide", range(1001)) + members("few", [1]), start=False)
     assert "more than 1000 jobs" in run(owner, "--after", "wide", "true", check=False).stderr
+    cluster.runner("far", other)
+    other.cli("job", "run", "-r", "far", "--id", "hidden", "--array", "1-2", "true")
+    strict = ["--detach", "--must-exist", "true", "--after"]
+    assert "hidden: 2 jobs" in run(owner, *strict, "hidden").stderr
+    assert run(owner, *strict, "future", check=False).returncode == 2
     cluster.kill(other)
+    refused = run(owner, *strict, "hidden", check=False)
+    assert refused.returncode != 0 and "n2" in refused.stderr and not refused.stdout
     assert "cannot list all jobs" in run(owner, "--after", "few", "true", check=False).stderr
     run(owner, "--detach", "--after", "future", "true")
     for arguments in [[], ["--detach"], ["--array", "1-2"]]:
