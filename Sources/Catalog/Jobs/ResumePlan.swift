@@ -2,21 +2,28 @@ import JobModel
 
 /// What it takes to bring the stored jobs of a run in line with its present definition.
 package struct ResumePlan: Sendable {
+  /// A time and the node whose clock gave it.
+  package typealias Stamp = (node: String, time: Timestamp)
+
   package struct Stored: Sendable {
     package let job: Job
     package let status: JobStatus
-    package var startedAt: Timestamp?
-    /// When a user last retried it.
-    package var retriedAt: Timestamp?
+    /// The ends after which a user retried it.
+    package var formerEnds: [JobStatus] = []
+    /// Of the last attempt.
+    package var started, ended: Stamp?
 
     package init(_ job: Job, _ status: JobStatus) { (self.job, self.status) = (job, status) }
 
-    /// Whether this job has not seen the dependency's latest result.
-    fileprivate func predates(_ dependency: Stored) -> Bool {
+    fileprivate var followsFailures: Bool { job.options?.onFailure == .run }
+
+    /// Whether this job has not seen the dependency's latest result; `nil` if only two nodes' clocks could tell.
+    fileprivate func predates(_ dependency: Stored) -> Bool? {
       guard status == .completed else { return false }
       guard dependency.status == .completed else { return true }
-      guard let startedAt, let retriedAt = dependency.retriedAt else { return false }
-      return startedAt < retriedAt
+      guard dependency.formerEnds.contains(where: { $0 == .completed || followsFailures }) else { return false }
+      guard let started, let ended = dependency.ended, started.node == ended.node else { return nil }
+      return started.time < ended.time
     }
   }
 
@@ -27,6 +34,8 @@ package struct ResumePlan: Sendable {
   package private(set) var submitted: [JobID] = []
   /// Those of `submitted` that are not stored, but may have completed before.
   package private(set) var missing: [JobID] = []
+  /// Those of `submitted` that have completed and may be up to date, except reports, which are meant to be repeated.
+  package private(set) var doubtful: [JobID] = []
   /// The stored jobs that the definition no longer has.
   package let removed: [JobID]
   /// The jobs to delete first, in stages. Dependents lead, so that an interruption leaves no outdated result behind.
@@ -43,10 +52,13 @@ package struct ResumePlan: Sendable {
       let dependencies = job.options?.after ?? []
       let followsRepeat = dependencies.contains { repeated.contains($0) }
       if let old = byID[job.id] {
-        let isStale = followsRepeat || dependencies.compactMap { byID[$0] }.contains { old.predates($0) }
-        if !isStale, old.job == job, old.status == .completed || old.status == .queued {
-          kept.append(job.id)
-          continue
+        let verdicts: [Bool?] = dependencies.compactMap { byID[$0] }.map { old.predates($0) }
+        if !followsRepeat, !verdicts.contains(true), old.job == job, old.status == .completed || old.status == .queued {
+          if !verdicts.contains(nil) {
+            kept.append(job.id)
+            continue
+          }
+          if !old.followsFailures { doubtful.append(job.id) }
         }
       } else if known.contains(job.id) || (roster == nil && !followsRepeat) {
         missing.append(job.id)

@@ -39,7 +39,7 @@ struct GroupOptions: ParsableArguments {
 
   @Flag(help: "Keep the completed, unchanged steps of the run whose id follows or is in --id, and rerun the rest.")
   var resume = false
-  @Flag(help: "With --resume: run steps that are not stored without asking.") var yes = false
+  @Flag(help: "With --resume: rerun steps that may have completed without asking.") var yes = false
 
   func check(_ fields: JobFields) throws {
     let count = [array, eachLine, eachFile.first, pipeline, template].count { $0 != nil }

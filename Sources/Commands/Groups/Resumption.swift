@@ -33,14 +33,15 @@ struct Resumption: Sendable {
     for (verb, ids) in [("keep", plan.kept), ("run", plan.submitted), ("delete", plan.removed)] where !ids.isEmpty {
       StandardStreams.error("\(verb): \(names(ids))\n")
     }
-    if !plan.missing.isEmpty, !isConfirmed { try confirm(plan.missing) }
+    try confirm(plan.missing, "\(roster == nil ? "are new, or " : "")were deleted and may have completed before")
+    try confirm(plan.doubtful, "have completed, but perhaps before the retry of a dependency")
     for stage in plan.deletions { try await delete(stage) }
     return Set(plan.kept.map(\.rawValue))
   }
 
-  private func confirm(_ missing: [JobID]) throws(CommandFailure) {
-    let fate = roster == nil ? "are new, or were deleted" : "were deleted"
-    let problem = "these steps of \(quoted(run.prefix)) \(fate) and may have completed before: \(names(missing))"
+  private func confirm(_ ids: [JobID], _ fate: String) throws(CommandFailure) {
+    if ids.isEmpty || isConfirmed { return }
+    let problem = "these steps of \(quoted(run.prefix)) \(fate): \(names(ids))"
     guard Question.canBeAsked else { throw .usage(problem, hints: ["pass --yes to run them"]) }
     guard Question.isConfirmed("\(problem)\nrun them?") else { throw .failed("cancelled; no jobs were changed") }
   }
@@ -62,24 +63,28 @@ struct Resumption: Sendable {
     try await found.fetch(["context_id": .string(run.context), "fields": ["env_vars"]], from: node)
     try found.requireAll(of: run.prefix)
     let ids = Set(found.jobs.filter(isStep).map { $0[cell: "id"] }).union(wanted.map(\.id.rawValue))
-    let awaited = Set(wanted.flatMap { $0.options?.after ?? [] }.map(\.rawValue))
     let answers = await ids.sorted().concurrentMap(atOnce: Self.maximumConcurrent) { id in
-      await Result.of { () async throws(CommandFailure) in try await storedJob(id, isAwaited: awaited.contains(id)) }
+      await Result.of { () async throws(CommandFailure) in try await storedJob(id) }
     }
     return try answers.map { (answer) throws(CommandFailure) in try answer.get() }.compactMap { $0 }
   }
 
-  private func storedJob(_ id: String, isAwaited: Bool) async throws(CommandFailure) -> ResumePlan.Stored? {
+  private func storedJob(_ id: String) async throws(CommandFailure) -> ResumePlan.Stored? {
     guard let job = try await node.existingJob(id) else { return nil }
     try requireOwn(job)
     guard let status = JobStatus(exactly: job[cell: "status"]) else { throw .unexpected("job.get", job) }
     var stored = ResumePlan.Stored(try comparable(job.objectValue ?? [:]), status)
-    stored.startedAt = Timestamp(rfc3339: job[cell: "started_at"])
-    guard isAwaited, status == .completed else { return stored }
-    // Only a user's retry follows an end.
+    guard status == .completed else { return stored }
     let history = try await node.call("job.history", ["job_id": .string(id)]).elements
-    let afterEnd = history.drop { JobStatus(exactly: $0[cell: "status"])?.isFinal != true }
-    stored.retriedAt = afterEnd.last { $0["status"] == "queued" }.flatMap { Timestamp(rfc3339: $0[cell: "at"]) }
+    stored.formerEnds = Array(
+      history.compactMap { JobStatus(exactly: $0[cell: "status"]) }.filter(\.isFinal).dropLast())
+    guard let start = history.lastIndex(where: { $0["event"] == "job.started" }),
+      let end = history[start...].firstIndex(where: { $0["event"] == "job.completed" })
+    else { return stored }
+    // A start names the executing node, but has the time of the owner, which also records the end unless the job moves.
+    let owner = history[end][cell: "node"]
+    stored.ended = Timestamp(rfc3339: history[end][cell: "at"]).map { (owner, $0) }
+    if end == start + 1 { stored.started = Timestamp(rfc3339: history[start][cell: "at"]).map { (owner, $0) } }
     return stored
   }
 

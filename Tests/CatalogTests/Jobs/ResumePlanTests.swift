@@ -3,8 +3,9 @@ import JobModel
 import Testing
 
 struct ResumePlanTests {
-  private func job(_ id: String, after: [String] = [], payload: String = "") -> Job {
+  private func job(_ id: String, after: [String] = [], payload: String = "", policy: DependencyPolicy = .fail) -> Job {
     var options = JobOptions()
+    options.onFailure = policy
     options.after = after.map { JobID(trusted: $0) }
     return Job(
       id: JobID(trusted: id), callerID: "", contextID: "", payload: payload, runner: RunnerName(trusted: "r"),
@@ -28,6 +29,23 @@ struct ResumePlanTests {
     let plan = ResumePlan(wanted: jobs, stored: [.init(jobs[0], .queued), .init(jobs[1], .completed)])
     #expect(names(plan.kept) == ["a"])
     #expect(names(plan.submitted) == ["report"])
+  }
+
+  @Test func `after a retry only the times of one node are compared`() {
+    let jobs = [job("a"), job("deploy", after: ["a"]), job("report", after: ["a"], policy: .run)]
+    func plan(after end: JobStatus, node: String, start: Int64) -> ResumePlan {
+      var stored = jobs.map { ResumePlan.Stored($0, .completed) }
+      stored[0].formerEnds = [end]
+      stored[0].ended = ("n1", Timestamp(milliseconds: 5))
+      for index in 1...2 { stored[index].started = (node, Timestamp(milliseconds: start)) }
+      return ResumePlan(wanted: jobs, stored: stored)
+    }
+    #expect(plan(after: .completed, node: "n1", start: 9).submitted.isEmpty)
+    #expect(names(plan(after: .completed, node: "n1", start: 1).submitted) == ["deploy", "report"])
+    for start: Int64 in [1, 9] {
+      #expect(names(plan(after: .failed, node: "n2", start: start).submitted) == ["report"])
+      #expect(names(plan(after: .completed, node: "n2", start: start).doubtful) == ["deploy"])
+    }
   }
 
   @Test func `an absent step needs consent unless it is new or would run anyway`() {
