@@ -310,6 +310,9 @@ private func callClusterWork(_ node: NodeSupervisor, _ peer: PeerCallTests.Recor
   try await peer.returning([JobID(trusted: "a")]) { try await node.neededJobs(among: [JobID(trusted: "a")]) }
   let oldest: QueueWait? = QueueWait(runner: surveyed, since: Timestamp(milliseconds: 1), milliseconds: 2)
   try await peer.returning(oldest) { try await node.oldestWait(of: [surveyed]) }
+  try await peer.returning([SupervisorError?]()) {
+    try await node.rehearse([], storing: [surveyed], without: [lease.job])
+  }
   try await node.change(closingJob: JobID(trusted: "run"), .stop)
   try await peer.returning([JobSummary]()) { try await node.scheduledJobs(of: [ScheduleName(trusted: "s")], limit: 20) }
   let listed = WorkerStatus(id: .init(runner: surveyed, name: WorkerName(trusted: "w")), node: NodeName(trusted: "b"))

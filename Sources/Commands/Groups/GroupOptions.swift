@@ -118,7 +118,9 @@ struct GroupOptions: ParsableArguments {
     if resume {
       try await group.validate()
       let resumption = Resumption(node: node, run: run, isConfirmed: yes, ignoredFields: template.offsets.map(\.field))
-      group.kept = try await resumption.clear(for: members.map(\.job))
+      group.kept = try await resumption.clear(for: members.map(\.job)) { [group] (ids) async throws(CommandFailure) in
+        try await group.validate(without: ids)
+      }
     }
     return group
   }

@@ -30,9 +30,12 @@ struct JobGroup: Sendable {
   static let maximumTries = 30
 
   /// Has the node check the jobs without creating any.
-  func validate() async throws(CommandFailure) {
+  /// - Parameter ids: the jobs that will be deleted first. With them, unique keys and waiting limits are checked too.
+  func validate(without ids: JSON? = .none) async throws(CommandFailure) {
     let refusals: [JSON]
-    do throws(CommandFailure) { refusals = try await send(members.map { .object($0.job) }, isDryRun: true) } catch {
+    do throws(CommandFailure) {
+      refusals = try await send(members.map { .object($0.job) }, isDryRun: true, without: ids)
+    } catch {
       var failure = error
       // Invalid jobs have outcomes of their own, so the node does not know `dry_run`.
       if failure.code == ErrorCode.invalidParams { failure.message = "--resume needs a node of version 0.3.0 or later" }
@@ -85,7 +88,9 @@ struct JobGroup: Sendable {
   }
 
   /// - Returns: the outcomes of the jobs that were refused.
-  private func send(_ jobs: [JSON], isDryRun: Bool = false) async throws(CommandFailure) -> [JSON] {
+  private func send(_ jobs: [JSON], isDryRun: Bool = false, without ids: JSON? = .none) async throws(CommandFailure)
+    -> [JSON]
+  {
     var tries = 0
     // If an array was edited, its items have other indices. Adding only the new indices would run some items twice.
     var isAtomic = source != .array || mayExist
@@ -93,12 +98,13 @@ struct JobGroup: Sendable {
       tries += 1
       var params: JSONObject = ["jobs": .array(jobs), "atomic": .bool(isAtomic)]
       if isDryRun { params["dry_run"] = true }
+      params["without"] = ids
       let result = try await node.call("jobs.submit", .object(params))
       guard result.elements.count == jobs.count else { throw .unexpected("jobs.submit", result) }
       let refusals = result.elements.filter { $0["error"] != nil }
-      if isAtomic, source == .array,
-        Self.culprit(among: refusals)?["error"].flatMap(ErrorCause.init(of:)) == .callerLimit
-      {
+      let isOverLimit = Self.culprit(among: refusals)?["error"].flatMap(ErrorCause.init(of:)) == .callerLimit
+      if isDryRun, isOverLimit { return refusals }
+      if isAtomic, source == .array, isOverLimit {
         // A limit on waiting jobs may admit only a part of the batch.
         (isAtomic, tries) = (false, 0)
         continue

@@ -17,9 +17,13 @@ struct Resumption: Sendable {
 
   private static let maximumConcurrent = 16
 
-  /// - Parameter jobs: the present definition, which a node has validated.
+  /// - Parameters:
+  ///   - jobs: the present definition, which a node has validated.
+  ///   - admit: throws unless the cluster would accept the jobs once those with these ids are deleted.
   /// - Returns: the ids of the jobs that are kept.
-  func clear(for jobs: [JSONObject]) async throws(CommandFailure) -> Set<String> {
+  func clear(for jobs: [JSONObject], admit: (JSON) async throws(CommandFailure) -> Void) async throws(CommandFailure)
+    -> Set<String>
+  {
     let wanted = try jobs.map { (job) throws(CommandFailure) in try comparable(job) }
     let plan = ResumePlan(
       wanted: wanted, stored: try await storedJobs(beside: wanted),
@@ -35,6 +39,7 @@ struct Resumption: Sendable {
     }
     try confirm(plan.missing, "\(roster == nil ? "are new, or " : "")were deleted and may have completed before")
     try confirm(plan.doubtful, "have completed, but perhaps before the retry of a dependency")
+    try await admit(JSON(strings: plan.deletions.joined().map(\.rawValue)))
     for stage in plan.deletions { try await delete(stage) }
     return Set(plan.kept.map(\.rawValue))
   }
@@ -53,7 +58,7 @@ struct Resumption: Sendable {
       }
     }
     for case .failure(var failure) in answers where failure.code != ErrorCode.notFound {
-      failure.hints = ["no step was submitted; repeat the command"]
+      failure.hints = ["no step was submitted; repeat the command with --yes"]
       throw failure
     }
   }

@@ -55,7 +55,18 @@ struct TemplateCall {
       former = try await node.call("jobs.query", query)["jobs"]?.elements.first
     }
     var values = request["params"]?.objectValue ?? [:]
-    for key in declared where values[key] == nil { values[key] = former?["env_vars"]?[key] }
+    let omitted = declared.filter { values[$0] == nil }
+    // A default may not be what the run had.
+    if former == nil, !omitted.isEmpty {
+      throw .usage(
+        "--resume: no job of \(quoted(run.prefix)) is stored, so its parameters are unknown",
+        hints: ["check the id, or pass --param for \(omitted.joined(separator: ", "))"])
+    }
+    for key in omitted {
+      guard let value = former?["env_vars"]?[key]?.stringValue else { continue }
+      values[key] = .string(value)
+      StandardStreams.error("keep: --param \(shellWord("\(key)=\(value)"))\n")
+    }
     request["params"] = .object(values)
     if request["caller_id"] == nil { request["caller_id"] = former?["caller_id"] }
     var trial = request
@@ -64,7 +75,10 @@ struct TemplateCall {
     if let role = former?["run"]?["role"], (role == "job") != (wanted.first?["id"]?.stringValue == run.prefix) {
       throw .usage("--resume: the template has changed between a single job and steps; start a new run")
     }
-    _ = try await resumption.clear(for: wanted)
+    _ = try await resumption.clear(for: wanted) { [call = self] (ids) async throws(CommandFailure) in
+      trial["without"] = ids
+      _ = try await call.jobs(of: trial)
+    }
     request["resume"] = true
   }
 
@@ -78,6 +92,11 @@ struct TemplateCall {
         return answer.result["jobs"]?.elements ?? []
       } catch {
         let failure = self.failure(error)
+        if request["dry_run"] == true, case .rpc(let code, let message, let data) = error,
+          ErrorCause(of: JSONRPCError(code: code, message: message, data: data).json) == .callerLimit
+        {
+          throw node.failure(error, calling: "template.run")
+        }
         guard failure.isTransient, tries < JobGroup.maximumTries else { throw failure }
         if tries == 1 { StandardStreams.error("warning: \(failure.message); trying again\n") }
       }

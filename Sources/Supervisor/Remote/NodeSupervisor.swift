@@ -450,6 +450,13 @@ public distributed actor NodeSupervisor {
     try await maintenance.changingFinishedJob { [jobs] in try await jobs.retry(id, of: scope) }
   }
 
+  /// Returns why this node's store would refuse each new job, once other jobs are deleted.
+  distributed func rehearse(_ new: [Job], storing runners: [RunnerName], without deleted: [JobID]) async throws
+    -> [SupervisorError?]
+  {
+    try await jobs.rehearse(new, storing: runners, without: deleted)
+  }
+
   /// Changes a closing job, and none of its steps.
   distributed func change(closingJob id: JobID, _ change: ClosingChange) async throws {
     guard change == .retry || change == .delete else { return try await jobs.change(closingJob: id, change) }

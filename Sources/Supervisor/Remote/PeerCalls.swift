@@ -199,6 +199,9 @@ enum PeerCalls {
     query("countJobs(_:)", "jobs.count") { try await $0.countJobs($1.value()) },
     query("diskSpace()", "node.space") { node, _ in try await node.diskSpace() },
     query("neededJobs(among:)", "jobs.needed") { try await $0.neededJobs(among: $1.value()) },
+    query("rehearse(_:storing:without:)", "jobs.rehearse") {
+      try await $0.rehearse($1.value(), storing: $1.value(), without: $1.value())
+    },
     command("change(closingJob:_:)", "runs.change") { try await $0.change(closingJob: $1.value(), $1.value()) },
     query("oldestWait(of:)", "queues.oldest") { try await $0.oldestWait(of: $1.value()) },
     query("scheduledJobs(of:limit:)", "schedules.jobs") {

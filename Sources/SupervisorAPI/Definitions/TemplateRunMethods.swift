@@ -17,7 +17,7 @@ extension SupervisorAPI {
   }
 
   private func runTemplate(_ params: Params, _ call: APICall) async throws(JSONRPCError) -> JSON {
-    let fields = ["secret", "name", "params", "id", "caller_id", "traceparent", "dry_run", "resume"]
+    let fields = ["secret", "name", "params", "id", "caller_id", "traceparent", "dry_run", "without", "resume"]
     let key = try authenticator.require([.user], params, call, fields: fields, orTrigger: true)
     let name: TemplateName = try params.name("name")
     let grant = try key.starting(name, params)
@@ -26,10 +26,12 @@ extension SupervisorAPI {
     if resumes, params.optional("id") == nil { throw .invalidField(params.field("resume"), "requires the id of a run") }
     let run = try params.run(of: catalog.templates.template(name, grant), grant, trace: call.trace)
     try authorize(run.root, grant)
+    // Resuming replaces the closing job.
+    let deleted = try params.assumedDeletions().map { run.steps.isEmpty ? $0 : $0 + [run.root.id] }
     try authenticator.countCall(creating: CollectionOfOne(run.root))
     try await creating(by: grant, call) { () async throws(SupervisorError) in
       if isDryRun {
-        for case let error? in await registry.check(run.jobs) { throw error }
+        for case let error? in await registry.rehearse(run.jobs, without: deleted) { throw error }
       } else if resumes {
         try await registry.resume(run: run, of: grant.jobs)
       } else {

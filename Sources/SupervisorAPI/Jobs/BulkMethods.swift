@@ -7,7 +7,7 @@ import Supervisor
 // order; `jobs.stop`, `jobs.retry` and `jobs.delete` select jobs by a filter.
 
 extension SupervisorAPI {
-  private static let maximumJobs = 10_000
+  fileprivate static let maximumJobs = 10_000
   /// How many matches a retry puts in order. Lists begin with the newest job, and dependencies are usually the oldest.
   private static let maximumOrdered = 100_000
 
@@ -16,10 +16,11 @@ extension SupervisorAPI {
       "jobs.submit": Method<APICall>(parameters: ["params"], tooBigHint: "submit fewer jobs in a call") {
         (params, call, bytes) async throws(JSONRPCError) in
         let grant = try authenticator.require(
-          [.user], params, call, fields: ["secret", "jobs", "start", "atomic", "dry_run"])
+          [.user], params, call, fields: ["secret", "jobs", "start", "atomic", "dry_run", "without"])
         let starts = try params.bool("start", default: true)
         let isAtomic = try params.bool("atomic", default: false)
         let isDryRun = try params.bool("dry_run", default: false)
+        let deleted = try params.assumedDeletions()
         let elements = try params.elements("jobs", atMost: Self.maximumJobs)
         // The outcome of each element that is not a valid job, by its index.
         var invalid: [Int: JSON] = [:]
@@ -55,7 +56,7 @@ extension SupervisorAPI {
         try authenticator.countCall(creating: jobs)
         let (accepted, areAllValid) = (jobs, jobs.count == elements.count)
         let errors: [SupervisorError?] = await submitting(by: grant, call) {
-          if isDryRun { return await registry.check(accepted) }
+          if isDryRun { return await registry.rehearse(accepted, without: deleted) }
           if !isAtomic { return await registry.submit(accepted, starts: starts) }
           guard areAllValid else { return accepted.map { _ in RunnerRegistry.refusedWithOthers } }
           return await registry.submitTogether(accepted, starts: starts)
@@ -77,13 +78,7 @@ extension SupervisorAPI {
       },
       "jobs.start": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.require([.user], params, call, fields: ["secret", "ids"])
-        var ids: [JobID] = []
-        for (index, element) in try params.elements("ids", atMost: Self.maximumJobs).enumerated() {
-          guard let id = element.stringValue.flatMap({ try? JobID($0) }) else {
-            throw params.invalid("ids[\(index)]", expected: "the id of a job", got: element)
-          }
-          ids.append(id)
-        }
+        let ids = try params.bulkIDs("ids")
         let errors = await start(ids, grant)
         if errors.contains(where: { $0?.code == ErrorCode.unauthorized }) {
           audit?.refusedInPart("jobs.start", params, call, authenticator)
@@ -202,5 +197,25 @@ extension JSON {
   fileprivate static func outcome(_ id: JobID, _ error: JSONRPCError?) -> JSON {
     guard let error else { return ["id": .string(id.rawValue)] }
     return ["id": .string(id.rawValue), "error": error.json]
+  }
+}
+
+extension Params {
+  /// Parses `without`: the jobs that a dry run takes as deleted.
+  func assumedDeletions() throws(JSONRPCError) -> [JobID]? {
+    guard optional("without") != nil else { return nil }
+    guard try bool("dry_run", default: false) else { throw .invalidField(field("without"), "requires dry_run") }
+    return try bulkIDs("without")
+  }
+
+  fileprivate func bulkIDs(_ name: String) throws(JSONRPCError) -> [JobID] {
+    var ids: [JobID] = []
+    for (index, element) in try elements(name, atMost: SupervisorAPI.maximumJobs).enumerated() {
+      guard let id = element.stringValue.flatMap({ try? JobID($0) }) else {
+        throw invalid("\(name)[\(index)]", expected: "the id of a job", got: element)
+      }
+      ids.append(id)
+    }
+    return ids
   }
 }

@@ -333,6 +333,30 @@ def test_resume_compares_contents_and_checks_before_it_deletes(node):
     assert steps.run("--resume", "contents")[1] == ["busy", "rewritten"]
 
 
+@pytest.mark.parametrize("store", STORES)
+def test_resume_checks_unique_keys_and_waiting_limits_first(sandbox, new_store, store):
+    cluster = Cluster(sandbox, new_store(store), size=2, config={"jobs": {"max_waiting_per_caller": 3}})
+    owner, node = cluster.nodes
+    cluster.runner("r", owner, workers="remote")
+    node.call("jobs.submit", jobs=[{"id": "holder", "runner": "r", "payload": "", "unique": {"key": "taken"}}])
+    for kind in "pipeline", "template":
+        steps, flags = Steps(node, kind), ["--id", kind, "--caller-id", kind, "--detach"]
+        steps.set("old", unique={"key": kind})
+        steps.set("other")
+        steps.run(*flags)
+        before = node.jobs(caller_id=kind)
+        flags += ["--resume", "--yes"]
+        del steps.steps["old"]
+        for fields, message in ({"unique": {"key": "taken"}}, "holder"), ({"array": "1-3"}, "max_waiting_per_caller"):
+            steps.set("new", **fields)
+            assert message in steps.run(*flags)[0].stderr
+            assert node.jobs(caller_id=kind) == before
+        # The replaced jobs free their keys and their places.
+        steps.set("new", unique={"key": kind})
+        steps.set("other", "changed")
+        assert steps.run(*flags)[0].returncode == 0
+
+
 def members(name, indices):
     job = {"runner": "r", "context_id": name, "executor": "echo"}
     return [job | {"id": f"{name}.{n}", "payload": f"{n},", "env_vars": {"HERO_INDEX": str(n)}} for n in indices]
@@ -358,3 +382,4 @@ def test_a_template_of_one_job(node):
     assert (node.sandbox.path / "made").read_text() == "$(id)="
     assert "--param A" in node.cli(*command, check=False).stderr
     assert "--env cannot be combined" in node.cli(*command, "--env", "A=1", check=False).stderr
+    assert "pass --param for B" in node.cli(*command, "--resume", "gone", "--yes", "--param", "A=1", check=False).stderr
