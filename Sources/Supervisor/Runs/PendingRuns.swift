@@ -109,11 +109,10 @@ actor PendingRuns {
   private func start(_ closing: Job, after schedule: ScheduleName?) async throws(SupervisorError) {
     if let schedule, try await hasOtherRun(schedule, than: closing) { return }
     let run = try await registry.runControl.snapshot(closing.id, of: .all)
-    guard registry.isOwner(of: closing.runner), run.closing.status == .created else { return }
-    if run.missing.isEmpty, run.failures.isEmpty { return try await registry.runControl.start(run) }
-    guard age(of: closing) > Self.patience, run.failures.isEmpty, let step = run.missing.first else { return }
+    guard registry.isOwner(of: closing.runner),
+      let step = try await registry.runControl.settle(run, isOverdue: age(of: closing) > Self.patience)
+    else { return }
     logger.error("a run lacks a step and fails", metadata: ["job": "\(closing.id)", "step": "\(step)"])
-    try await registry.runControl.abandon(run)
   }
 
   /// Whether another run of a schedule has a job that is queued or running. One on a node that is down counts as ended.

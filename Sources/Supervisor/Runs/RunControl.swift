@@ -61,19 +61,6 @@ struct RunControl: Sendable {
     try await start(run, of: scope)
   }
 
-  func start(_ run: Snapshot, of scope: JobScope = .all) async throws(SupervisorError) {
-    let created = run.steps.filter { $0.status == .created }
-    // The run was stopped while they were being written.
-    if run.closing.status.isFinal { return try await stop(steps: created, of: scope) }
-    if run.closing.status == .created { try run.requireAll() }
-    for case (let step, let error?) in zip(created, await registry.start(created: created.map(\.job))) {
-      guard case .duplicate = error else { throw error }
-      // Another job has taken its unique key. Other steps are running by now, so the run fails.
-      try await stop(steps: [step], of: scope)
-    }
-    try await unlessDone { () async throws(SupervisorError) in try await change(run.closing.job, .start) }
-  }
-
   func stop(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
     let run = try await snapshot(id, of: scope)
     try await unlessDone { () async throws(SupervisorError) in try await change(run.closing.job, .expectStop) }
@@ -85,13 +72,7 @@ struct RunControl: Sendable {
     try await unlessDone { () async throws(SupervisorError) in try await change(run.closing.job, .stop) }
   }
 
-  /// Fails a run that lacks steps. Its closing job notices that once it is queued.
-  func abandon(_ run: Snapshot) async throws(SupervisorError) {
-    try await stop(steps: run.steps.filter { !$0.status.isFinal }, of: .all)
-    try await change(run.closing.job, .start)
-  }
-
-  private func stop(steps: [JobRecord], of scope: JobScope) async throws(SupervisorError) {
+  func stop(steps: [JobRecord], of scope: JobScope) async throws(SupervisorError) {
     try await forEach(steps, .dependentsFirst) { (step) async throws(SupervisorError) in
       try await unlessDone { () async throws(SupervisorError) in try await registry.stop(step, of: scope) }
     }
@@ -122,6 +103,15 @@ struct RunControl: Sendable {
     try await change(run.closing.job, .delete)
   }
 
+  /// Deletes a partial run with the same id if steps are missing, in which case none has started.
+  func discardPartialRun(otherThan run: TemplateRun) async throws(SupervisorError) {
+    let id = run.root.id
+    guard let present = try await record(id), present.status == .created, present.job.steps != nil,
+      present.job != run.root, try await !snapshot(id, of: .all).missing.isEmpty
+    else { return }
+    try await delete(id, of: .all)
+  }
+
   func change(_ closing: Job, _ change: ClosingChange) async throws(SupervisorError) {
     let id = closing.id
     if change == .retry, case .shared = registry.store.kind {
@@ -141,9 +131,27 @@ struct RunControl: Sendable {
       where error != .store(.notFound(id)) { throw error }
     }
   }
+}
 
-  /// Accepts that a job has moved on since the snapshot.
-  private func unlessDone(_ body: () async throws(SupervisorError) -> Void) async throws(SupervisorError) {
-    do { try await body() } catch { guard case .store(.wrongState) = error else { throw error } }
+extension RunControl: RunStores {
+  func hasOneStore(for jobs: [Job]) -> Bool {
+    registry.routing.storeHasAllJobs || Set(jobs.map { registry.view.claim(of: $0.runner)?.owner }).count == 1
   }
+
+  /// As for any job id, a member that is down is passed over.
+  func record(_ id: JobID) async throws(SupervisorError) -> JobRecord? {
+    do { return try await registry.details(id).record } catch {
+      switch error {
+      case .store(.notFound), .ownerUnreachable: return nil
+      default: throw error
+      }
+    }
+  }
+
+  func check(_ jobs: [Job]) async -> [SupervisorError?] { await registry.check(jobs) }
+  func submitTogether(_ jobs: [Job]) async -> [SupervisorError?] { await registry.submitTogether(jobs, starts: true) }
+  func create(closing job: Job) async throws(SupervisorError) { try await registry.routing.create(job) }
+  func create(steps: [Job]) async -> [SupervisorError?] { await registry.submit(steps, starts: false) }
+  func queue(steps: [Job]) async -> [SupervisorError?] { await registry.start(created: steps) }
+  func rollBack(steps: [Job]) async { _ = await registry.rollBack(steps) }
 }

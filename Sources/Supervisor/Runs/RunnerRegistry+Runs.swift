@@ -7,24 +7,24 @@ extension RunnerRegistry {
   nonisolated var runControl: RunControl { RunControl(registry: self) }
 
   /// Creates the jobs of a run. Repeating the call completes a partial run, and otherwise has no effect.
-  /// - Parameter starts: whether a run with steps starts without waiting for its turn in a schedule.
-  package func submit(run: TemplateRun, starts: Bool = true) async throws(SupervisorError) {
+  /// - Parameters:
+  ///   - starts: whether a run with steps starts without waiting for its turn in a schedule.
+  ///   - scope: replaces an earlier run with this id in that scope. Its remaining steps are kept, and must be unchanged.
+  package func submit(run: TemplateRun, starts: Bool = true, resuming scope: JobScope? = nil)
+    async throws(SupervisorError)
+  {
     try context.lifecycle.requireOpen()
     guard !run.steps.isEmpty else { return try RunSubmission.throwFirst(await submit([run.root], starts: true)) }
-    let submission = RunSubmission(registry: self, run: run)
+    let submission = RunSubmission(stores: runControl, run: run)
     // A task of its own, so that a client which hangs up leaves no partial run.
     let writing = Task(executorPreference: loop) { () async -> SupervisorError? in
-      do throws(SupervisorError) { try await submission.write(starts: starts) } catch { return error }
+      do throws(SupervisorError) {
+        if let scope { try await submission.reopen(of: scope) }
+        try await submission.write(starts: starts)
+      } catch { return error }
       return nil
     }
     if let error = await writing.value { throw router.forClient(error) }
-  }
-
-  /// Like `submit`, in place of an earlier run with this id. Its remaining steps are kept, and must be unchanged.
-  package func resume(run: TemplateRun, of scope: JobScope) async throws(SupervisorError) {
-    try context.lifecycle.requireOpen()
-    if !run.steps.isEmpty { try await RunSubmission(registry: self, run: run).reopen(of: scope) }
-    try await submit(run: run)
   }
 
   /// Returns the only or closing jobs of a template's latest runs, newest first, without payloads and output.

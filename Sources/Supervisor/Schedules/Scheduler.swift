@@ -268,7 +268,7 @@ public actor Scheduler {
     do throws(SupervisorError) {
       // The template may have changed since an earlier attempt wrote some of the steps.
       if isRepeat, schedule.template != nil {
-        try await RunSubmission(registry: registry, run: run).discardPartialRun()
+        try await registry.runControl.discardPartialRun(otherThan: run)
       }
       try await registry.submit(run: run, starts: schedule.startsImmediately)
     } catch {

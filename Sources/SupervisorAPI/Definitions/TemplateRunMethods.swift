@@ -32,10 +32,8 @@ extension SupervisorAPI {
     try await creating(by: grant, call) { () async throws(SupervisorError) in
       if isDryRun {
         for case let error? in await registry.rehearse(run.jobs, without: deleted) { throw error }
-      } else if resumes {
-        try await registry.resume(run: run, of: grant.jobs)
       } else {
-        try await registry.submit(run: run)
+        try await registry.submit(run: run, resuming: resumes ? grant.jobs : nil)
       }
     }
     let jobs = zip(run.members, run.jobs).map { member, job -> JSON in
