@@ -32,6 +32,10 @@ struct ForegroundJob {
     let (stdout, stderr) = (await output.value, await errors.value)
     switch outcome {
     case .success(let result):
+      if method == "job.result", !printsJSON, stdout.log.attempt == 0, result["success"]?.stringValue?.isEmpty != false
+      {
+        try await printSteps()
+      }
       if let text = result["success"]?.stringValue { return try await reportSuccess(text, stdout, stderr) }
       guard let error = result["error"]?.stringValue else { throw CommandFailure.unexpected(method, result) }
       let status = await reportFailure(error, stdout, stderr)
@@ -43,6 +47,14 @@ struct ForegroundJob {
       }
       throw error.status == .unreachable ? withResumeHint(error) : error
     }
+  }
+
+  /// Prints the steps' output if the job is a template's run, which has none of its own.
+  private func printSteps() async throws {
+    guard let run = RunLogs(job: try? await node.details(ofJob: id)) else { return }
+    let copy = JobLogCopy(
+      node: node, streams: ["stdout", "stderr"], follows: false, showsTimes: false, printsJSON: false)
+    try await run.print(by: copy)
   }
 
   private func startCopy(_ stream: String) -> Task<LiveCopy, Never> {

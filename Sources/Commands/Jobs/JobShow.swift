@@ -66,6 +66,17 @@ struct JobShow: AsyncParsableCommand {
     if omitted.contains("result") || outputBytes > maximumWidth {
       rows.append(("logs", "hero-supervisor job logs \(shellWord(job[cell: "id"]))"))
     }
+    if let run = job["run"] { rows.append(("template", run[cell: "template"])) }
+    if job["run"]?["role"] == "closing" {
+      // A closing job executes nothing, and its variables are the run's parameters.
+      rows.removeAll { ["node", "executor", "timeout", "started at", "payload", "output"].contains($0.0) }
+      for value in job["env_vars"]?.objectValue?.members ?? [] {
+        rows.append(("parameter", summary("\(value.key)=\(value.value.stringValue ?? "")")))
+      }
+      let id = shellWord(job[cell: "id"])
+      rows.append(("steps", "hero-supervisor job list --context \(id)"))
+      rows.append(("logs", "hero-supervisor job logs \(id)"))
+    }
     let table = Table(["FIELD", "VALUE"], rows: rows.map { [$0, $1] })
     let attempts = job["attempts"]?.elements ?? []
     guard !attempts.isEmpty else { return table.rendered }

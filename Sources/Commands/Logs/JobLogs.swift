@@ -85,7 +85,15 @@ struct JobLogs: AsyncParsableCommand {
       let logs = RunnerLogs(runner: runner ?? "", copy: copy, tail: tail, since: since)
       return try await follow ? logs.run() : logs.latest()
     }
-    let missing = try await node.expectingJob(id) { try await copy.run(id, tail: tail, attempt: attempt).missing }
+    if follow, attempt == nil {
+      // If this lookup fails, a run's steps are printed when it has ended.
+      let job = try? await node.silent.call("job.get", ["job_id": .string(id)], timeout: .seconds(1))
+      if let run = RunLogs(job: job) { return try await run.print(by: copy, tail: tail) }
+    }
+    let (last, missing) = try await node.expectingJob(id) { try await copy.run(id, tail: tail, attempt: attempt) }
+    if last == 0, let run = RunLogs(job: try? await node.details(ofJob: id)) {
+      return try await run.print(by: copy, tail: tail)
+    }
     if missing > 0 { throw CommandFailure.truncated(id, missing: missing) }
   }
 }

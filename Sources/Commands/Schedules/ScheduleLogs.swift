@@ -27,19 +27,13 @@ struct ScheduleLogs: AsyncParsableCommand {
   func run() async throws {
     let node = try NodeConnection.open(client)
     let job = try await lastJob(on: node)
-    guard job["run"]?["role"] == "closing" else { return try await printOutput(of: job[cell: "id"], on: node) }
-    for id in job["after"]?.elements.map(\.cell) ?? [] {
-      let step = announced(try await node.details(ofJob: id))
-      if follow || step["attempt"] != .int(0) { try await printOutput(of: id, on: node) }
-    }
-  }
-
-  private func printOutput(of id: String, on node: NodeConnection) async throws {
     let copy = JobLogCopy(
       node: node, streams: ["stdout", "stderr"].filter { stream == nil || $0 == stream }, follows: follow,
       showsTimes: false, printsJSON: client.json)
+    defer { copy.finish() }
+    if let run = RunLogs(job: job) { return try await run.print(by: copy, tail: tail) }
+    let id = job[cell: "id"]
     let missing = try await copy.run(id, tail: tail).missing
-    copy.finish()
     if missing > 0 { throw CommandFailure.truncated(id, missing: missing) }
   }
 
@@ -77,8 +71,7 @@ struct ScheduleLogs: AsyncParsableCommand {
   }
 
   private func announced(_ job: JSON) -> JSON {
-    let site = JobShow.site(of: job).map { " on \($0)" } ?? ""
-    StandardStreams.error("job \(job[cell: "id"]): \(job[cell: "status"])\(site)\n")
+    RunLogs.announce(job)
     return job
   }
 }

@@ -177,6 +177,7 @@ struct CommandInputTests {
         let isLast: JSON = attempt == 2 ? true : false
         return ["data": data, "offset": offset, "eof": isLast, "dropped": 0, "encoding": "utf-8", "attempt": attempt]
       }
+      guard call.method == "job.logs" else { return .null }
       let count = reads.withLock { reads -> Int in
         reads += 1
         return reads

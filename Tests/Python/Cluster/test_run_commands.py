@@ -1,0 +1,32 @@
+"""What the CLI prints about templates, their runs and their schedules."""
+
+import pytest
+from harness import Cluster
+from live_nodes import Sandbox
+
+
+@pytest.fixture(scope="module")
+def node(new_store):
+    with Sandbox() as sandbox:
+        node = Cluster(sandbox, new_store("sqlite"), size=1).nodes[0]
+        node.call("register_runner", name="default", queue="default")
+        steps = {"a": {"payload": "echo one"}, "b": {"payload": "echo two; exit $STATUS", "after": ["a"]}}
+        node.call("template.set", name="t", runner="default", params={"STATUS": {"default": "0"}}, steps=steps)
+        yield node
+
+
+@pytest.mark.parametrize("status", [0, 1])
+def test_a_run_has_the_output_of_its_steps(node, status):
+    run = node.call("template.run", name="t", params={"STATUS": str(status)})["id"]
+    assert node.cli("job", "logs", run, "--follow").stdout == "one\ntwo\n"
+    result = node.cli("job", "result", run, check=False)
+    assert (result.stdout, result.returncode) == ("one\ntwo\n", status)
+    assert node.cli("job", "logs", run).stdout == "one\ntwo\n"
+    shown = node.cli("job", "show", run).stdout
+    assert f"STATUS={status}" in shown
+    assert "timeout" not in shown
+
+    node.call("job.delete", job_id=f"{run}.a")
+    partial = node.cli("job", "logs", run, check=False)
+    assert (partial.stdout, partial.returncode) == ("two\n", 1)
+    assert f"{run}.a was deleted" in partial.stderr
