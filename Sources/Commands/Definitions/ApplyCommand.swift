@@ -49,7 +49,15 @@ struct ApplyCommand: AsyncParsableCommand {
     }
     let count = counted(changes.count, "change")
     StandardStreams.out(changes.isEmpty ? "no changes\n" : dryRun ? "would apply \(count)\n" : "applied \(count)\n")
-    if !dryRun { await SchedulePlacement.report(runners: changes.compactMap(Self.newRunner), client) }
+    if dryRun { return }
+    await SchedulePlacement.report(
+      runners: changes.compactMap(Self.newRunner), templates: changes.compactMap(Self.newTemplate), client)
+  }
+
+  /// Returns the template of a schedule that is new, or has got another.
+  private static func newTemplate(in change: JSON) -> String? {
+    let template = change["after"]?["template"]?.stringValue
+    return template == change["before"]?["template"]?.stringValue ? nil : template
   }
 
   /// Returns the runner of a schedule that is new, or has got another.
@@ -92,7 +100,10 @@ struct ApplyCommand: AsyncParsableCommand {
 
   private static func printDifference(_ before: JSON?, _ after: JSON?, path: [String]) {
     guard before?.text != after?.text else { return }
-    if before?.objectValue != nil || after?.objectValue != nil {
+    // An empty object means nothing, except where it declares a parameter.
+    let isBareParameter =
+      path.count == 2 && path[0] == "params" && [before?.text, after?.text].compactMap(\.self) == ["{}"]
+    if !isBareParameter, before?.objectValue != nil || after?.objectValue != nil {
       let added = (after?.objectValue?.keys ?? []).filter { before?[$0] == nil }
       for key in (before?.objectValue?.keys ?? []) + added {
         printDifference(before?[key], after?[key], path: path + [key])

@@ -62,8 +62,8 @@ struct ScheduleCreate: AsyncParsableCommand {
 
   func run() async throws {
     if options.namesTemplate {
-      try await options.send("schedule.create", name: name, job: nil, values: options.values(), client)
-      return
+      let schedule = try await options.send("schedule.create", name: name, job: nil, values: options.values(), client)
+      return await SchedulePlacement.report(templates: [schedule[cell: "template"]], client)
     }
     var job = JSONObject()
     if let runner { job["runner"] = .string(runner) }

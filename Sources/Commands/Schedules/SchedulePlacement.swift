@@ -8,11 +8,18 @@ enum SchedulePlacement {
   private static let namedNodes = 8
 
   /// Prints a line on stderr for each runner. The schedules exist by now, so a failed lookup only ends the report.
-  static func report(runners: [String], _ client: ClientOptions) async {
-    guard !runners.isEmpty, !client.json, let node = try? NodeConnection.open(client).silent,
+  static func report(runners: [String] = [], templates: [String] = [], _ client: ClientOptions) async {
+    guard !runners.isEmpty || !templates.isEmpty, !client.json, let node = try? NodeConnection.open(client).silent,
       let members = try? await node.call("cluster.members", .array([]), timeout: timeout).elements,
       members.contains(where: { $0["address"]?.stringValue?.isEmpty == false })
     else { return }
+    var runners = runners
+    for name in Set(templates) {
+      guard let template = try? await node.call("template.get", ["name": .string(name)], timeout: timeout) else {
+        return
+      }
+      runners += template["runners"]?.elements.map(\.cell) ?? []
+    }
     for runner in Set(runners).sorted() {
       guard let settings = try? await node.call("runner.get", ["name": .string(runner)], timeout: timeout) else {
         return

@@ -30,3 +30,19 @@ def test_a_run_has_the_output_of_its_steps(node, status):
     partial = node.cli("job", "logs", run, check=False)
     assert (partial.stdout, partial.returncode) == ("two\n", 1)
     assert f"{run}.a was deleted" in partial.stderr
+
+
+def test_the_diff_shows_a_parameter_without_rules(node, tmp_path):
+    def apply(params):
+        (tmp_path / "f.yaml").write_text(f"name: f\ntemplates: [{{name: u, params: {params}, job: {{payload: x}}}}]")
+        return node.cli("apply", "-f", tmp_path / "f.yaml").stdout.splitlines()[1:-1]
+
+    assert "  + params.A: {}" in apply("{A: {}}")
+    assert apply("{B: {}}") == ["  - params.A: {}", "  + params.B: {}"]
+
+
+def test_a_new_schedule_says_where_its_template_runs(node, tmp_path):
+    note = "schedules of runner default may run on any node"
+    assert note in node.cli("schedule", "create", "s", "--every", "1d", "--template", "t").stderr
+    (tmp_path / "g.yaml").write_text("name: g\nschedules: [{name: g, every_seconds: 86400, template: t}]")
+    assert note in node.cli("apply", "-f", tmp_path / "g.yaml").stderr
