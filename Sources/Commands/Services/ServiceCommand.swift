@@ -34,8 +34,10 @@ struct ServiceCreateCommand: AsyncParsableCommand {
 
   @OptionGroup var client: ClientOptions
   @Argument(help: "The service's name.") var name: String
-  @Option(name: .shortAndLong, help: "The runner that supplies labels, secrets and executors.", completion: .runnerName)
-  var runner: String
+  @Option(
+    name: .shortAndLong, help: "The runner that supplies labels, secrets and executors. (default: default)",
+    completion: .runnerName)
+  var runner: String?
   @OptionGroup var fields: ServiceFields
   @OptionGroup var progress: ServiceProgress
 
@@ -44,7 +46,8 @@ struct ServiceCreateCommand: AsyncParsableCommand {
       throw CommandFailure.usage("missing command: pass it as an argument, - for standard input, or --file FILE")
     }
     var params = try fields.changes(to: JSONObject())
-    params["runner"] = .string(runner)
+    if let runner { params["runner"] = .string(runner) }
+    if runner == nil { try await NodeConnection.open(client).silent.completeRunner(of: &params) }
     try await progress.change(name, by: "service.create", with: params, client)
   }
 }
