@@ -50,34 +50,25 @@ struct ClusterInit: AsyncParsableCommand {
   func run() async throws {
     let adopted = try adopt ? AdoptedNode(options, file: config) : nil
     var plan = try options.plan(adopting: adopted)
-    plan.confines = adopted?.node.jobs.confines == true || options.confines(byDefault: plan.isService && !adopt)
+    let recovered = try recover.map(RecoveryFile.read)
+    let confinesByDefault = recovered?.confines == true || (plan.isService && !adopt)
+    plan.confines = adopted?.node.jobs.confines == true || options.confines(byDefault: confinesByDefault)
     guard plan.apiAddress.port != 0 else {
       throw CommandFailure.usage("--api: port 0 cannot be used, because the join token names the port")
     }
-    var credentials = try recover.map(Self.read) ?? ClusterCredentials(generatingFor: plan.node.cluster.options.cluster)
+    var credentials = recovered?.credentials ?? ClusterCredentials(generatingFor: plan.node.cluster.options.cluster)
     if let url = plan.postgresURL { credentials.parts[.postgresURL] = url }
     adopted?.keepKeys(in: &credentials)
     let token = JoinToken(addresses: ["\(plan.apiAddress)"], fingerprint: credentials.authority.fingerprint)
     let issued = IssuedToken(token, seconds: JoinToken.defaultSeconds)
     try await NewDataDirectory.fill(plan.node.dataDirectory, adopts: adopt) { directory in
-      try directory.write(Array(credentials.reveal().pretty().utf8), as: NodePlan.recoveryFile)
+      try directory.write(
+        RecoveryFile(credentials: credentials, confines: plan.confines).bytes, as: NodePlan.recoveryFile)
       try plan.install(credentials, seeds: [], in: directory)
       try directory.write((adopted?.records ?? []) + [issued.record(by: plan.node.nodeName)])
     }
     for warning in adopted?.warnings ?? [] { StandardStreams.error("warning: \(warning)\n") }
     report(plan, token, issued, usesSQLite: credentials.parts[.postgresURL] == nil)
-  }
-
-  private static func read(recoveryFile path: String) throws -> ClusterCredentials {
-    do {
-      return try ClusterCredentials(JSON.parse(Array(TextFile.decode(FileBytes.read(path, limit: 1 << 20).bytes).utf8)))
-    } catch let error as FileBytes.Failure {
-      throw CommandFailure.usage("--recover: cannot read \(path): \(error.reason)")
-    } catch {
-      // A parser's message could quote a key.
-      let reason = (error as? ClusterCredentials.Invalid)?.description ?? "it is not valid JSON"
-      throw CommandFailure.usage("--recover: \(path) is not a usable recovery file: \(reason)")
-    }
   }
 
   private func report(_ plan: NodePlan, _ token: JoinToken, _ issued: IssuedToken, usesSQLite: Bool) {

@@ -39,7 +39,7 @@ struct SetupOptions: ParsableArguments {
   @Flag(
     inversion: .prefixedNo,
     help:
-      "Keep jobs from the node's keys and data. (default: for init, only in the service's data directory; for join, as in the cluster)"
+      "Keep jobs from the node's keys and data. (default: for init, in the service's data directory or if the recovered cluster was confined; for join, as in the cluster)"
   )
   var confine: Bool?
 

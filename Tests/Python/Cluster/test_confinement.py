@@ -164,6 +164,15 @@ def test_weaker_members_are_named(nodes):
     assert "warning" not in weak.call("key.create", name="reader", scopes=["read"])
 
 
+def test_a_recovered_cluster_stays_confined(nodes):
+    nodes[1].run("cluster", "recovery-file")
+    for number, (source, flags) in enumerate([(nodes[0], []), (nodes[1], []), (nodes[0], ["--no-confine"])]):
+        new = Machine(source.sandbox, f"recovered{number}")
+        addresses = ["--api", new.address, "--cluster", new.peers]
+        new.run("cluster", "init", "--recover", source.data / "recovery.json", *addresses, *flags)
+        assert ('"confine": true' in (new.data / "node.json").read_text()) == (not flags)
+
+
 def test_an_exempt_executor_is_reported_and_open_methods_close(sandbox):
     config = {"auth": {}, "jobs": {"confine": True}, "executors": {"shell": {"confine": False}}}
     node = Machine(sandbox, "n1")
