@@ -99,7 +99,12 @@ class Workload:
         before = self.progress()
 
         def stalled():
-            return [name for name, count in self.progress().items() if count == before[name] and name not in but]
+            excused = set(but)
+            # Each side of a partition has its own queue, and the only worker serves one. That must raise an alert.
+            is_split = self.site.store == "sqlite" and any(machine.is_cut_off for machine in self.site.machines)
+            if is_split and ("queue_unserved", "mail") in self.receiver.open_problems():
+                excused.add("mail")
+            return [name for name, count in self.progress().items() if count == before[name] and name not in excused]
 
         wait_for(lambda: f"progress of {stalled()}", lambda: not stalled())
 
