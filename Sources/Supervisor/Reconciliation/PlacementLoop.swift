@@ -106,7 +106,8 @@ actor PlacementLoop: NodeActor {
   /// - Parameter address: where peers reach the node; `nil` without a cluster.
   func open(at address: String?) async {
     // Queued jobs start before `ServiceKeeper`, which then corrects this.
-    local.execution.slots.promise(local.overrides.services.footprint)
+    let slots = local.execution.slots
+    slots.promise(local.overrides.services.footprint(within: slots.allocator.capacity.amounts))
     services.lifecycle.enter(.open)
     await carryOut(await ownership.open(at: address))
     await local.open()

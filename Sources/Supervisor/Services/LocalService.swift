@@ -182,7 +182,9 @@ actor LocalService {
   // MARK: Resources
 
   /// What the copies need that should run here and do not exist yet.
-  var unclaimed: ResourceAmounts { service.current.program.resources.times(max(0, count - replicas.count)) }
+  var unclaimed: ResourceAmounts {
+    service.footprint(copies: max(0, count - replicas.count), within: slots.allocator.capacity.amounts)
+  }
 
   /// Why a copy would not start even if all jobs ended.
   var shortage: String? {

@@ -76,6 +76,10 @@ actor ServiceKeeper {
       let runsHere = lifecycle.phase == .open && !isFenced && sites(of: service).nodes.contains(node)
       await copies.keep(runsHere ? service.count : 0, of: service, leaving: promised)
       promised = promised.adding(await copies.unclaimed)
+      if isFenced || awaitsRunner(service) {
+        let capacity = local.execution.slots.allocator.capacity.amounts
+        promised = promised.adding(service.footprint(copies: service.count, within: capacity))
+      }
     }
     local.execution.slots.promise(promised)
     for (name, copies) in kept where directory[name] == nil {
@@ -84,6 +88,12 @@ actor ServiceKeeper {
       kept[name] = nil
       await removeOrphans(from: factory.logs)
     }
+  }
+
+  /// After a restart of all nodes, a runner may be unknown until its owner returns or that node's lease ends.
+  private func awaitsRunner(_ service: Service) -> Bool {
+    guard view.claim(of: service.runner) == nil, let opened = lifecycle.opened else { return false }
+    return opened.duration(to: .now) < .seconds(30)
   }
 
   /// A missing record proves no deletion: this node's records may be lost or outdated while its peers are down.

@@ -24,8 +24,12 @@ struct ServicePacking {
 }
 
 extension Service {
-  /// What its copies on one node need together.
-  var footprint: ResourceAmounts { current.program.resources.times(count) }
+  /// The most that some of its copies could hold on a node. The cap also keeps sums from overflowing.
+  func footprint(copies: Int, within capacity: ResourceAmounts) -> ResourceAmounts {
+    let size = current.program.resources
+    guard shouldRun, size.fits(in: capacity) else { return ResourceAmounts() }
+    return capacity.subtracting(capacity.subtracting(size.times(copies)))
+  }
 }
 
 extension ServiceDirectory {
@@ -33,5 +37,7 @@ extension ServiceDirectory {
   var bySeniority: [Service] { all.sorted { ($0.sizedAt, $0.name.rawValue) < ($1.sizedAt, $1.name.rawValue) } }
 
   /// The most that services could need on one node.
-  var footprint: ResourceAmounts { all.filter(\.shouldRun).reduce(ResourceAmounts()) { $0.adding($1.footprint) } }
+  func footprint(within capacity: ResourceAmounts) -> ResourceAmounts {
+    all.reduce(ResourceAmounts()) { $0.adding($1.footprint(copies: $1.count, within: capacity)) }
+  }
 }

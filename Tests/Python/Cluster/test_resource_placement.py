@@ -71,6 +71,10 @@ def test_the_oldest_service_has_the_gpu_after_a_restart(shared, node, gates):
     for name, nodes, state in (("old", "one", "running"), ("new", "all", "failing")):
         node.call("service.create", name=name, runner="model", payload="exec sleep 600", nodes=nodes, resources=GPU)
         wait_for_state(node, name, state)
+    # Together these exceed 64 bits.
+    huge = {"runner": "model", "payload": "true", "count": 256, "resources": {"memory": "1024TiB"}}
+    for number in range(32):
+        other.call("service.create", name=f"huge{number}", **huge)
     shared.stop(node)
     submit(other, gates.job("queued", "model"))
     shared.kill(other)
@@ -78,3 +82,6 @@ def test_the_oldest_service_has_the_gpu_after_a_restart(shared, node, gates):
     wait_for_state(other, "old", nodes=["n2"])
     assert "only gpus=0 left" in wait_for_state(other, "new", "failing")["reason"]
     assert gates.starts() == []
+    for name in ("new", "old"):
+        other.call("service.stop", name=name)
+    gates.wait_for_start("queued")
