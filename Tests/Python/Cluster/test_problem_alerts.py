@@ -82,7 +82,9 @@ def test_a_single_node_with_a_full_disk_alerts_once(sandbox, inbox):
     wait_for(lambda: f"two alerts, not {kinds()}", lambda: kinds() == ["disk_low", "node_unhealthy"])
     wait_for("the responses", lambda: kinds() and not node.call("webhook.list")[0]["waiting"])
     node.stop()
-    node.start()
+    # With a full disk, /ready fails.
+    node.launch()
+    wait_for("the second start", lambda: (sandbox.path / "n1.log").read_text().count("node ready") == 2)
     wait_for("the problem", lambda: kinds() and ("disk_low", "n1") in problems(node))
     # A repeated alert would come before this one.
     node.call("schedule.create", name="s", every_seconds=1, job={"runner": "r", "payload": ""})

@@ -82,7 +82,8 @@ def test_a_node_that_lacks_its_records_keeps_its_logs(sandbox):
     os.utime(abandoned, (0, 0))
     n2.start()
     wait_for("the removal of an abandoned log", lambda: not abandoned.exists())
-    cluster.start(n1)
+    cluster.stop(n2)
+    cluster.start(n1, n2)
     wait_for("the output of both starts", lambda: starts() >= 2)
 
 
