@@ -110,8 +110,13 @@ def test_a_configured_webhook_can_select_failed_runs(sandbox, new_store, inbox):
     hooks = [inbox.hook("runs", secret="s" * 32, events=["schedule.run_failed"])]
     [n1] = Cluster(sandbox, new_store("sqlite"), 1, {"webhooks": hooks, "runners": [{"name": "r"}]}).nodes
     n1.respond("job.run", {"job": job("manual", "r", "exit 1")})
-    n1.call("schedule.create", name="s", every_seconds=1, job={"runner": "r", "payload": "exit 1"})
-    assert all(each["data"]["job"].startswith("s@") for each in wait_for("a message", lambda: inbox.accepted["runs"]))
+    steps = {"a": {"payload": "true"}, "b": {"payload": "echo no such table >&2; exit 1"}}
+    n1.call("template.set", name="t", runner="r", steps=steps)
+    n1.call("schedule.create", name="s", cron="@yearly", template="t")
+    run = n1.call("schedule.trigger", name="s")
+    [data] = [each["data"] for each in wait_for("a message", lambda: inbox.accepted["runs"])]
+    assert (data["job"], data["executed_on"]) == (run, "n1")
+    assert data["error_lines"] == [f"step {run}.b:", "exit status 1: no such table"]
 
 
 def test_a_failed_scheduled_run_sends_one_message(sandbox, new_store, inbox):
