@@ -29,9 +29,11 @@ struct Resumption: Sendable {
       wanted: wanted, stored: try await storedJobs(beside: wanted),
       roster: roster.map { Set($0.map { JobID(trusted: $0) }) })
     guard plan.running.isEmpty else {
+      // A context of the user's choice may hold other jobs.
+      let target = run.context == run.prefix ? run.prefix : plan.running[0].rawValue
       throw CommandFailure(
         message: "cannot resume \(quoted(run.prefix)) while a step is running: \(names(plan.running))",
-        hints: ["wait for it, or stop it with `hero-supervisor job stop \(shellWord(plan.running[0].rawValue))`"],
+        hints: ["wait for it, or stop it with `hero-supervisor job stop \(shellWord(target))`"],
         status: .refused)
     }
     for (verb, ids) in [("keep", plan.kept), ("run", plan.submitted), ("delete", plan.removed)] where !ids.isEmpty {

@@ -324,7 +324,8 @@ def test_resume_compares_contents_and_checks_before_it_deletes(node):
     wait_for("the last step", lambda: node.jobs(context_id="contents", status="running", search="sleep"))
     os.utime(path / "touched", (0, 0))
     (path / "rewritten").write_text("new")
-    assert "a step is running: busy" in steps.run("--resume", "contents")[0].stderr
+    refusal = steps.run("--resume", "contents")[0].stderr
+    assert "a step is running: busy" in refusal and "job stop contents`" in refusal
     node.call("job.stop", job_id="contents.busy")
     node.call("job.result", job_id="contents.busy")
     steps.set("busy", executor="unheard-of")
