@@ -93,6 +93,13 @@ package struct RecordFile: Sendable {
     for part in (1...16).reversed() where hero_allocate_blocks(descriptor, bytes * part / 16) == 0 { return }
   }
 
+  /// Whether a snapshot would need the reserve, which another program could then take, while changes still fit. Blocking.
+  func shouldDelaySnapshot(after extent: Extent) -> Bool {
+    var volume = statvfs()
+    guard extent.end < 2 * extent.snapshotEnd + Self.spareBytes / 2, statvfs(path, &volume) == 0 else { return false }
+    return Int(clamping: volume.f_bavail &* volume.f_frsize) < 4 * extent.end + Self.spareBytes
+  }
+
   private func releaseReserve() -> Bool {
     var status = stat()
     return stat(path, &status) == 0 && truncate(path, status.st_size) == 0

@@ -415,7 +415,12 @@ public actor RecordKeeper {
 
   /// - Returns: `false` if a snapshot is due, or has to repair the file.
   private func appendChanges() async -> Bool {
-    guard let last = extent.take(), !last.needsSnapshot, MonotonicClock.now < nextSnapshot else { return false }
+    // After `confirmDatabase`, the file lacks more than the unwritten records.
+    guard let last = extent.take(), nextSnapshot != .zero else { return false }
+    if last.needsSnapshot || MonotonicClock.now >= nextSnapshot {
+      let waits = try? await loop.blocking { [file] () throws -> Bool in file.shouldDelaySnapshot(after: last) }
+      guard waits == true else { return false }
+    }
     let records = unwritten.compactMap { (withoutDatabase ?? map)[$0] }
     unwritten = []
     extent = try? await loop.blocking { [file] in try file.append(records, after: last) }

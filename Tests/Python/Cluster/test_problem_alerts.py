@@ -85,10 +85,10 @@ def test_a_single_node_with_a_full_disk_alerts_once(sandbox, inbox):
     # With a full disk, /ready fails.
     node.launch()
     wait_for("the second start", lambda: (sandbox.path / "n1.log").read_text().count("node ready") == 2)
-    wait_for("the problem", lambda: kinds() and ("disk_low", "n1") in problems(node))
     # A repeated alert would come before this one.
     node.call("schedule.create", name="s", every_seconds=1, job={"runner": "r", "payload": ""})
     wait_for("a later alert", lambda: "schedule_failing" in kinds())
+    assert ("disk_low", "n1") in problems(node)
     assert kinds().count("disk_low") == 1
     volume.free()
 
