@@ -72,6 +72,8 @@ struct ClusterStatusCommand: AsyncParsableCommand {
       ("handover", "\(handover[cell: "jobs"]) jobs pending, \(handover[cell: "in_doubt"]) in doubt"),
       ("store", store(status["store"])),
     ]
+    if status["paused"] == .bool(true) { rows.append(("paused", RestoreHold.notice)) }
+    for name in status["draining"]?.elements ?? [] { rows.append(("draining", name.cell)) }
     for member in status["disks"]?.elements ?? [] { rows.append(("disk", disk(member))) }
     if status["balanced"] == .bool(false) { rows.append(("queues", "uneven; run `hero-supervisor cluster rebalance`")) }
     for link in status["links"]?.elements ?? [] { rows.append(("link", Self.link(link))) }

@@ -15,7 +15,9 @@ extension SupervisorAPI {
         async let spaces = registry.spaces()
         let isolation = await registry.isolations()
         return .clusterStatus(
-          await registry.clusterStatus(), isBalanced: await registry.isBalanced, isolation, await spaces)
+          await registry.clusterStatus(), isBalanced: await registry.isBalanced, isolation, await spaces,
+          isPaused: registry.overrides.isHeld,
+          draining: await registry.members().filter { $0.isDraining && $0.state == "alive" }.map(\.name))
       },
       "cluster.problems": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(.jobReading, params, call)
@@ -116,7 +118,8 @@ extension JSON {
   }
 
   fileprivate static func clusterStatus(
-    _ status: ClusterStatus, isBalanced: Bool, _ isolation: [NodeIsolation], _ spaces: [NodeSpace]
+    _ status: ClusterStatus, isBalanced: Bool, _ isolation: [NodeIsolation], _ spaces: [NodeSpace], isPaused: Bool,
+    draining: [NodeName]
   ) -> JSON {
     func names(_ names: [NodeName]) -> JSON { .array(names.map { .string($0.rawValue) }) }
     let members = status.members.map { (key: $0.key, value: JSON.int(Int64($0.value))) }.sorted { $0.key < $1.key }
@@ -133,7 +136,7 @@ extension JSON {
         "jobs": .int(Int64(status.jobsToTransfer)), "in_doubt": .int(Int64(status.jobsInDoubt)),
       ], "store": store(status.sharedStore), "links": .array(status.pathFaults.map(link)),
       "alone": status.joinFailure.map(JSON.string) ?? .null, "balanced": .bool(isBalanced), "isolation": isolation.json,
-      "disks": .array(spaces.map(\.json)),
+      "disks": .array(spaces.map(\.json)), "paused": .bool(isPaused), "draining": names(draining),
     ]
   }
 

@@ -34,6 +34,7 @@ def test_jobs_on_peers_and_workers_outlive_their_owners(sandbox, store, gates):
 
     # The leases pass through n2, while the node that executes them is drained, and end up at that node.
     n3.cli("cluster", "drain", "n3")
+    assert ["draining", "n3"] in map(str.split, n3.cli("cluster", "status").stdout.splitlines())
     cluster.stop(n1)
     n3.cli("cluster", "drain", "n3", "--undo")
     cluster.move("peer", n3)

@@ -138,7 +138,9 @@ def test_a_restored_service_starts_only_after_the_pause(node, sandbox, new_store
     cluster.start(restored)
     held = restored.call("service.get", name="idle")
     assert (held["payload"], held["state"], held["copies"]) == (IDLE["payload"], "waiting", [])
+    assert "`hero-supervisor store resume` ends the pause" in restored.cli("cluster", "status").stdout
     restored.call("store.resume")
+    assert restored.call("cluster.status")["paused"] is False
     wait_for("the copy", lambda: restored.call("service.get", name="idle")["copies"])
 
 

@@ -365,6 +365,8 @@ class ClusterStatus(Record):
     links: tuple[Mapping[str, str], ...] = field(default=(), metadata={"read": tuple})
     alone: Optional[str] = None
     balanced: bool = True
+    paused: bool = False
+    draining: tuple[str, ...] = field(default=(), metadata={"read": tuple})
 
 
 @dataclass(frozen=True)
