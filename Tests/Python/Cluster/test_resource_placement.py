@@ -78,7 +78,10 @@ def test_the_oldest_service_has_the_gpu_after_a_restart(shared, node, gates):
     shared.stop(node)
     submit(other, gates.job("queued", "model"))
     shared.kill(other)
-    shared.start(other, node)
+    other.launch()
+    node.start()
+    wait_for("n2 to be ready", other.is_ready)
+    shared.start()
     wait_for_state(other, "old", nodes=["n2"])
     assert "only gpus=0 left" in wait_for_state(other, "new", "failing")["reason"]
     assert gates.starts() == []
