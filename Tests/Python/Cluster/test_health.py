@@ -157,6 +157,7 @@ def test_runners_avoid_a_full_disk_and_a_node_without_slots(sandbox, store):
     cluster.move("r0", n3)
     n1.call("runner.pause", name="r0")
     ids = submit(n1, "waiting", 2, "r0")
+    wait_for("the end of the first fault", lambda: "n3" not in subjects(n1))
     volume.fill()
     wait_for("the fault", lambda: "n3" in subjects(n1))
     n1.call("runner.resume", name="r0")
