@@ -25,12 +25,14 @@ templates:
     params:
       COUNT: {pattern: "[0-9]+"}
     steps:
-      fetch: {payload: seq "$COUNT" >rows; sleep 1, artifacts: [rows]}
+      # The disk may fill up after the step has started.
+      fetch: {payload: seq "$COUNT" >rows && sleep 1, artifacts: [rows], retry_on: [failed]}
       count: {input_from: [fetch], payload: sleep 1; wc -l <fetch/artifacts/rows}
       last: {input_from: [fetch], runner: tools, executor: tool, payload: tail -1 fetch/artifacts/rows}
       merge: {input_from: [count, last], payload: grep -x 500 count/stdout && grep -x 500 last/stdout}
 schedules:
-  - {name: report, every_seconds: 10, catch_up: all, template: report, params: {COUNT: "500"}}
+  # With SQLite, a run waits for a node that is down if it has a step's output. Later runs must not.
+  - {name: report, every_seconds: 10, catch_up: all, overlap: allow, template: report, params: {COUNT: "500"}}
 webhooks:
   - name: operator
     url: "@RECEIVER@"
