@@ -1,8 +1,10 @@
 """What jobs may do under the packaged unit and its drop-ins, on the node that `package_checks.cluster` set up."""
 
 import json
+import os
 import re
 import shutil
+import signal
 from pathlib import Path
 
 from machine_checks import (
@@ -109,13 +111,18 @@ def other_users():
 
 
 def declared_memory():
-    """kills a job or a service that exceeds its declared memory"""
+    """kills a job or a service that exceeds its declared memory, also after a crash"""
     greedy, size = "head -c 300M /dev/zero | tail >/dev/null; echo survived", "--resource=memory=64MiB"
     must("hero-supervisor", "runner", "register", "sized", size)
     slots = must("hero-supervisor", "rpc", "cluster.slots")
     expect(re.search(r'"memory_enforced":\s*true', slots), slots)
+    controllers = (GROUP / "cgroup.subtree_control").read_text()
+    expect("memory" not in controllers, f"enabled before any job needs it: {controllers}")
     status, text = run_job(greedy, runner="sized")
     expect(status == 1 and "out of memory" in text and "survived" not in text, text)
+    node = unit("MainPID")
+    os.kill(int(node), signal.SIGKILL)
+    eventually("another node", lambda: unit("MainPID") not in ("0", node) and unit("ActiveState") == "active", 180)
     group = output("cat /proc/self/cgroup", runner="sized")
     expect("hero-sized-" in group, group)
     must("hero-supervisor", "service", "create", "greedy", "--runner=default", "--no-wait", size, greedy)
@@ -156,6 +163,19 @@ def worker():
     return "the job ran once and could read no key; the stopping worker waited for it"
 
 
+def worker_purge():
+    """leaves no worker running or enabled after a purge"""
+    must("systemctl", "enable", "--now", "hero-worker@renders")
+    output("true", runner="renders")
+    must("dpkg", "--purge", UNIT)
+    left = [*processes("--runner=renders"), *Path("/etc/systemd/system").glob("*.wants/hero-*")]
+    must("dpkg", "--install", "/root/newer.deb")
+    must("systemctl", "start", UNIT)
+    expect(not left, str(left))
+    return "no process or link remains"
+
+
 UNIT_CHECKS = [
-    confinement, declared_memory, hidden_gpus, worker, hardening, devices, unrestricted, root_processes, other_users,
+    confinement, declared_memory, hidden_gpus, worker, worker_purge, hardening, devices, unrestricted, root_processes,
+    other_users,
 ]
