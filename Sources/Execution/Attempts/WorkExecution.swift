@@ -76,10 +76,10 @@ public actor WorkExecution {
     let begun = ContinuousClock.now
     var group: ControlGroups.Group?
     var report: AttemptReport
+    var files: Result<WorkspaceFiles, InputFailure>?
     do throws(UVError) {
       group = try await making.value.get()
       let payloadFile = try await workspace.write(payload: assignment.job.payload)
-      var files: Result<WorkspaceFiles, InputFailure>?
       if assignment.job.features.contains(.files) {
         files = await stage(assignment.job, attempt, in: workspace, executor)
       }
@@ -109,7 +109,11 @@ public actor WorkExecution {
       attempt.state = .exited(attempt.process)
       // The job's own inputs may have filled the disk.
       await workspace.remove(group)
-      if await health.confirmFault(of: executor, report.summary ?? "") { report.startFault = .machine }
+      if case .failure(let error)? = files, error.lacksSpace, await health.diskFault() != nil {
+        report = Self.report(UVError(errno: ENOSPC, operation: "write the inputs"), of: executor, assignment.job)
+      } else if await health.confirmFault(of: executor, report.summary ?? "") {
+        report.startFault = .machine
+      }
       return await finish(attempt, report, to: source)
     }
     async let removal: Void = { [group] in await workspace.remove(group) }()
@@ -128,6 +132,7 @@ public actor WorkExecution {
   private struct InputFailure: Error {
     let reason: String
     let fault: StartFault?
+    let lacksSpace: Bool
   }
 
   private func stage(_ job: Job, _ attempt: Attempt, in workspace: Workspace, _ executor: ProcessExecutor) async
@@ -138,10 +143,12 @@ public actor WorkExecution {
       return .success(
         try await WorkspaceFiles(for: job, attempt, in: workspace.path, by: executor, from: service, on: loop))
     } catch {
+      let code = (error as? FileError)?.code
       // These follow from the names of the job's files.
-      let isLocal = (error as? FileError)?.code.map { ![EEXIST, EISDIR, ENOTDIR, ELOOP, ENAMETOOLONG].contains($0) }
+      let isLocal = code.map { ![EEXIST, EISDIR, ENOTDIR, ELOOP, ENAMETOOLONG].contains($0) }
       let mayWorkElsewhere = isLocal == true || service?.isTransient(error) == true
-      return .failure(InputFailure(reason: "\(error)", fault: mayWorkElsewhere ? .unknown : nil))
+      return .failure(
+        InputFailure(reason: "\(error)", fault: mayWorkElsewhere ? .unknown : nil, lacksSpace: code == ENOSPC))
     }
   }
 

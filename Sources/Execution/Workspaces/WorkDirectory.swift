@@ -58,12 +58,14 @@ package final class WorkDirectory: Sendable {
     }
   }
 
-  /// Why its file system takes no new file, if it does not. Blocking.
+  /// Why its file system has no room for a workspace, if it has none. Blocking.
   var writeObstacle: String? {
     var status = statvfs()
     guard fstatvfs(descriptor, &status) == 0 else { return "cannot use \(path): \(Self.errorText(errno))" }
     if status.f_flag & UInt(ST_RDONLY) != 0 { return "the file system of \(path) is read-only" }
-    let isFull = status.f_blocks > 0 && status.f_bavail == 0 || status.f_files > 0 && status.f_favail == 0
+    // Each job that ends on a full disk frees a few blocks.
+    let margin = min(status.f_blocks / 64, (16 << 20) / max(status.f_frsize, 1))
+    let isFull = status.f_blocks > 0 && status.f_bavail <= margin || status.f_files > 0 && status.f_favail == 0
     return isFull ? "the file system of \(path) is full" : nil
   }
 

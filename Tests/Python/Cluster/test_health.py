@@ -225,3 +225,23 @@ def test_the_work_directory_is_restored(sandbox):
     wait_for("the removal of the renamed workspace", lambda: os.listdir(work) == [])
     shutil.rmtree(work)
     assert sites(node, submit(node, "next", 1)) == {"n1"}
+
+
+def test_inputs_go_around_a_nearly_full_disk_unless_they_fill_it_themselves(sandbox):
+    cluster = Cluster(sandbox, SQLITE, 0)
+    n1, n2 = cluster.add(), cluster.add()
+    n1.data.mkdir(0o700)
+    volume = Volume(sandbox, n1.data / "work", 1)
+    cluster.start(n1, n2)
+    cluster.runner("r", n1)
+
+    def run(size):
+        (sandbox.path / "input").write_bytes(b"x" * size)
+        return n1.cli("job", "run", "-r", "r", "--input", "input", "echo $HERO_NODE", check=False)
+
+    assert "cannot provide the inputs" in run(1100 << 10).stderr
+    assert run(20_000).stdout == "n1\n"
+    wait_for("the removal of the workspace", lambda: os.listdir(volume.path) == [])
+    volume.fill()
+    os.truncate(volume.filler, volume.filler.stat().st_size - 8192)
+    assert run(20_000).stdout == "n2\n"
