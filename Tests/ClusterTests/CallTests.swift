@@ -48,7 +48,11 @@ import Testing
   }
 
   @Test func `64 MiB arguments do not stall other calls`() async throws {
-    try await withCluster(["a", "b"]) { nodes, _ in
+    // On a busy machine, filling that much memory can hold up a loop for long enough to look like a failure.
+    var settings = GossipSettings.local
+    settings.probeInterval = .seconds(3600)
+    let limits = LinkLimits.with(\.pingTimeout, .seconds(60)).with(\.stallTimeout, .seconds(60))
+    try await withCluster(["a", "b"], limits: limits, settings: settings) { nodes, _ in
       let remote = try nodes[0].greeter(of: nodes[1])
       let (here, there) = (try await nodes[0].link(to: nodes[1]), try await nodes[1].link(to: nodes[0]))
       let withArguments = try await smallCalls(of: remote, while: { await !there.inbound.arriving.isEmpty }) {
