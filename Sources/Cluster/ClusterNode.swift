@@ -273,7 +273,8 @@ public actor ClusterNode {
       if link.isDialler { tasks.start(on: pushPull) { await $0.runIfRestarted(link) } }
     case .down(let peer, let end):
       guard !isClosed else { return }
-      if case .lost(let reason) = end {
+      // A member that has left may be in the middle of another handshake when it exits.
+      if case .lost(let reason) = end, gossip?.assumeIsolated({ $0.member(peer)?.state }) != .left {
         logger.info("a peer link broke", metadata: ["peer": "\(peer)", "reason": "\(reason)"])
         perform { $0.linkLost(peer, at: $1) }
         monitor?.assumeIsolated { $0.connect(peer) }

@@ -66,6 +66,21 @@ import Testing
     }
   }
 
+  @Test func `the lost link of a member that has left is no fault`() async throws {
+    try await withCluster(["a", "b"]) { nodes, _ in
+      // The call keeps the link open.
+      let remote = try nodes[0].greeter(of: nodes[1])
+      let call = Task { try await ClusterSystem.$limit.withValue(nil) { try await remote.waitForEver() } }
+      try await eventually { await nodes[1].greeter.waitingHere == 1 }
+      await nodes[1].cluster.leave()
+      try await nodes[0].sees(nodes[1].name, .left)
+      await nodes[1].crash()
+      _ = await call.result
+      try await eventually { await nodes[0].cluster.linked.isEmpty }
+      #expect(!nodes[0].log.contains(.info, "a peer link broke"))
+    }
+  }
+
   // MARK: Names
 
   @Test func `of two nodes with one name the one that joins stops, and only that`() async throws {
