@@ -44,6 +44,11 @@ def measure(options, hosts, stack, home, figures):
         listed = len(node.rpc("list_runners"))
         if listed != total:
             raise SystemExit(f"the sixth node lists {listed} runners of {total}")
+        until(
+            60,
+            "the sixth node is not known",
+            lambda name=node.name: all(name in each.states() for each in cluster.nodes if each.is_alive),
+        )
         node.kill()
         until(
             60,
