@@ -1,4 +1,4 @@
-"""The app that test_tasks and test_task_conformance serve."""
+"""The app that test_tasks and test_conformance_tasks serve."""
 
 import asyncio
 

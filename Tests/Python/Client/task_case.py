@@ -2,6 +2,7 @@
 
 import os
 import pathlib
+import secrets
 import subprocess
 import sys
 import tempfile
@@ -18,7 +19,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 class TaskCase(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cluster = Cluster(1)
+        cluster = cls.cluster = Cluster(1, secrets={"keys": [secrets.token_hex(32)]})
         cls.addClassCleanup(cluster.stop)
         cls.client = Client(cluster.endpoints, cluster.key)
         cls.addClassCleanup(cls.client.close)

@@ -54,7 +54,10 @@ class FileTests(unittest.TestCase):
 
     def test_a_download_follows_no_link_and_creates_none_that_leaves(self):
         (self.root / "inner").symlink_to("d")
-        self.assertRaisesRegex(FileError, "through", download, self.fail, {}, [{"path": "inner/x"}], self.root, True)
+        self.assertRaisesRegex(FileError, "through", download, self.fail, {}, [{"path": "inner/x"}], self.root)
+        self.assertRaisesRegex(FileError, "leaves", download, self.fail, {}, [{"path": "up/x"}], self.root, True)
+        download(self.fail, {}, [{"path": "inner/a", "size": 0, "chunks": []}], self.root, True)
+        self.assertEqual([(self.root / name).read_text() for name in ("inner/a", "d/a")], ["", "abc"])
         for text in "/f", "../f", "f/../f", "absent", "l", "":
             with self.assertRaisesRegex(FileError, "does not lead"):
                 download(self.fail, {}, [{"path": "f"}, {"path": "l"}], self.root, metadata={"links": {"l": text}})

@@ -9,7 +9,7 @@ import unittest
 
 from cluster import ROOT
 
-from hero_supervisor import AsyncClient, __version__, _rpc, _workspace, errors, worker
+from hero_supervisor import AsyncClient, __version__, _workspace, errors, worker
 from hero_supervisor._async import files
 
 CONTRACT = json.loads((ROOT / "openrpc.json").read_text(encoding="utf-8"))
@@ -21,11 +21,6 @@ class ContractTests(unittest.TestCase):
     def test_there_is_a_python_method_for_each_of_the_contract(self) -> None:
         source = "".join(map(inspect.getsource, [AsyncClient, files, worker, _workspace]))
         self.assertEqual(METHODS - set(re.findall(r'"([a-z_]+(?:\.[a-z_]+)?)"', source)), set())
-
-    def test_it_is_decided_of_each_method_whether_it_may_be_repeated(self) -> None:
-        tables = [_rpc.REPEATABLE, _rpc.ONCE, _rpc.ONCE_AND_WAITING]
-        for method in METHODS:
-            self.assertEqual(sum(method in table for table in tables), 1, method)
 
     def test_each_error_has_a_class_of_its_name(self) -> None:
         contract = {error["code"]: name for name, error in CONTRACT["components"]["errors"].items()}

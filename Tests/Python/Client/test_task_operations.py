@@ -61,6 +61,13 @@ class OperationTests(TaskCase):
         group.stop()
         self.assertEqual(sorted(call.logs() for call in group.calls), [""] * 2 + ["started\nmet\n"] * 3)
 
+    def test_a_stop_ends_the_search_for_artifacts(self):
+        task = execute.options(artifacts=[f"**/*.{number}" for number in range(1000)])
+        call = task.submit("import os\nfor number in range(3000): os.mkdir(str(number))\nprint('done')")
+        eventually(call.logs, "the task has made its directories")
+        self.client.call("job.stop", {"job_id": call.id}, timeout=60)
+        self.assertRaisesRegex(JobFailed, "stopped", call.result)
+
     def test_sigterm_to_every_process_lets_the_task_finish(self):
         worker, gate = self.start_worker("intrusive", "unit"), self.directory / "gate"
         task = execute.options(runner="unit")

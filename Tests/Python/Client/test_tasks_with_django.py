@@ -7,6 +7,7 @@ import decimal
 import importlib
 import importlib.util
 import os
+import pickle
 import sys
 import unittest
 from unittest import mock
@@ -16,11 +17,25 @@ from database import Database
 from task_app import add
 from task_case import TaskCase
 
-from hero_supervisor import Job, JobFailed, testing
+from hero_supervisor import Conflict, Job, JobFailed, testing
 
 if HAS_DJANGO := importlib.util.find_spec("django"):
     import django
-    from django.db import connection, transaction
+    from django.db import connection, connections, transaction
+
+MANAGE = """
+import os, sys
+os.environ.update(DJANGO_SETTINGS_MODULE="configured", DJANGO_CONFIGURATION="Site")
+from configurations.management import execute_from_command_line
+execute_from_command_line(sys.argv)
+"""
+CONFIGURED = """
+from configurations import Configuration
+from django_site import settings
+class Site(Configuration):
+    INSTALLED_APPS, DATABASES = settings.INSTALLED_APPS, settings.DATABASES
+    TASKS = {"default": {**settings.TASKS["default"], "OPTIONS": {"runner": "own"}}}
+"""
 
 
 def finished(result):
@@ -51,7 +66,9 @@ class BackendCases:
         cls.addClassCleanup(cls.double.get_backend().app.client.close)
         for runner in "site", "site-mail":
             cls.add_runner(runner)
-        cls.start("-m", "django", "hero_worker", "-c", "1")
+        cls.worker = cls.start("-m", "django", "hero_worker", "-c", "1")
+        with connection.cursor() as cursor:
+            cursor.execute("create table rows (value text)")
 
     def test_results_on_a_worker_and_in_the_eager_mode(self):
         for mode in contextlib.nullcontext(), testing.eager():
@@ -107,7 +124,80 @@ class BackendCases:
         self.assertFalse(sessions() & before)
 
     def test_schedules(self):
-        self.assertIn("create schedule django_site.tasks.today", self.python("-m", "django", "hero_apply"))
+        output, name = self.python("-m", "django", "hero_apply"), "django_site.tasks.today"
+        self.assertIn(f"create schedule {name}", output)
+        self.assertIn(f"warning: the cron expressions of {name} are in UTC, but TIME_ZONE is Asia/Tokyo", output)
+        self.assertEqual(self.client.schedule(name)["time_zone"], "UTC")
+        with mock.patch.dict(self.environment, USE_TIME_ZONE=""):
+            self.assertNotIn("TIME_ZONE", self.python("-m", "django", "hero_apply"))
+        self.assertEqual(self.client.schedule(name)["time_zone"], "Asia/Tokyo")
+        self.double.get_backend().app.set_schedule("customer-7", self.double, [7], every="7d")
+        self.assertEqual(finished(self.double.get_result(self.client.trigger_schedule("customer-7"))).return_value, 14)
+
+    def test_a_refusal_after_the_commit_drops_nothing_else(self):
+        self.tasks.only_once.enqueue()
+        later = []
+        with self.assertLogs("hero_supervisor", "ERROR") as logs, transaction.atomic():
+            refused = self.tasks.only_once.enqueue()
+            call = self.double.get_backend().app.adopt(self.tasks.only_once).submit_on_commit()
+            invoice = self.double.enqueue(1)
+            transaction.on_commit(lambda: later.append("called"))
+        self.assertEqual((finished(invoice).return_value, later), (2, ["called"]))
+        self.assertEqual([record.job_id for record in logs.records], [refused.id, call.id])
+        self.assertEqual((refused.status, refused.errors[0].exception_class), ("FAILED", Conflict))
+        self.assertRaises(Conflict, call.result)
+        self.assertRaises(Conflict, self.tasks.only_once.enqueue)
+
+    def test_a_transaction_that_is_left_open_is_rolled_back(self):
+        careless = self.tasks.insert.enqueue("lost", leaves_it_open=True)
+        finished(careless)
+        self.assertEqual(finished(self.tasks.insert.enqueue("kept")).status, "SUCCESSFUL")
+        with connection.cursor() as cursor:
+            cursor.execute("select value from rows")
+            self.assertEqual(cursor.fetchall(), [("kept",)])
+        self.assertIn(f"(job {careless.id}) left a transaction open", self.worker.log())
+
+    def test_a_result_equals_the_one_that_is_read_back(self):
+        later = datetime.datetime(2999, 1, 1, microsecond=123456, tzinfo=datetime.timezone.utc)
+        result = self.double.using(run_after=later).enqueue((1, 2))
+        self.assertEqual(self.double.get_result(result.id), result)
+        self.assertLess(abs(result.enqueued_at - self.client.get(result.id).created_at).total_seconds(), 60)
+
+    def test_the_signal_and_the_result_agree_about_an_exit(self):
+        for code, status in (0, "SUCCESSFUL"), (3, "FAILED"):
+            result = finished(self.tasks.leave.enqueue(code))
+            output = b"".join(self.client.logs(result.id)).decode()
+            self.assertEqual((result.status, output), (status, f"signal: {status}\n"))
+
+    def test_options_in_the_decorator(self):
+        if django.VERSION[:2] == (6, 0):
+            return self.assertFalse(hasattr(self.tasks, "limited"))
+        task = self.tasks.limited.using(priority=1)
+        result = (pickle.loads(pickle.dumps(task)) if django.VERSION >= (6, 1) else task).enqueue()
+        self.assertEqual(self.client.get(result.id).timeout, 5)
+        handled = finished(self.tasks.report.get_result(f"on-failure.{result.id}"))
+        self.assertEqual(handled.return_value, ["django_site.tasks.limited", "error"])
+
+    def test_a_manual_transaction_with_writes_is_refused(self):
+        manual = connections["manual"]
+        self.addCleanup(manual.close)
+        with manual.cursor() as cursor:
+            cursor.execute("select 1")
+            self.assertEqual(finished(self.double.enqueue(1)).return_value, 2)
+            cursor.execute("insert into rows values ('uncommitted')")
+        self.assertRaisesRegex(transaction.TransactionManagementError, "autocommit is off", self.double.enqueue, 1)
+        manual.rollback()
+        with transaction.atomic("manual"):
+            self.assertRaises(transaction.TransactionManagementError, self.double.enqueue, 1)
+
+    def test_a_worker_for_all_queues_starts_as_the_projects_commands_do(self):
+        (self.directory / "manage.py").write_text(MANAGE)
+        (self.directory / "configured.py").write_text(CONFIGURED)
+        for runner in "own", "own-mail":
+            self.add_runner(runner)
+        self.start("manage.py", "hero_worker", "--all-queues", "-c", "1")
+        payload = '{"task": "django_site.elsewhere.double", "args": [2]}'
+        self.assertEqual([self.client.run(Job(runner, payload, "task")) for runner in ("own", "own-mail")], ["4"] * 2)
 
 
 # Python 3.9 has no current version of the tasks API.

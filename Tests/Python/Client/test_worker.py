@@ -173,7 +173,7 @@ class WorkerTests(unittest.TestCase):
             self.assertEqual(node.ends, {"obey-1": {"error": "stopped"}, "forever-1": {"error": "stopped"}})
             self.assertEqual(ended, ["forever-1"])
 
-    def test_reports_nothing_of_a_job_that_is_anothers(self) -> None:
+    def test_reports_no_result_of_a_job_that_is_anothers(self) -> None:
         for way in ("the node says so", "its own clock says so"):
             cancelled = threading.Event()
 
@@ -197,8 +197,9 @@ class WorkerTests(unittest.TestCase):
                 node.add("obey-1")
                 self.assertTrue(cancelled.wait(60))
                 node.add("next-1")
-                eventually(lambda node=node: node.ends, "the next job has ended")
-                self.assertEqual(node.ends, {"next-1": {"success": ""}})
+                fenced = {} if way == "the node says so" else {"obey-1": {"fenced": True, "released": True}}
+                eventually(lambda node=node, fenced=fenced: len(node.ends) > len(fenced), "the next job has ended")
+                self.assertEqual(node.ends, {"next-1": {"success": ""}, **fenced})
 
     def test_tells_again_what_nobody_has_heard(self) -> None:
         with LeasingNode() as node, self.working(node, say=lambda job: "done"):

@@ -1,4 +1,4 @@
-"""The Python worker that test_conformance and test_functions start: worker_program.py RUNNER ENDPOINT.
+"""The Python worker that the conformance suite and test_functions start: worker_program.py RUNNER ENDPOINT.
 
 The executor `python` runs its payload like the built-in one, with the job's streams in place of the process's. The
 executor `define` registers the `function` that its payload defines as the executor `call`.

@@ -37,7 +37,7 @@ from .errors import (
     Unsupported,
     WrongState,
 )
-from .task_context import Retry, TaskContext, TaskInterrupted, current_task
+from .task_context import Retry, TaskContext, TaskFailure, TaskInterrupted, current_task
 from .task_options import TaskOptions
 from .task_results import TaskGroup, TaskResult
 from .tasks import App, Task
@@ -102,6 +102,7 @@ __all__ = [
     "RunnerStatus",
     "Task",
     "TaskContext",
+    "TaskFailure",
     "TaskGroup",
     "TaskInterrupted",
     "TaskOptions",

@@ -7,24 +7,32 @@ import contextlib
 import functools
 import sys
 import threading
-from typing import Callable
+from typing import Any, Callable
 
 from .task_context import Resolver
 
 
 def before_task(resolve: Resolver) -> None:
-    _in_database_threads(_close_broken, resolve)
+    if _is_loaded():
+        _in_database_threads(_close_broken, resolve)
 
 
-def after_task(resolve: Resolver) -> None:
+def after_task(resolve: Resolver) -> bool:
+    """Returns whether the task has left an `atomic` block open. Closing its connection has rolled that back."""
+    if not _is_loaded():
+        return False
+    left_open: list[Any] = []
     # The task's outcome stands. A lasting problem is raised by the next `before_task`.
     with contextlib.suppress(Exception):
-        _in_database_threads(_close_obsolete, resolve)
+        _in_database_threads(functools.partial(_close_obsolete, left_open), resolve)
+    return bool(left_open)
+
+
+def _is_loaded() -> bool:
+    return "django.db" in sys.modules and bool(sys.modules["django.conf"].settings.configured)
 
 
 def _in_database_threads(action: Callable[[], None], resolve: Resolver) -> None:
-    if "django.db" not in sys.modules or not sys.modules["django.conf"].settings.configured:
-        return
     action()
     if threading.active_count() > 1:
         from asgiref.sync import sync_to_async
@@ -32,41 +40,77 @@ def _in_database_threads(action: Callable[[], None], resolve: Resolver) -> None:
         resolve(sync_to_async(action)())  # Async queries use the connections of asgiref's thread.
 
 
-def _close_obsolete() -> None:
+def _connections() -> list[Any]:
+    """Returns those that this thread has used. Creating the others would fail if their driver is not installed."""
+    import django
     from django import db
 
-    db.reset_queries()
-    db.close_old_connections()
+    if django.VERSION >= (4, 1):
+        return list(db.connections.all(initialized_only=True))
+    return [db.connections[alias] for alias in db.connections if hasattr(db.connections._connections, alias)]
+
+
+def _close_obsolete(left_open: list[Any]) -> None:
+    for connection in _connections():
+        connection.queries_log.clear()
+        if connection.in_atomic_block:
+            left_open.append(connection)
+            connection.close()
+        else:
+            connection.close_if_unusable_or_obsolete()
 
 
 def _close_broken() -> None:
     """Without the check, each persistent connection would fail one task after a restart of the database."""
     from django import db
 
-    for connection in db.connections.all():
+    for connection in _connections():
         with contextlib.suppress(db.Error):
             connection.close_if_unusable_or_obsolete()
             if connection.connection is not None and not connection.is_usable():
                 connection.close()
 
 
-def on_commit(action: Callable[[], None]) -> None:
-    """Calls `action` once the open transactions of all databases have committed, or now if there is none."""
-    from django import db
+def defer(action: Callable[[], None]) -> bool:
+    """Calls `action` once the open transactions of all databases have committed. Returns `False` if there are none.
 
-    # The transaction in which `TestCase` wraps a test does not exist in production, and never commits.
-    pending = {
-        connection.alias
-        for connection in db.connections.all(initialized_only=True)
-        if any(not getattr(block, "_from_testcase", False) for block in connection.atomic_blocks)
-    }
+    :raise TransactionManagementError: if Django would not report the commit.
+    """
+    from django.db import connections, transaction
+
+    pending = set()
+    for connection in _connections():
+        # The transaction in which `TestCase` wraps a test does not exist in production, and never commits.
+        is_atomic = any(not getattr(block, "_from_testcase", False) for block in connection.atomic_blocks)
+        if _hides_its_commit(connection, is_atomic):
+            raise transaction.TransactionManagementError(
+                f"cannot submit a task after the commit, because autocommit is off for database {connection.alias!r} "
+                "and Django does not report manual commits; submit it after commit(), or use atomic() with autocommit"
+            )
+        if is_atomic:
+            pending.add(connection.alias)
 
     def committed(alias: str) -> None:
         pending.discard(alias)
         if not pending:
             action()
 
-    if not pending:
-        action()
     for alias in list(pending):
-        db.connections[alias].on_commit(functools.partial(committed, alias))
+        connections[alias].on_commit(functools.partial(committed, alias))
+    return bool(pending)
+
+
+def _hides_its_commit(connection: Any, is_atomic: bool) -> bool:
+    if is_atomic:
+        # Django runs the callbacks when autocommit is turned on again, which it never is with this setting.
+        return not connection.settings_dict["AUTOCOMMIT"]
+    if connection.connection is None or connection.autocommit or connection.in_atomic_block:
+        return False
+    if connection.vendor != "postgresql":
+        return bool(getattr(connection.connection, "in_transaction", False))  # SQLite begins one with the first write.
+    if not connection.connection.info.transaction_status:
+        return False
+    with connection.cursor() as cursor:
+        # A transaction gets an ID with its first write.
+        cursor.execute("SELECT txid_current_if_assigned() IS NOT NULL")
+        return bool(cursor.fetchone()[0])

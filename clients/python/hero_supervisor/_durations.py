@@ -11,16 +11,18 @@ from typing import Union
 Duration = Union[float, str, timedelta]
 
 _UNITS = {
-    "w|weeks?": 604800,
+    "w|wks?|weeks?": 604800,
     "d|days?": 86400,
     "h|hrs?|hours?": 3600,
     "m|mins?|minutes?": 60,
-    "s|secs?|seconds?|$": 1,
+    "s|secs?|seconds?": 1,
     "ms|msecs?|milliseconds?": 0.001,
 }
-_TEXT = re.compile("".join(rf"(?:(\d+(?:\.\d+)?) *(?:{names}) *)?" for names in _UNITS))
-#: In "1h30", the 30 could be minutes or seconds.
-_AMBIGUOUS = re.compile(r"[a-z].*\d$")
+_NUMBER = r"\d+(?:\.\d*)?|\.\d+"
+_TEXT = re.compile("".join(rf"(?:({_NUMBER}) *(?:{names}) *)?" for names in _UNITS), re.IGNORECASE)
+_PLAIN = re.compile(rf"\+?(?:{_NUMBER})(?:e[+-]?\d+)?", re.IGNORECASE)
+#: Other tools read "1M" as a month.
+_AMBIGUOUS = re.compile(r"[\d. ]M(?![A-Za-z])")
 YEAR = 365 * 86400
 
 
@@ -28,6 +30,8 @@ def seconds(value: object) -> float:
     problem = f'expected seconds, a timedelta or a duration such as "1h 30m", got {value!r}'
     if isinstance(value, timedelta):
         value = value.total_seconds()
+    elif isinstance(value, str) and _PLAIN.fullmatch(value.strip()):
+        value = float(value)
     elif isinstance(value, str):
         match = _TEXT.fullmatch(value.strip())
         if not match or not match[0] or _AMBIGUOUS.search(match[0]):

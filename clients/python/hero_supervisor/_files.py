@@ -218,16 +218,26 @@ class Download:
                 raise FileError(f"{entry['path']!r} leaves {directory}")
         names = {name for entry in entries for name in _links.lineage(entry["path"])}
         self._directory = directory
-        self._links = _links.plan(metadata.get("links", {}), names, directory, force)
+        links = metadata.get("links", {})
+        folders = names - {entry["path"] for entry in entries if not entry.get("directory")}
+        self._replaced = _links.in_the_way(folders, links, directory) if force else set()
+        self._links = _links.plan(links, names, directory, force, self._replaced)
         originals = [entry for entry in entries if not _links.is_covered(entry["path"], self._links)]
-        paths = destinations(originals, directory, force)
+        destinations((e for e in originals if not _links.is_covered(e["path"], self._replaced)), directory, force)
+        paths = [directory / entry["path"] for entry in originals]
         # Without `force`, a file that exists has the right content.
         self.needed = [(entry, path) for entry, path in zip(originals, paths) if force or not path.exists()]
         self.times: Mapping[str, int] = metadata.get("mtimes", {})
-        folders = names.intersection(self.times) - {entry["path"] for entry in entries if not entry.get("directory")}
         self._new_directories = [
-            name for name in folders if not _links.is_covered(name, self._links) and not (directory / name).exists()
+            name
+            for name in folders.intersection(self.times)
+            if not _links.is_covered(name, self._links)
+            and (_links.is_covered(name, self._replaced) or not (directory / name).exists())
         ]
+
+    def begin(self) -> None:
+        for name in self._replaced:
+            (self._directory / name).unlink()
 
     def finish(self) -> None:
         for name, text in self._links.items():

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import itertools
 import os
-from collections.abc import Container, Iterator, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Optional
 
@@ -45,12 +45,25 @@ def refuse_linked_parents(path: str, directory: Path) -> None:
             raise FileError(f"{path!r} would be written through the link {parent!r}")
 
 
-def plan(links: Mapping[str, str], paths: Container[str], directory: Path, force: bool) -> dict[str, str]:
+def in_the_way(folders: Iterable[str], links: Container[str], directory: Path) -> set[str]:
+    """Returns the outermost links in `directory` that stay inside it, and stand where a download has a folder."""
+    root = os.path.realpath(directory)
+    found = {name for name in folders if not is_covered(name, links) and (directory / name).is_symlink()}
+    outermost = [name for name in found if not is_covered(name.rpartition("/")[0], found)]
+    return {name for name in outermost if Path(os.path.realpath(directory / name)).is_relative_to(root)}
+
+
+def plan(
+    links: Mapping[str, str], paths: Container[str], directory: Path, force: bool, replaced: Container[str]
+) -> dict[str, str]:
     """Checks the links of a download, and returns those to use. A copy from an earlier download stays a copy."""
     kept = {}
     for name, text in links.items():
         if name not in paths or (target(name, text) or "") not in paths or is_covered(name.rpartition("/")[0], links):
             raise FileError(f"the link {name!r} does not lead to another of the files")
+        if is_covered(name, replaced):
+            kept[name] = text
+            continue
         refuse_linked_parents(name, directory)
         path = directory / name
         if path.is_symlink() and not force and os.readlink(path) != text:

@@ -6,6 +6,7 @@ import os
 import re
 from collections.abc import Sequence
 from pathlib import Path
+from typing import Callable
 
 from ._links import is_covered
 from .errors import FileError
@@ -17,10 +18,11 @@ _TOKEN = re.compile(r"\[(?:[!^].|[^!^])[^\]]*\]|.", re.DOTALL)
 _RANGE = re.compile(r"(.)(?:-(.))?", re.DOTALL)
 
 
-def search(pattern: str, root: Path, problems: list[str]) -> list[str]:
+def search(pattern: str, root: Path, problems: list[str], check: Callable[[], None] = lambda: None) -> list[str]:
     """Returns the matches below the resolved path `root` that are not inside another. An existing name wins.
 
     :param problems: receives the reason for each directory that cannot be searched.
+    :param check: called for each directory. It raises an exception to end the search.
     """
     if os.path.lexists(root / pattern):
         return [pattern]
@@ -31,6 +33,7 @@ def search(pattern: str, root: Path, problems: list[str]) -> list[str]:
     visited: set[tuple[str, int]] = set()
     pending, count = [("", 0)], 0
     while pending:
+        check()
         prefix, index = place = pending.pop()
         if place in visited or not Path(os.path.realpath(root / prefix)).is_relative_to(root):
             continue

@@ -6,7 +6,7 @@ import itertools
 import json
 from typing import Any, Optional
 
-from . import _http
+from . import _http, _methods
 from .errors import (
     CannotConnect,
     ConnectionLost,
@@ -17,38 +17,6 @@ from .errors import (
     RPCError,
     Unavailable,
     rpc_error,
-)
-
-#: Read-only and idempotent methods (docs/reference/protocol.md).
-REPEATABLE = frozenset(
-    "list_runners get_runner_status get_all_runner_status get_all_status jobs.list jobs.query job.status job.logs "
-    "cluster.slots cluster.problems jobs.overview jobs.count worker.list "
-    "get_runner_logs job.get job.history job.result events.list cluster.members cluster.status node.history webhook.list "
-    "key.list key.current rpc.discover jobs.create job.start jobs.submit jobs.start register_runner runner.get schedule.get schedule.list "
-    "token.list token.revoke cluster.join "
-    "service.get service.list service.logs service.create "
-    "template.get template.list template.set template.runs "
-    "node.features files.commit files.put files.get job.artifacts work.inputs secret.set secret.list config.apply "
-    "node.status node.decommission "
-    # A lease can be renewed repeatedly but ended only once. If the response to a fetch is lost, its jobs return to the
-    # queue when their leases expire.
-    "work.fetch work.renew work.output work.finish work.release".split()
-)
-
-#: Methods that are never repeated, because a repeat could undo another client's change. `job.run` recovers through the
-#: job's ID instead (`JobWait`).
-ONCE = frozenset(
-    "job.run job.retry job.delete jobs.retry jobs.delete start_runner start_all cluster.forget key.create key.revoke "
-    "secret.delete template.delete template.run webhook.create webhook.update webhook.delete webhook.test "
-    "service.update service.scale service.restart service.start "
-    "store.confirm_clock runner.update runner.pause runner.resume schedule.create schedule.update schedule.pause "
-    "schedule.resume schedule.delete schedule.trigger store.resume token.create".split()
-)
-
-#: Methods that are never repeated and have no timeout, because they wait for jobs to end or for other nodes.
-ONCE_AND_WAITING = frozenset(
-    "service.stop service.delete "
-    "job.stop jobs.stop stop_runner stop_all remove_runner node.drain runner.move cluster.rebalance store.export".split()
 )
 
 _ids = itertools.count(1)
@@ -80,10 +48,9 @@ def batch_results(answer: _http.Answer, endpoint: str) -> dict[int, Any]:
 
 def waiting_time(method: str, params: Any) -> Optional[float]:
     """Returns how many seconds a node may hold the call; `None` if that is unlimited or the method is unknown."""
-    if method not in REPEATABLE and method not in ONCE:
-        return None
     seconds = params.get("wait_seconds") if isinstance(params, dict) else None
-    return None if method in ("job.run", "job.result") and seconds is None else float(seconds or 0)
+    is_bounded = method in _methods.PROMPT or method in ("job.run", "job.result") and seconds is not None
+    return float(seconds or 0) if is_bounded else None
 
 
 def result(answer: _http.Answer, number: int, endpoint: str) -> Any:

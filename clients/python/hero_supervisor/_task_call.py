@@ -6,6 +6,8 @@ An outcome has the parameters of `work.finish`.
 from __future__ import annotations
 
 import contextlib
+import dataclasses
+import functools
 import inspect
 import json
 import os
@@ -14,15 +16,19 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Any, Optional
 
-from . import _outcome, _task_json
+from . import _outcome, _task_failures, _task_json, _task_tracing
 from ._execution import _exit_child
 from ._outcome import Outcome
 from ._task_names import qualified_name
-from .errors import JobFailed
-from .task_context import CURRENT, Resolver, Retry, TaskContext
+from ._task_schedules import EXPIRY_VARIABLE
+from .errors import HeroError, JobFailed
+from .task_context import CURRENT, Resolver, Retry, TaskContext, TaskFailure
 from .task_options import RETRY_STATUS, RETRY_VARIABLE, lacks_retry_on
 from .tasks import App, Task
 from .types import Job
+
+#: A runner's default.
+DEFAULT_MAX_ATTEMPTS = 3
 
 
 def make_request(job: Job, attempt: int, worker: str) -> dict[str, Any]:
@@ -35,6 +41,9 @@ def make_request(job: Job, attempt: int, worker: str) -> dict[str, Any]:
         "worker": worker,
         "created_at": job.created_at and job.created_at.isoformat(),
         "traceparent": job.traceparent,
+        "max_attempts": job.max_attempts,
+        # Both times are the node's. The second is the start of this attempt.
+        "waited": (job.updated_at - job.created_at).total_seconds() if job.created_at and job.updated_at else 0,
     }
 
 
@@ -44,17 +53,36 @@ def run_start_hooks(app: App, resolve: Resolver) -> None:
             resolve(value)
 
 
+def _max_attempts(app: App, request: Mapping[str, Any], name: str) -> int:
+    if known := request["max_attempts"]:
+        return int(known)
+    # Nodes before 0.4.0 do not send it with the job, and a `worker` key may not ask them.
+    identity = request["identity"]
+    try:
+        job = app.client.call("job.get", {"job_id": identity["HERO_JOB_ID"]})
+        return int(job.get("max_attempts") or app.client.runner_settings(identity["HERO_RUNNER"])["max_attempts"])
+    except HeroError:
+        return int(app.tasks[name]._options.get("max_attempts") or DEFAULT_MAX_ATTEMPTS)
+
+
 class Call:
     def __init__(self, app: App, request: Mapping[str, Any], resolve: Resolver) -> None:
         self._app, self._request, self._resolve = app, request, resolve
         self.name = "(unnamed)"
         self.task: Optional[Task[Any, Any, Any]] = None
-        self.is_unknown = False
+        self.is_unknown = self._is_expired = False
+        #: The call whose failure this one handles, if it is a dependent.
+        self._failed_id: Optional[str] = None
         self.context: Optional[TaskContext] = None
 
     def run(self) -> Outcome:
         """Sets `current_task`, so it needs a `contextvars` context of its own. Pass what it raises to `failure`."""
         context = self.context = self._parse()
+        failure = None
+        if self._failed_id is not None:
+            if not (failure := _task_failures.failure_of(self._app, self._failed_id)):
+                return {"success": "null"}
+            context.args = [dataclasses.asdict(failure)]
         try:
             self.task = task = self._app._find(self.name)
         except Exception as error:  # During a deployment, a new module may not fit those that are already loaded.
@@ -64,18 +92,23 @@ class Call:
             self.is_unknown = True
             raise JobFailed(f"unknown task {self.name!r}; this worker has {', '.join(sorted(self._app.tasks))}")
         CURRENT.set(context)
-        if not self._app._task_hooks:
-            return {"success": self._encode(task, context, self._invoke(task, context))}
+        _task_failures.ensure_dependent(task, context, self._request["env"])
+        self._check_expiry(context)
+        is_traced = _task_tracing.is_in_use()
+        if not self._app._task_hooks and not is_traced:
+            return {"success": self._encode(task, context, self._invoke(task, context, failure))}
         text = "null"  # If a hook suppresses an exception.
         with contextlib.ExitStack() as hooks:
+            if is_traced:
+                hooks.enter_context(_task_tracing.span(context, self._request["env"].get(_task_tracing.STATE_VARIABLE)))
             for hook in self._app._task_hooks:
                 hooks.enter_context(hook(context))
-            text = self._encode(task, context, self._invoke(task, context))
+            text = self._encode(task, context, self._invoke(task, context, failure))
         return {"success": text}
 
     def failure(self, error: BaseException) -> Outcome:
         outcome = _outcome.failure(error, sys.stderr.write)
-        if self.context and self.context._has_bad_result:
+        if self._is_expired or self.context and self.context._has_bad_result:
             return {**outcome, "retry": False}
         classes = self._request["env"].get(RETRY_VARIABLE)
         if isinstance(error, Retry):
@@ -94,6 +127,7 @@ class Call:
         try:
             call = json.loads(request["payload"])
             name, args, kwargs = call.pop("task"), call.pop("args", []), call.pop("kwargs", {})
+            self._failed_id = call.pop(_task_failures.PAYLOAD_KEY, None)
             if call or (type(name), type(args), type(kwargs)) != (str, list, dict):
                 raise ValueError
         except (ValueError, TypeError, KeyError, AttributeError):
@@ -112,12 +146,21 @@ class Call:
             args=args,
             kwargs=kwargs,
             _resolve=self._resolve,
+            _find_max_attempts=functools.partial(_max_attempts, self._app, request, name),
         )
 
-    def _invoke(self, task: Task[Any, Any, Any], context: TaskContext) -> Any:
+    def _check_expiry(self, context: TaskContext) -> None:
+        limit, waited = self._request["env"].get(EXPIRY_VARIABLE), self._request["waited"]
+        if limit and context.attempt == 1 and waited > float(limit):
+            self._is_expired = True
+            raise JobFailed(f"expired: it waited {waited:.1f} s for its start, and start_before is {float(limit):g} s")
+
+    def _invoke(self, task: Task[Any, Any, Any], context: TaskContext, failure: Optional[TaskFailure]) -> Any:
         args, kwargs, pid = context.args, context.kwargs, os.getpid()
-        if task._hints:
-            args, kwargs = task._hints.load_call(args, kwargs)
+        if failure:
+            args = [failure]
+        elif task._hints:
+            args, kwargs = task._hints.load_call(self._request["payload"], (args, kwargs))
         try:
             value = task.function(*args, **kwargs)
             if inspect.isawaitable(value):

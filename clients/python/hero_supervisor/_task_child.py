@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import contextvars
 import fcntl
+import functools
 import json
 import os
 import resource
@@ -20,12 +20,15 @@ import threading
 from collections.abc import Mapping
 from typing import Any
 
-from . import _django_db, _task_logging
+from . import _django_db, _task_connection, _task_entry, _task_failures, _task_logging
 from ._isolation import detached_forks
 from ._outcome import Outcome
 from ._task_call import Call, run_start_hooks
+from ._task_leftovers import Leftovers, is_usable
 from ._task_signals import Interruption, ignore_stop_signals
 from ._task_state import ProcessState
+from .task_context import warn_worker
+from .task_options import handler_name
 from .tasks import App, load_app
 
 
@@ -90,58 +93,96 @@ def import_app(settings: Mapping[str, Any]) -> App:
     else:
         app = load_app(settings["target"])
     app.client_options.update(settings["client_options"])
+    for task in list(app.tasks.values()):
+        if (name := handler_name(task._options)) and not _task_failures.find_handler(task, name):
+            sys.exit(f"error: the on_final_failure of {task.name} is {name!r}, but there is no such task")
     return app
 
 
-def _describe(app: App) -> dict[str, Any]:
-    """Returns what the worker needs to connect. The app may have set variables, for example from a .env file."""
+def _describe(app: App, start_directory: str) -> dict[str, Any]:
     return {
         "runner": app.runner,
         "tasks": sorted(app.tasks),
-        "client_options": json.loads(json.dumps(app.client_options, default=os.fspath)),
-        "environment": {name: value for name, value in os.environ.items() if name.startswith(("HERO_", "SSL_"))},
+        "handles_failures": any(handler_name(task._options) for task in app.tasks.values()),
+        "connection": _task_connection.describe(app.client_options, start_directory),
     }
 
 
-def _run(app: App, request: Mapping[str, Any], state: ProcessState, interruption: Interruption) -> Outcome:
-    call = Call(app, request, interruption.resolve)
-    with _task_logging.error_scope():
-        try:
-            with state.applied(request), interruption:
-                _django_db.before_task(interruption.resolve)
-                outcome = call.run()
-            if interruption.error:
-                raise interruption.error  # The task has caught it.
-        except BaseException as error:
-            outcome = {**call.failure(error), "task": call.name}
-            if call.is_unknown:
-                return {**outcome, "is_unknown": True}
-            _task_logging.log_failure(call.name, call.context, error)
-        if not interruption.error:
-            _django_db.after_task(interruption.resolve)
-    return outcome
+class _Runner:
+    """Runs tasks in a process whose app has started."""
+
+    def __init__(self, app: App, loop: asyncio.AbstractEventLoop, settings: Mapping[str, Any]) -> None:
+        self._app = app
+        self._state, self._interruption = ProcessState(loop, settings["keep_process_state"]), Interruption(loop)
+        self._leftovers = Leftovers(loop, settings["stop_grace"])
+
+    def run(self, request: Mapping[str, Any]) -> Outcome:
+        return self._state.context().run(self._run, request)
+
+    def _run(self, request: Mapping[str, Any]) -> Outcome:
+        interruption, damage = self._interruption, None
+        call, outcome = Call(self._app, request, interruption.resolve), {}
+        with _task_logging.error_scope():
+            try:
+                with self._state.applied(request):
+                    try:
+                        with interruption:
+                            _django_db.before_task(interruption.resolve)
+                            outcome = call.run()
+                    finally:
+                        if not interruption.error:
+                            damage = self._leftovers.clear(has_failed=not outcome)
+                if interruption.error:
+                    raise interruption.error  # The task has caught it.
+            except BaseException as error:
+                outcome = {**call.failure(error), "task": call.name}
+                if call.is_unknown:
+                    return {**outcome, "is_unknown": True}
+                with contextlib.suppress(ValueError, OSError):  # The task has closed stderr.
+                    _task_logging.log_failure(call.name, call.context, error)
+            if not interruption.error and not damage and _django_db.after_task(interruption.resolve):
+                damage = "left a transaction open, which was rolled back"
+        if damage:
+            job_id = request["identity"]["HERO_JOB_ID"]
+            warn_worker(f"task {call.name} (job {job_id}) {damage}; replacing its process")
+            outcome["is_spent"] = True
+        if self._state.undone:
+            outcome.update(task=call.name, undone=self._state.undone)
+        return outcome
+
+
+def _new_loop() -> asyncio.AbstractEventLoop:
+    loop = asyncio.new_event_loop()
+    asyncio.set_event_loop(loop)
+    return loop
+
+
+def _serve(settings: Mapping[str, Any], channel: _Channel, loop: asyncio.AbstractEventLoop, directory: str) -> None:
+    app, meter = import_app(settings), _Meter()
+    if settings.get("only_describe"):
+        channel.send(_describe(app, directory))
+        channel.lines.read()
+        return
+    with _task_logging.defaults(settings["log_level"], lambda text: channel.send({"warning": text})):
+        loop = loop if is_usable(loop) else _new_loop()
+        run_start_hooks(app, loop.run_until_complete)
+    runner = _Runner(app, loop if is_usable(loop) else _new_loop(), settings)
+    meter.start()
+    channel.send(meter.stop())
+    for line in channel.lines:
+        meter.start()
+        outcome = runner.run(json.loads(line.decode()))
+        channel.send({**outcome, **meter.stop()})
 
 
 def main() -> None:
     ignore_stop_signals()
     settings = json.loads(sys.argv.pop())
     _die_with_worker(settings["lifeline"])
-    channel = _Channel(settings["channel"])
     # One loop serves all tasks, so that they can share connection pools.
-    loop, meter = asyncio.new_event_loop(), _Meter()
-    asyncio.set_event_loop(loop)
+    serve = functools.partial(_serve, settings, _Channel(settings["channel"]), _new_loop(), os.getcwd())
     with detached_forks():
-        app = import_app(settings)
-        if settings.get("only_describe"):
-            channel.send(_describe(app))
-            channel.lines.read()
-            return
-        with _task_logging.defaults(settings["log_level"], lambda text: channel.send({"warning": text})):
-            run_start_hooks(app, loop.run_until_complete)
-        state, interruption = ProcessState(loop), Interruption(loop)
-        meter.start()
-        channel.send(meter.stop())
-        for line in channel.lines:
-            meter.start()
-            outcome = contextvars.copy_context().run(_run, app, json.loads(line.decode()), state, interruption)
-            channel.send({**outcome, **meter.stop()})
+        if entry := settings.get("entry"):
+            _task_entry.run(entry, serve)
+        else:
+            serve()

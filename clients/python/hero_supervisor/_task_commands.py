@@ -11,8 +11,9 @@ import re
 import signal
 import sys
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Callable
 
+from . import _task_connection
 from ._durations import delay
 from ._outcome import log
 from ._task_child import import_app
@@ -21,6 +22,7 @@ from ._task_pool import Pool
 from ._task_process import TaskProcess
 from ._task_worker import TaskWorker
 from .errors import HeroError
+from .tasks import App
 
 
 def _count(text: str) -> int:
@@ -59,7 +61,8 @@ def add_worker_options(parser: argparse.ArgumentParser) -> None:
         ("--unknown-task-wait", "60s", "how long a call of an unknown task is left to other workers"),
     ):
         add(flag, type=_duration, default=default, metavar="TIME", help=f"{summary} (default: {default})")
-    add("--runner", help="the runner to serve (default: the app's)")
+    add("--keep-process-state", action="store_true", help="keep a task's changes to variables, the umask and the like")
+    add("--runner", action="append", help="a runner to serve; repeatable (default: the app's)")
     _add_connection_options(parser)
     add("--name", help="the worker's name in listings (default: HOST:PID)")
     levels = ["DEBUG", "INFO", "WARNING", "ERROR"]
@@ -91,10 +94,11 @@ def work(options: Mapping[str, Any]) -> None:
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)  # If it is ignored, which is inherited, children have no exit status.
     try:
         app = asyncio.run(_describe_app(settings))
-        os.environ.update(app["environment"])
+        client_options = _task_connection.adopt(app["connection"])
         log.info("tasks: %s", ", ".join(app["tasks"]))
-        arguments = {**app["client_options"], "concurrency": options["concurrency"], "name": options["name"]}
-        TaskWorker(options["runner"] or app["runner"], Pool(settings), options["unknown_task_wait"], **arguments).run()
+        arguments = {**client_options, "concurrency": options["concurrency"], "name": options["name"]}
+        runners, wait = options["runner"] or app["runner"], options["unknown_task_wait"]
+        TaskWorker(runners, Pool(settings), wait, app["handles_failures"], **arguments).run()
     except (HeroError, OSError, ValueError) as error:
         sys.exit(f"error: {error}")
 
@@ -103,14 +107,14 @@ def work_after_exec() -> None:
     work(json.loads(sys.argv.pop()))
 
 
-def apply(options: Mapping[str, Any]) -> str:
-    """Returns the report to print."""
+def apply(options: Mapping[str, Any], check: Callable[[App], list[str]] = lambda app: []) -> str:
+    """Returns the report to print. `check` returns further warnings."""
     app = import_app(_settings(options))
     try:
         plan = app.apply_schedules(dry_run=options["dry_run"], prune=options["prune"])
     except (HeroError, OSError, ValueError) as error:
         sys.exit(f"error: {error}")
-    for warning in plan["warnings"]:
+    for warning in *plan["warnings"], *check(app):
         print(f"warning: {warning}", file=sys.stderr)
     lines = [f"{change['action']} schedule {change['name']}" for change in plan["changes"]]
     total = f"{'would apply' if options['dry_run'] else 'applied'} {len(lines)} change{'s' * (len(lines) != 1)}"

@@ -11,12 +11,15 @@ import typing
 from collections.abc import Mapping, Sequence
 from typing import Any, Callable
 
+from . import _task_unset
+from ._task_equality import difference
+
 #: What pydantic writes instead of a secret.
 _MASK = "**********"
 
 
 class Hints:
-    """A value without a hint is left as it is. Every failure is a `TypeError`."""
+    """A value arrives equal or is refused, and one without a hint is left as it is. Every failure is a `TypeError`."""
 
     def __init__(self, function: Callable[..., Any], name: str) -> None:
         if not importlib.util.find_spec("pydantic"):
@@ -35,14 +38,18 @@ class Hints:
     def dump_call(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tuple[Any, Any]:
         return self._convert_call(_dump, args, kwargs)
 
-    def load_call(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tuple[Any, Any]:
-        return self._convert_call(_load, args, kwargs)
+    def load_call(self, payload: str, arguments: tuple[Any, Any]) -> tuple[Any, Any]:
+        """:param arguments: the payload's `args` and `kwargs`, which a hook may have changed."""
+        call = json.loads(_task_unset.from_text(payload))
+        sent = call.get("args", []), call.get("kwargs", {})
+        is_unchanged = tuple(map(_task_unset.without_marks, sent)) == arguments
+        return self._convert_call(_load, *(sent if is_unchanged else arguments))
 
     def dump_result(self, value: Any) -> Any:
         return self._convert(_dump, "return", value)
 
-    def load_result(self, value: Any) -> Any:
-        return self._convert(_load, "return", value)
+    def load_result(self, text: str) -> Any:
+        return self._convert(_load, "return", json.loads(_task_unset.from_text(text)))
 
     def _convert_call(self, how: Callable[..., Any], args: Sequence[Any], kwargs: Mapping[str, Any]) -> tuple[Any, Any]:
         # Binding positions and keywords in place of the values tells which parameter takes each.
@@ -59,7 +66,9 @@ class Hints:
 
     def _convert(self, how: Callable[..., Any], name: str, value: Any) -> Any:
         try:
-            return how(self._adapters[name], value) if name in self._adapters else value
+            if name in self._adapters:
+                return how(self._adapters[name], value)
+            return _task_unset.without_marks(value) if how is _load else value
         except NameError as error:
             raise TypeError(f"cannot resolve the type hints of {self._name}: {error}") from None
         except ValueError as error:
@@ -67,16 +76,56 @@ class Hints:
             raise TypeError(f"cannot convert {what} of {self._name}: {error}") from None
 
 
-def _dump(adapter: Any, value: Any) -> Any:
-    value = adapter.validate_python(value)
-    plain = adapter.dump_python(value, mode="json", by_alias=True, round_trip=True)
-    # Reading it back finds in the sender what the receiver would reject or lose.
-    copy = _load(adapter, plain)
-    if _MASK in str(plain) and copy != value:
-        raise ValueError("it contains a secret, which would arrive masked; use secret_env")
+def _dump(adapter: Any, given: Any) -> Any:
+    """Returns the first JSON form from which the receiver would build an equal value."""
+    value, problem = adapter.validate_python(given), None
+    for write in _FORMS:
+        try:
+            plain = write(adapter, value, given)
+            _task_unset.mark(value, plain)
+            copy = _build(adapter, plain)
+            guessed = _task_unset.guessed_field(copy, plain)
+            _task_unset.restore(copy, plain)
+            if not (found := difference(value, copy) or guessed and f"field {guessed} would not be read back"):
+                return plain
+            problem = problem or ValueError(found)
+        except ValueError as error:
+            problem = problem or error
+    raise problem or ValueError()
+
+
+def _as_given(adapter: Any, value: Any, given: Any) -> Any:
+    from pydantic_core import to_jsonable_python
+
+    if _MASK in str(adapter.dump_python(value, mode="json")):
+        raise ValueError("a secret must not be stored with the job")
+    return to_jsonable_python(given, by_alias=True, round_trip=True)
+
+
+def _as_validated(**options: bool) -> Callable[[Any, Any, Any], Any]:
+    return lambda adapter, value, given: adapter.dump_python(value, mode="json", round_trip=True, **options)
+
+
+def _without_defaults(adapter: Any, value: Any, given: Any) -> Any:
+    plain = _as_validated(by_alias=True)(adapter, value, given)
+    _task_unset.omit_defaults(value, plain)
     return plain
 
 
-def _load(adapter: Any, value: Any) -> Any:
+_FORMS = (
+    _as_validated(by_alias=True),
+    _without_defaults,  # A validator would convert a default that is sent.
+    _as_validated(by_alias=False),  # An alias may apply to output only.
+    _as_given,  # A hint's validator would convert the value again.
+)
+
+
+def _build(adapter: Any, plain: Any) -> Any:
     # Strict models accept a string for a UUID or a date only from JSON text.
-    return adapter.validate_json(json.dumps(value))
+    return adapter.validate_json(json.dumps(_task_unset.without_marks(plain)))
+
+
+def _load(adapter: Any, plain: Any) -> Any:
+    value = _build(adapter, plain)
+    _task_unset.restore(value, plain)
+    return value

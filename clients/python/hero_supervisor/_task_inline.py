@@ -15,12 +15,14 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Optional
 
 from ._outcome import Outcome
-from ._task_call import Call, make_request, run_start_hooks
+from ._task_call import DEFAULT_MAX_ATTEMPTS, Call, make_request, run_start_hooks
+from ._task_leftovers import cancel_abandoned
 from .errors import Unsupported
 from .tasks import App
 from .types import Job
 
 WORKER = "test"
+_CLEANUP_SECONDS = 5
 
 
 class InlineWorker:
@@ -55,6 +57,7 @@ class InlineWorker:
                 self._started[app] = self._context.copy()
                 self._started[app].run(run_start_hooks, app, resolve)
         request = make_request(dataclasses.replace(job, env_vars=variables), attempt, WORKER)
+        request["max_attempts"] = job.max_attempts or DEFAULT_MAX_ATTEMPTS
         call = Call(app, request, resolve)
         try:
             with self._environment({**variables, **request["identity"]}):
@@ -99,6 +102,7 @@ class InlineWorker:
                 try:
                     return self._loop.run_until_complete(wait())
                 finally:
+                    cancel_abandoned(self._loop, _CLEANUP_SECONDS)
                     self._loop_in_use.release()
         context = contextvars.copy_context()
         with ThreadPoolExecutor(1) as thread:

@@ -4,6 +4,11 @@ from __future__ import annotations
 
 import json
 
+from . import _task_unset
+
+#: The executor of every task's job.
+EXECUTOR = "task"
+
 _encode = json.JSONEncoder(allow_nan=False, ensure_ascii=False, separators=(",", ":")).encode
 
 
@@ -15,7 +20,7 @@ def encode(value: object, what: str) -> str:
     except (TypeError, ValueError) as error:
         raise TypeError(f"{what} must be JSON: {error}") from None
     # A lone surrogate, as in an undecodable file name, becomes a JSON escape.
-    return text.encode("utf-8", "backslashreplace").decode()
+    return _task_unset.to_text(text).encode("utf-8", "backslashreplace").decode()
 
 
 def _check_keys(value: object) -> None:

@@ -9,7 +9,7 @@ import traceback
 from collections.abc import Iterator
 from typing import Any, Callable, Optional
 
-from .task_context import WAIT_LOGGER, Retry, TaskContext
+from .task_context import WAIT_LOGGER, WARNING_LOGGER, Retry, TaskContext
 
 LOG_FORMAT = "%(asctime)s %(levelname)s %(name)s: %(message)s"
 #: It is looked up on use, because `dictConfig` disables the loggers that exist when the app calls it.
@@ -37,7 +37,8 @@ def defaults(level: str, tell_worker: Callable[[str], None]) -> Iterator[None]:
         tell_worker(record.getMessage())
         return True
 
-    logging.getLogger(WAIT_LOGGER).addFilter(forward)
+    for name in WAIT_LOGGER, WARNING_LOGGER:
+        logging.getLogger(name).addFilter(forward)
 
 
 def error_scope() -> contextlib.AbstractContextManager[Any]:

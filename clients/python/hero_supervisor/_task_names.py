@@ -37,7 +37,20 @@ class Registration:
     def may_replace(self, earlier: Registration) -> bool:
         if self._module == earlier._module and self._execution is not earlier._execution:
             return _names(self._function) == _names(earlier._function)
-        return self._function == earlier._function or _identity(self._function) == _identity(earlier._function)
+        if self._function == earlier._function or _identity(self._function) == _identity(earlier._function):
+            return True
+        # The function is defined again, for example by a test that runs twice.
+        is_named = inspect.isfunction(self._function) and self._function.__name__ != "<lambda>"
+        return is_named and _names(self._function) == _names(earlier._function)
+
+    def supersedes(self, earlier: Registration) -> bool:
+        """Whether the earlier function has captured other values, so that this one cannot run its calls."""
+        if self._execution is not earlier._execution or not inspect.isfunction(self._function):
+            return False
+        try:
+            return _captured(self._function) != _captured(earlier._function)
+        except Exception:  # Some values, such as arrays, cannot be compared.
+            return True
 
 
 def _captured(function: Any) -> list[Any]:
@@ -52,7 +65,7 @@ def _names(function: Any) -> list[str]:
     """Returns the function's name. A decorator's wrapper is told apart by the functions that it calls."""
     name = qualified_name(function if hasattr(function, "__qualname__") else type(function))
     inner = _captured(function) if inspect.isfunction(function) and "<locals>" in name else []
-    return [name, *map(qualified_name, filter(inspect.isfunction, inner))]
+    return [name, *(qualified_name(value) for value in inner if inspect.isfunction(value) or inspect.isbuiltin(value))]
 
 
 def _identity(function: Any) -> list[int]:

@@ -44,9 +44,10 @@ class Pool:
     def give_back(self, process: TaskProcess) -> bool:
         """Returns whether the process can run another task."""
         limit = self._settings["max_memory_per_child"]
+        is_fit = process.is_usable and not process.is_spent
         if limit and process.resident_bytes > limit:
             log.info("replacing a process that uses %d MiB (--max-memory-per-child)", process.resident_bytes >> 20)
-        elif process.is_usable and process.tasks_run != self._settings["max_tasks_per_child"]:
+        elif is_fit and process.tasks_run != self._settings["max_tasks_per_child"]:
             self._idle.append(process)
             return True
         self._retire(process)

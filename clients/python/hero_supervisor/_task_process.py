@@ -61,6 +61,8 @@ class TaskProcess(asyncio.BufferedProtocol):
         #: The CPU time that was used before the current task.
         self._cpu_seconds = 0.0
         self.is_usable = True
+        #: Whether a task has left the process unfit for another.
+        self.is_spent = False
         self.tasks_run = self.resident_bytes = 0
         self._readable = select.poll()
         for name, pipe in self._pipes.items():
@@ -113,6 +115,7 @@ class TaskProcess(asyncio.BufferedProtocol):
             return
         self._cpu_seconds = message.pop("total_cpu_seconds", 0)
         self.resident_bytes = message.pop("resident_bytes", 0)
+        self.is_spent = message.pop("is_spent", False)
         self.tasks_run += self._output is not None and "is_unknown" not in message
         self._respond(message)
 

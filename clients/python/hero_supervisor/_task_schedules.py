@@ -1,23 +1,88 @@
-"""Turns a periodic task into a schedule for `config.apply`."""
+"""Schedules for tasks: those that an app's definitions give to `config.apply`, and those made from its data."""
 
 from __future__ import annotations
 
+import contextlib
+import re
 from collections.abc import Mapping
-from typing import Any
+from datetime import timedelta
+from typing import Any, Optional
 
-from .types import Job
+from ._sync.client import Client
+from ._task_json import EXECUTOR
+from ._task_tracing import STATE_VARIABLE
+from .errors import Conflict, NotFound, rpc_error
+from .types import SINGLE_JOB_FIELDS, Job
+
+#: The job's variable with the seconds after which a call expires. A schedule's job cannot have `start_before`.
+EXPIRY_VARIABLE = "HERO_START_WITHIN"
 
 _API_NAMES = {"every": "every_seconds", "jitter": "jitter_seconds", "late_after": "late_after_seconds"}
-#: The fields that only make sense for a single job.
-_SINGLE = {"id", "run_at", "start_before", "after", "on_failure", "traceparent", "stdin", "inputs", "input_from"}
+#: What a node assumes for a new schedule. An update would keep the present values instead.
+_DEFAULTS = {"jitter_seconds": 0, "overlap": "queue", "catch_up": "one", "late_after_seconds": 900}
 
 
-def schedule(name: str, timing: Mapping[str, Any], options: Mapping[str, Any], job: Job) -> dict[str, Any]:
+def lacks_zone(timing: Mapping[str, Any]) -> bool:
+    """Whether it is a cron schedule that runs in UTC only because it names no zone."""
+    return "cron" in timing and "time_zone" not in timing and not re.match(r"\s*\w+=", timing["cron"])
+
+
+def schedule(
+    name: str, timing: Mapping[str, Any], options: Mapping[str, Any], job: Job, zone: Optional[str]
+) -> dict[str, Any]:
+    """Returns the parameters of `schedule.create`. `zone` is the app's default."""
     if ("cron" in timing) == ("every" in timing):
-        raise TypeError(f"{name}: a periodic task needs either cron or every, got {', '.join(timing)}")
+        raise TypeError(f"{name}: a periodic task needs either cron or every, got {', '.join(timing) or 'neither'}")
     if "time_zone" in timing and "every" in timing:
         raise TypeError(f"{name}: time_zone applies to cron, not to every")
-    if refused := sorted(_SINGLE.intersection(options)):
+    given = {key for key, value in options.items() if value is not None}
+    if refused := sorted(given.intersection(SINGLE_JOB_FIELDS) - {"start_before"}):
         raise TypeError(f"{name}: a periodic task cannot have {', '.join(refused)}")
-    fields = {key: value for key, value in job.to_json().items() if key not in _SINGLE and value != ""}
+    fields = {key: value for key, value in job.to_json().items() if key not in SINGLE_JOB_FIELDS and value != ""}
+    if STATE_VARIABLE not in (options.get("env_vars") or ()):
+        fields["env_vars"].pop(STATE_VARIABLE, None)
+    if (expiry := options.get("start_before")) is not None:
+        if not isinstance(expiry, timedelta):
+            raise TypeError(f'{name}: the start_before of a periodic task must be a duration, such as "10m"')
+        fields["env_vars"][EXPIRY_VARIABLE] = f"{expiry.total_seconds() + timing.get('jitter', 0):.3f}"
+    if zone and lacks_zone(timing):
+        timing = {**timing, "time_zone": zone}
     return {"name": name, **{_API_NAMES.get(key, key): value for key, value in timing.items()}, "job": fields}
+
+
+def save(client: Client, definition: Mapping[str, Any]) -> None:
+    """Creates a schedule, or replaces its whole definition. It stays paused if it is."""
+    if not (present := _own(client, definition["name"])):
+        with contextlib.suppress(Conflict):
+            client.create_schedule(**definition)
+            return
+        present = _own(client, definition["name"]) or {}  # Another process has just created it.
+    reset = {key: value for key, value in _DEFAULTS.items() if present.get(key, value) != value}
+    if lacks_zone(definition):
+        reset["time_zone"] = "UTC"
+    client.update_schedule(**{**reset, **definition})
+
+
+def delete(client: Client, name: str) -> bool:
+    with contextlib.suppress(NotFound):
+        if _own(client, name):
+            client.delete_schedule(name)
+            return True
+    return False
+
+
+def _own(client: Client, name: str) -> Optional[Mapping[str, Any]]:
+    """Returns the schedule with this name, if any, and raises `Conflict` if it is managed elsewhere."""
+    try:
+        present = client.schedule(name)
+    except NotFound:
+        return None
+    if present.get("owner"):
+        problem = f"is applied under the name {present['owner']!r}"
+    elif present.get("source") == "config":
+        problem = "is defined in a node's configuration"
+    elif present.get("template") or present["job"]["executor"] != EXECUTOR:
+        problem = "does not run a task"
+    else:
+        return present
+    raise rpc_error(-32004, f"schedule {name!r} {problem}; use another name", {"schedule": name})

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import contextvars
 import os
 import signal
 import socket
@@ -27,30 +28,45 @@ def _variables() -> dict[bytes, bytes]:
     return getattr(os.environb, "_data", None) or dict(os.environb)
 
 
+def _decimal_settings(context: Any) -> tuple[Any, ...]:
+    return context.prec, context.rounding, context.Emin, context.Emax, context.traps
+
+
 class ProcessState:
     """The settings of the process once the app has started."""
 
-    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
-        self._loop = loop
+    def __init__(self, loop: asyncio.AbstractEventLoop, keeps_changes: bool) -> None:
+        """:param keeps_changes: whether to undo only what the job has set, and not what the task's code has."""
+        self._loop, self._keeps_changes = loop, keeps_changes
         # A descriptor stays valid if a deployment renames or removes the directory.
         self._directory = os.open(".", getattr(os, "O_PATH", os.O_RDONLY))
         self._streams = sys.stdout, sys.stderr
         self._socket_timeout = socket.getdefaulttimeout()
         self._has_timer = any(signal.getitimer(signal.ITIMER_REAL))
         self._umask = os.umask(0o077)
+        os.umask(self._umask)
         self._variables = dict(_variables())
         self._identity: dict[str, str] = {}
-        self._restore()
+        self._context = contextvars.copy_context()
+        #: The last task's own changes that were undone.
+        self.undone: list[str] = []
+        ignore_stop_signals()
+        asyncio.set_event_loop(loop)
+
+    def context(self) -> contextvars.Context:
+        """Returns the context variables for the next task."""
+        return self._context if self._keeps_changes else self._context.copy()
 
     @contextlib.contextmanager
     def applied(self, request: Mapping[str, Any]) -> Iterator[None]:
         """Applies a job's variables, arguments, directory and stdin for the duration of its task."""
         # Every task has the same `identity` variables, so they need not be restored.
         for name, text in request["identity"].items():
-            if text != self._identity.get(name):
+            if text != self._identity.get(name) or self._keeps_changes:
                 key, value = name.encode(), os.fsencode(text)
                 os.environb[key] = self._variables[key] = value
                 self._identity[name] = text
+        self.undone, decimal_context = [], None
         try:
             for name, text in request["env"].items():
                 os.environ[name] = request["identity"].get(name, text)
@@ -59,25 +75,45 @@ class ProcessState:
                 os.chdir(request["workspace"])
             if request["stdin"]:
                 _open_stdin(request["stdin"])
-            if decimal := sys.modules.get("decimal"):
-                decimal.setcontext(decimal.getcontext().copy())  # Its context variable holds a mutable object.
+            if not self._keeps_changes and (decimal := sys.modules.get("decimal")):
+                decimal_context = decimal.getcontext()
+                decimal.setcontext(decimal_context.copy())  # Its context variable holds a mutable object.
             yield
         finally:
-            if (changed := _variables()) != self._variables:
-                for key in changed.keys() - self._variables.keys():
-                    del os.environb[key]
-                os.environb.update(self._variables.items() - changed.items())
-                time.tzset()
+            if _variables() != self._variables:
+                self._restore_variables(set(map(os.fsencode, request["env"])))
             if request["stdin"]:
                 _open_stdin(os.devnull)
-            self._restore()
+            os.fchdir(self._directory)
+            asyncio.set_event_loop(self._loop)  # `asyncio.run` unsets it.
+            ignore_stop_signals()
+            if not self._keeps_changes:
+                self._restore_settings(decimal_context)
 
-    def _restore(self) -> None:
-        if not self._has_timer:
-            signal.setitimer(signal.ITIMER_REAL, 0)
-        ignore_stop_signals()
-        os.fchdir(self._directory)
-        os.umask(self._umask)
-        socket.setdefaulttimeout(self._socket_timeout)
-        asyncio.set_event_loop(self._loop)  # `asyncio.run` unsets it.
-        sys.stdout, sys.stderr = self._streams
+    def _restore_variables(self, of_job: set[bytes]) -> None:
+        for key in sorted({key for key, _ in _variables().items() ^ self._variables.items()}):
+            if self._keeps_changes and key not in of_job:
+                continue
+            if key in self._variables:
+                os.environb[key] = self._variables[key]
+            else:
+                del os.environb[key]
+            if key not in of_job:
+                self.undone.append(f"the variable {os.fsdecode(key)}")
+        self._variables = dict(_variables())
+        time.tzset()
+
+    def _restore_settings(self, decimal_context: Any) -> None:
+        if not self._has_timer and any(signal.setitimer(signal.ITIMER_REAL, 0)):
+            self.undone.append("the alarm timer")
+        if os.umask(self._umask) != self._umask:
+            self.undone.append("the umask")
+        if socket.getdefaulttimeout() != self._socket_timeout:
+            socket.setdefaulttimeout(self._socket_timeout)
+            self.undone.append("the default socket timeout")
+        if (sys.stdout, sys.stderr) != self._streams:
+            sys.stdout, sys.stderr = self._streams
+            self.undone.append("sys.stdout or sys.stderr")
+        if decimal := sys.modules.get("decimal"):
+            if _decimal_settings(decimal.getcontext()) != _decimal_settings(decimal_context or decimal.DefaultContext):
+                self.undone.append("the decimal context")

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from typing import Any, Optional
+from collections.abc import Sequence
+from typing import Any, Optional, Union
 
-from . import _outcome
+from . import _outcome, _task_unset
 from ._isolation import Threads
 from ._outcome import Outcome, log
 from ._task_call import make_request
+from ._task_failures import KEY_ADVICE
 from ._task_pool import Pool
 from ._task_process import TaskProcess
 from .errors import HeroError, NotFound
@@ -17,19 +19,27 @@ from .tasks import EXECUTOR
 from .types import LeasedJob
 from .worker import Worker
 
+#: Bounds the warnings if tasks keep setting variables with new names.
+_MAX_UNDONE = 100
+
 
 class TaskWorker(Worker):
-    def __init__(self, runner: str, pool: Pool, unknown_wait: float, **options: Any) -> None:
+    def __init__(
+        self, runner: Union[str, Sequence[str]], pool: Pool, unknown_wait: float, handles_failures: bool, **options: Any
+    ) -> None:
         super().__init__(runner, **options)
-        self.pool, self._unknown_wait = pool, unknown_wait
+        self.pool, self._unknown_wait, self._handles_failures = pool, unknown_wait, handles_failures
         #: The unknown tasks that have been logged.
         self._unknown: set[str] = set()
+        #: The undone changes that have been logged.
+        self._undone: set[str] = set()
 
     async def serve(self) -> None:
         try:
-            await self._check_runner()
+            await self._check_runners()
+            await self._check_key()
             await self.pool.start(self._concurrency, self._wake)
-            log.info("worker ready: runner %s, concurrency %d", self._runner, self._concurrency)
+            log.info("worker ready: runner %s, concurrency %d", ", ".join(self._runners), self._concurrency)
             await super().serve()
         except ChildProcessError:
             if not self._is_stopping:  # The signal also ends a child whose interpreter is still starting.
@@ -48,19 +58,35 @@ class TaskWorker(Worker):
             log.warning("unknown task %.200r; leaving its calls to other workers for %g s", name, self._unknown_wait)
         return {**outcome, "decline_seconds": self._unknown_wait}
 
-    def _free_slots(self) -> int:
-        return self.pool.size - len(self._jobs)
+    def note_undone(self, name: str, changes: list[str]) -> None:
+        """Code that sets something up only once, such as a lazy import, would otherwise lose it silently."""
+        if len(self._undone) < _MAX_UNDONE and (new := [change for change in changes if change not in self._undone]):
+            self._undone.update(new)
+            advice = "set it in an on_process_start hook, or start the worker with --keep-process-state"
+            what = ", ".join(new)
+            log.warning("task %s changed %s, which was undone; if later tasks need it, %s", name, what, advice)
 
-    async def _check_runner(self) -> None:
+    def _slots(self) -> int:
+        return self.pool.size
+
+    async def _check_runners(self) -> None:
+        limit = 0
         with contextlib.suppress(HeroError):  # A worker's key may not read settings, and the first fetch reports more.
-            try:
-                settings = await self._client.runner_settings(self._runner)
-            except NotFound:
-                log.error("to create the runner: hero-supervisor runner register %s", self._runner)
-                return
-            if (limit := settings["concurrency"]) < self._concurrency:
-                command = f"hero-supervisor runner set {self._runner} --concurrency {self._concurrency}"
-                log.warning("the runner's concurrency is only %d; to use all processes: %s", limit, command)
+            for runner in self._runners:
+                try:
+                    limit += (await self._client.runner_settings(runner))["concurrency"]
+                except NotFound:
+                    log.error("to create the runner: hero-supervisor runner register %s", runner)
+                    return
+            if limit < self._concurrency:
+                whose = "the runner's" if len(self._runners) == 1 else "the runners' total"
+                command = f"hero-supervisor runner set {self._runners[0]} --concurrency {self._concurrency}"
+                log.warning("%s concurrency is only %d; to use all processes: %s", whose, limit, command)
+
+    async def _check_key(self) -> None:
+        with contextlib.suppress(HeroError):
+            if self._handles_failures and {"user", "admin"}.isdisjoint((await self._client.current_key()).scopes):
+                log.warning("%s", KEY_ADVICE)
 
     def _executor_names(self) -> list[str]:
         return [EXECUTOR]
@@ -96,15 +122,18 @@ class _TaskExecution:
         if timer:
             timer.cancel()
         self._process, self.wants_next = None, pool.give_back(process)
+        name = outcome.pop("task", None)
+        if undone := outcome.pop("undone", None):
+            self._worker.note_undone(name, undone)
         if self._verdict:
             outcome = {**_outcome.usage(outcome), **self._verdict}
         elif self.is_cancelled and not process.is_usable:
             return None
         if "success" in outcome:
-            outcome["success"] = job._written.mask.json(outcome["success"])
+            masked = job._written.mask.json(_task_unset.from_text(outcome["success"]))
+            outcome["success"] = _task_unset.to_text(masked)
             log.debug("job %s completed", job.id)
             return outcome
-        name = outcome.pop("task", None)
         outcome["error"] = _outcome.error_text(job, outcome["error"])
         if outcome.pop("is_unknown", False) and self._worker._unknown_wait:
             return self._worker.decline(name, outcome)

@@ -9,7 +9,7 @@ import stat
 import tempfile
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any, Optional
+from typing import Any, Callable, Optional
 
 from ._async.files import Caller, download, upload
 from ._files import Manifest
@@ -43,14 +43,17 @@ class Workspace:
                 job.write(f"hero-supervisor: warning: {part['warning']}\n", stream="stderr")
         return dataclasses.replace(job, workspace=self._path, stdin=stdin)
 
-    async def collect(self, call: Caller, limits: Mapping[str, Any]) -> None:
-        """Uploads the artifacts that can be collected, and then raises an error about the others."""
+    async def collect(self, call: Caller, limits: Mapping[str, Any], check: Callable[[], None]) -> None:
+        """Uploads the artifacts that can be collected, and then raises an error about the others.
+
+        :param check: called regularly, from another thread. It raises an exception to end the search.
+        """
         manifest = Manifest(limits, skips_problems=True)
         missing: Optional[str] = None
         for name in self._job.artifacts or ():
             before = manifest.copy()
             try:
-                if not await asyncio.to_thread(self._add, name, manifest):
+                if not await asyncio.to_thread(self._add, name, manifest, check):
                     missing = missing or name
             except (FileError, OSError) as error:
                 manifest = before
@@ -63,9 +66,9 @@ class Workspace:
         if problems or missing:
             raise FileError("\n".join(problems) or f'artifact "{missing}" does not exist')
 
-    def _add(self, artifact: str, manifest: Manifest) -> bool:
+    def _add(self, artifact: str, manifest: Manifest, check: Callable[[], None]) -> bool:
         """Returns whether anything matches."""
-        matches = search(artifact, self._path, manifest.problems)
+        matches = search(artifact, self._path, manifest.problems, check)
         for name in matches:
             manifest.add(self._path / name, name, self._path)
         return bool(matches)

@@ -161,5 +161,12 @@ CODES: dict[int, type[RPCError]] = {
 }
 
 
+def is_permanent(error: HeroError) -> bool:
+    """Whether the same request would be rejected again, by a node or by a proxy's size limit."""
+    if isinstance(error, HTTPError):
+        return error.status == 413
+    return isinstance(error, RPCError) and not isinstance(error, (OwnerUnreachable, Unavailable))
+
+
 def rpc_error(code: int, message: str, data: Any = None) -> RPCError:
     return CODES.get(code, RPCError)(code, message, data)

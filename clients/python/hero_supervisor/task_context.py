@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import logging
 import threading
 from collections.abc import Awaitable, Iterator
@@ -16,8 +17,8 @@ from ._durations import Duration, delay
 #: Runs an awaitable to its end.
 Resolver = Callable[[Awaitable[Any]], Any]
 
-#: Its records go to the worker's log as well as the job's.
-WAIT_LOGGER = "hero_supervisor.task.wait"
+#: Their records go to the worker's log as well as the job's.
+WAIT_LOGGER, WARNING_LOGGER = "hero_supervisor.task.wait", "hero_supervisor.task.process"
 _WAIT_WARNING_SECONDS = 1
 
 
@@ -36,6 +37,23 @@ class Retry(Exception):
 
 class TaskInterrupted(BaseException):
     """Raised inside a task that has timed out or was stopped. Catching it does not change the outcome."""
+
+
+@dataclass(frozen=True)
+class TaskFailure:
+    """A call that has failed for good. The task that its `on_final_failure` names receives this."""
+
+    #: The ID of the call's job, and the name of its task.
+    id: str
+    name: str
+    #: The call's arguments, as JSON values.
+    args: list[Any]
+    kwargs: dict[str, Any]
+    error: str
+    #: As in `JobDetails`, such as `error`, `timeout`, `signal`, `lost` or `stopped`.
+    cause: Optional[str]
+    #: How often the call was started.
+    attempts: int
 
 
 @dataclass
@@ -62,6 +80,17 @@ class TaskContext:
     _has_bad_result: bool = field(default=False, repr=False)
     #: An exception that a framework has logged, and the name of its logger.
     _logged: Optional[tuple[BaseException, str]] = field(default=None, repr=False)
+    _find_max_attempts: Callable[[], int] = field(default=lambda: 1, repr=False, compare=False)
+
+    @functools.cached_property
+    def max_attempts(self) -> int:
+        """The number of the last attempt that the job can get."""
+        return max(self._find_max_attempts(), self.attempt)
+
+    @property
+    def is_last_attempt(self) -> bool:
+        """Whether no retry can follow. An earlier failure is final too, unless it is `Retry` or matches `retry_on`."""
+        return self.attempt >= self.max_attempts
 
 
 CURRENT: ContextVar[Optional[TaskContext]] = ContextVar("hero_supervisor.task", default=None)
@@ -70,6 +99,11 @@ CURRENT: ContextVar[Optional[TaskContext]] = ContextVar("hero_supervisor.task", 
 def current_task() -> Optional[TaskContext]:
     """Returns the attempt that is running, or `None` outside a task."""
     return CURRENT.get()
+
+
+def warn_worker(text: str) -> None:
+    with contextlib.suppress(ValueError, OSError):  # The task may have closed stderr.
+        logging.getLogger(WARNING_LOGGER).warning("%s", text)
 
 
 @contextlib.contextmanager
@@ -92,7 +126,8 @@ def waiting_for(job_id: str) -> Iterator[None]:
             )
 
     timer = threading.Timer(_WAIT_WARNING_SECONDS, warn)
-    timer.start()
+    with contextlib.suppress(RuntimeError):  # The wait itself needs no thread.
+        timer.start()
     try:
         yield
     finally:

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timedelta, timezone
 from typing import Any, Callable, Optional, TypedDict, Union
 
+from . import _task_tracing
 from ._durations import YEAR, Duration, delay, seconds
 from ._task_names import qualified_name
 from .task_context import current_task
@@ -20,6 +21,8 @@ from .types import FileSet, LocalPath
 RETRY_STATUS = 75
 #: The job's variable that names those classes. It is empty if the job has `max_attempts` without `retry_on`.
 RETRY_VARIABLE = "HERO_RETRY_ON"
+#: The job's variable that names its `on_final_failure` task. It is empty if there is none, or if its job exists.
+HANDLER_VARIABLE = "HERO_ON_FINAL_FAILURE"
 
 _TRACEPARENT = re.compile(r"[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}")
 
@@ -56,10 +59,12 @@ class TaskOptions(TypedDict, total=False):
     artifacts: Optional[Sequence[str]]
     input_from: Optional[Mapping[str, Union[str, TaskResult[Any]]]]
     secret_env: Optional[Mapping[str, str]]
+    #: A task of the same app, or its name. It receives a `TaskFailure` once the call has failed for good.
+    on_final_failure: Union[Callable[..., Any], str, None]
 
 
-class DefinitionOptions(TaskOptions, total=False):
-    """What `App.task` takes in addition: the fields of a schedule."""
+class TimingOptions(TypedDict, total=False):
+    """The fields of a schedule."""
 
     cron: str
     every: Duration
@@ -68,6 +73,10 @@ class DefinitionOptions(TaskOptions, total=False):
     overlap: str
     catch_up: str
     late_after: Duration
+
+
+class DefinitionOptions(TaskOptions, TimingOptions, total=False):
+    """What `App.task` takes."""
 
 
 def _instance(what: str, *kinds: type) -> _Check:
@@ -120,6 +129,20 @@ def _values(check: _Check) -> _Check:
     return lambda value: {_text(name): check(item) for name, item in _dictionary(value).items()}
 
 
+def _variables(value: Any) -> dict[str, str]:
+    """Takes whatever `dict` does, as `Job` does."""
+    try:
+        variables = dict(value)
+    except (TypeError, ValueError):
+        raise TypeError(f"expected a dictionary, got {value!r}") from None
+    return {_text(name): _text(text) for name, text in variables.items()}
+
+
+def _unless_empty(check: _Check) -> _Check:
+    """For the fields that `Job` leaves out if they are empty, whatever their type."""
+    return lambda value: check(value) if value else None
+
+
 def _fields(checks: Mapping[str, _Check], *required: str) -> _Check:
     def check(value: Any) -> dict[str, Any]:
         checked = {}
@@ -145,16 +168,28 @@ def _whole_seconds(low: int, high: int) -> _Check:
 
 
 def _time(value: Any) -> Any:
-    what = 'a datetime, a timedelta, a duration such as "10m" or an RFC 3339 time'
+    what = 'a datetime, a timedelta, a duration such as "10m" or a time such as "2031-05-01T10:00Z"'
     if not isinstance(_instance(what, datetime, timedelta, str)(value), str):
         return value
     with contextlib.suppress(ValueError):
         return timedelta(seconds=seconds(value))
-    return _matching(r"(?i)\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)$", what)(value)
+    # Nodes accept many notations of a time of day and its zone, and check them at the submission.
+    return _matching(r"\s*\d{4}-\d\d?-\d\d?", what)(value)
 
 
 def _job_id(value: Any) -> Any:
     return value.id if isinstance(value, TaskResult) else _instance("a submitted call or a job ID", str)(value)
+
+
+def _handler(value: Any) -> Any:
+    if hasattr(value, "module_path"):  # One of Django's tasks.
+        return value.module_path
+    return value if hasattr(value, "submit") else _instance("a task or its name", str)(value)
+
+
+def handler_name(options: Mapping[str, Any]) -> str:
+    handler = options.get("on_final_failure") or ""
+    return handler if isinstance(handler, str) else str(handler.name)
 
 
 def _dependencies(value: Any) -> list[str]:
@@ -168,11 +203,13 @@ def _dependencies(value: Any) -> list[str]:
 def _conditions(value: Any) -> list[_Condition]:
     if isinstance(value, type) and issubclass(value, BaseException):
         return [value]
+    if isinstance(value, str) and re.fullmatch(r"\+?[0-9]+", value):
+        return _conditions(int(value))
     if isinstance(value, str):
         return [_choice("failed", "timeout", "signal")(value)]
     if isinstance(value, Iterable):
         return [condition for item in value for condition in _conditions(item)]
-    return [_number(1, 255)(_instance("an exception class, an outcome or an exit status", int)(value))]
+    return [_number(1, 255)(_instance("an exception class, an outcome or an exit status", int, float)(value))]
 
 
 _backoff = _fields(
@@ -191,9 +228,10 @@ _rate = _fields({"starts": _number(1, 10_000), "seconds": delay}, "starts")
 _JOB: dict[str, _Check] = {
     **dict.fromkeys(["runner", "id", "caller_id", "context_id"], _text),
     **dict.fromkeys(["run_at", "start_before"], _time),
-    **dict.fromkeys(["env_vars", "secret_env"], _values(_text)),
-    **dict.fromkeys(["args", "artifacts"], _list(_text)),
-    **dict.fromkeys(["created_at", "updated_at"], _instance("a datetime", datetime, str)),
+    **dict.fromkeys(["args", "artifacts"], _unless_empty(_list(_text))),
+    **dict.fromkeys(["created_at", "updated_at"], lambda value: value),  # The node sets them.
+    "env_vars": _variables,
+    "secret_env": _unless_empty(_values(_text)),
     "timeout": delay,
     "priority": _number(-100, 100),
     "after": _dependencies,
@@ -205,8 +243,9 @@ _JOB: dict[str, _Check] = {
     "retry_on": _conditions,
     "backoff": lambda value: _backoff(value) if isinstance(value, Mapping) else {"seconds": delay(value)},
     "stdin": _instance("bytes or a path", bytes, str, os.PathLike),
-    "inputs": lambda value: value if isinstance(value, (str, os.PathLike)) else [_path(item) for item in value],
-    "input_from": _values(_job_id),
+    "inputs": _unless_empty(lambda value: value if isinstance(value, (str, os.PathLike)) else list(map(_path, value))),
+    "on_final_failure": _handler,
+    "input_from": _unless_empty(_values(_job_id)),
 }
 TIMING: dict[str, _Check] = {
     "cron": _matching(r"\s*(\w+=\S+\s+)?(@.+|\S+(\s+\S+){4,5})\s*$", "five or six fields, or a name such as @daily"),
@@ -220,6 +259,7 @@ TIMING: dict[str, _Check] = {
 
 #: Each returns the options in their normal form, or raises `TypeError` or `ValueError`.
 check_options = _fields(_JOB)
+check_timing = _fields(TIMING)
 check_definition = _fields({**_JOB, **TIMING})
 
 
@@ -241,6 +281,19 @@ def job_fields(options: Mapping[str, Any]) -> dict[str, Any]:
     if classes or lacks_retry_on(fields) and "id" not in fields:
         names = ",".join(sorted(map(qualified_name, classes)))
         fields["env_vars"] = {**fields.get("env_vars", {}), RETRY_VARIABLE: names}
-    if "traceparent" not in options and (parent := current_task()) and _TRACEPARENT.match(parent.traceparent or ""):
-        fields["traceparent"] = parent.traceparent
+    if "on_final_failure" in options:
+        fields.pop("on_final_failure", None)
+        fields["env_vars"] = {**fields.get("env_vars", {}), HANDLER_VARIABLE: handler_name(options)}
+    if "traceparent" not in options:
+        _continue_trace(fields)
     return fields
+
+
+def _continue_trace(fields: dict[str, Any]) -> None:
+    if headers := _task_tracing.current_headers():
+        fields["traceparent"] = headers["traceparent"]
+        # Unlike the trace, variables are part of a job's identity, and a repeated call may come from another trace.
+        if "tracestate" in headers and "id" not in fields:
+            fields["env_vars"] = {_task_tracing.STATE_VARIABLE: headers["tracestate"], **fields.get("env_vars", {})}
+    elif (parent := current_task()) and _TRACEPARENT.match(parent.traceparent or ""):
+        fields["traceparent"] = parent.traceparent

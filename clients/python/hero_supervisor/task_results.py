@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import operator
 import time
 from collections.abc import AsyncIterator, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -31,6 +32,8 @@ class TaskResult(Generic[R]):
     """One submitted call. `id` is the ID of its job. The methods that begin with `a` are for asyncio."""
 
     _hints: Optional[Hints] = None
+    #: Why the submission after a commit failed.
+    _refusal: Optional[Exception] = None
 
     def __init__(self, client: Client, job_id: str) -> None:
         self._client = client
@@ -45,6 +48,8 @@ class TaskResult(Generic[R]):
         :raise JobFailed: if it raised an exception, timed out or was stopped.
         :raise NotFinished: after `timeout` seconds. The task continues.
         """
+        if self._refusal:
+            raise self._refusal
         with waiting_for(self.id):
             params = {"job_id": self.id}
             text = self._client._calls.wait_for_job("job.result", params, self.id, timeout, was_submitted=True)
@@ -52,6 +57,8 @@ class TaskResult(Generic[R]):
 
     async def aresult(self, timeout: Optional[float] = None) -> R:
         """Like `result`. Cancelling the wait does not stop the task."""
+        if self._refusal:
+            raise self._refusal
         # A wait can be long, so it gets a connection of its own instead of one of the loop's few threads.
         blocking = self._client._calls._transport
         transport = AsyncTransport(blocking.endpoints, blocking._key, blocking._tls, blocking.timeout)
@@ -99,8 +106,7 @@ class TaskResult(Generic[R]):
         return await asyncio.to_thread(self.logs, stream, attempt=attempt)
 
     def _decode(self, text: str) -> R:
-        value = json.loads(text)
-        return cast(R, self._hints.load_result(value) if self._hints else value)
+        return cast(R, self._hints.load_result(text) if self._hints else json.loads(text))
 
 
 class TaskGroup(Generic[R]):
@@ -129,9 +135,14 @@ class TaskGroup(Generic[R]):
 
     def stop(self) -> None:
         """Stops the calls that have not ended."""
+        calls = self.calls[::-1]  # Queued calls first, so that none starts in a freed slot.
+        stop = operator.methodcaller("stop")
         with ThreadPoolExecutor(_STOPS) as threads:
-            # Queued calls first, so that none starts in a freed slot.
-            list(threads.map(lambda call: call.stop(), reversed(self.calls)))
+            try:
+                stops = threads.map(stop, calls)
+            except RuntimeError:  # No thread can start, as in an `atexit` handler.
+                stops = map(stop, calls)
+            list(stops)
 
     async def aresult(self, timeout: Optional[float] = None) -> list[R]:
         return [value async for value in self._avalues(None if timeout is None else time.monotonic() + timeout)]

@@ -7,18 +7,28 @@ import contextlib
 import functools
 import importlib
 import inspect
+import logging
 import sys
 import uuid
-from collections.abc import Coroutine, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Coroutine, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Callable, Generic, Optional, Protocol, TypeVar, Union, overload
 
-from . import _django_db, _task_json, _task_schedules
+from . import _django_db, _task_failures, _task_json, _task_schedules, _task_sending
 from ._sync.client import Client
 from ._task_hints import Hints
+from ._task_json import EXECUTOR as EXECUTOR
 from ._task_names import Registration, qualified_name
-from .errors import RequestTooBig, rpc_error
 from .task_context import TaskContext
-from .task_options import TIMING, DefinitionOptions, TaskOptions, check_definition, check_options, job_fields
+from .task_options import (
+    TIMING,
+    DefinitionOptions,
+    TaskOptions,
+    TimingOptions,
+    check_definition,
+    check_options,
+    check_timing,
+    job_fields,
+)
 from .task_results import TaskGroup, TaskResult
 from .types import Job
 
@@ -36,11 +46,6 @@ D = TypeVar("D")
 StartHook = TypeVar("StartHook", bound=Callable[[], Any])
 TaskHook = TypeVar("TaskHook", bound=Callable[[TaskContext], Any])
 
-#: The executor of every task's job.
-EXECUTOR = "task"
-#: The size of one submission. Workers start on the first while the next is sent.
-_SUBMIT_JOBS, _SUBMIT_CHARACTERS = 500, 512 << 10
-
 
 class _Decorator(Protocol):
     @overload
@@ -56,6 +61,8 @@ class _Destination(Protocol):
     async def _asubmit(self, task: Task[Any, Any, Any], jobs: list[Job]) -> None: ...
     def _handle(self, job_id: str) -> TaskResult[Any]: ...
     def _group(self, context_id: str, calls: list[TaskResult[Any]]) -> TaskGroup[Any]: ...
+    def _set_schedule(self, definition: Mapping[str, Any]) -> None: ...
+    def _delete_schedule(self, name: str) -> bool: ...
 
 
 #: The active test modes, innermost last, each with the apps that it is limited to.
@@ -77,6 +84,7 @@ class App:
 
     :param name: schedules are applied under `tasks-NAME`. Defaults to the runner's name.
     :param pydantic: whether type hints convert arguments and results. Needs the `pydantic` extra.
+    :param time_zone: the zone of the `cron` expressions that name none, such as `Asia/Tokyo`. Defaults to UTC.
     :param options: those of `Client`, such as `profile` or `ca_file`. Nothing connects before the first submission.
     """
 
@@ -88,13 +96,17 @@ class App:
         key: Optional[str] = None,
         name: Optional[str] = None,
         pydantic: bool = False,
+        time_zone: Optional[str] = None,
         **options: Any,
     ) -> None:
         self.runner, self.name = runner, name or runner
         self.client_options: dict[str, Any] = {"endpoint": endpoint, "key": key, **options}
         self.tasks: dict[str, Task[Any, Any, Any]] = {}
         self._pydantic = pydantic
+        self._time_zone: Optional[str] = check_timing({"time_zone": time_zone})["time_zone"]
         self._registrations: dict[str, Registration] = {}
+        #: The functions whose names now stand for others.
+        self._superseded: list[Callable[..., Any]] = []
         self._schedules: dict[str, dict[str, Any]] = {}
         self._start_hooks: list[Callable[[], Any]] = []
         self._task_hooks: list[Callable[[TaskContext], contextlib.AbstractContextManager[Any]]] = []
@@ -136,9 +148,12 @@ class App:
         task: Task[Any, Any, Any] = Task(self, function, name, options)
         self._schedules.pop(name, None)
         if timing:
-            self._schedules[name] = _task_schedules.schedule(name, timing, options, task.job())
+            self._schedules[name] = _task_schedules.schedule(name, timing, options, task.job(), self._time_zone)
         if self._pydantic if pydantic is None else pydantic:
             task._hints = Hints(function, name)
+        if (earlier := self._registrations.get(name)) and registration.supersedes(earlier):
+            self._superseded.append(self.tasks[name].function)
+        self._superseded = [other for other in self._superseded if other is not function]
         self.tasks[name], self._registrations[name] = task, registration
         return task
 
@@ -168,6 +183,36 @@ class App:
         """
         schedules = self._schedules.values()
         return self.client.apply_config(f"tasks-{self.name}", schedules=schedules, dry_run=dry_run, prune=prune)
+
+    def set_schedule(
+        self,
+        name: str,
+        task: Any,
+        args: Sequence[Any] = (),
+        kwargs: Optional[Mapping[str, Any]] = None,
+        **timing: Unpack[TimingOptions],
+    ) -> None:
+        """Creates or replaces a schedule that calls a task with these arguments. `apply_schedules` leaves it alone.
+
+        :param task: one of the app's tasks, also with other `options`.
+        :param timing: `cron` or `every`, and the other options of a periodic task.
+        :raise Conflict: if the name belongs to a schedule that is applied or configured, or that runs no task.
+        """
+        given = {key: value for key, value in check_timing(timing).items() if value is not None}
+        if not isinstance(args, (tuple, list)):
+            raise TypeError(f"args must be a list of arguments, got {type(args).__name__}")
+        own, job = self._prepare(task, args, kwargs or {})
+        _task_failures.split(own, job)  # Checks the handler's name.
+        self._destination()._set_schedule(_task_schedules.schedule(name, given, own._options, job, self._time_zone))
+
+    def delete_schedule(self, name: str) -> bool:
+        """Deletes a schedule that `set_schedule` has created, but not its queued calls. Returns whether it existed."""
+        return self._destination()._delete_schedule(name)
+
+    def _prepare(self, task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tuple[Task[Any, Any, Any], Job]:
+        if not isinstance(task, Task):
+            raise TypeError(f"expected a task, got {task!r}")
+        return task, task.job(*args, **kwargs)
 
     def _find(self, name: str) -> Optional[Task[Any, Any, Any]]:
         return self.tasks.get(name)
@@ -228,10 +273,14 @@ class Task(Generic[P, R, D]):
         return self.get(job.id)
 
     def submit_on_commit(self, /, *args: P.args, **kwargs: P.kwargs) -> TaskResult[R]:
-        """Encodes the call now, and queues it when Django's transaction commits. Until then, its job does not exist."""
-        job, destination = self.job(*args, **kwargs), self.app._destination()
-        _django_db.on_commit(lambda: destination._submit(self, [job]))
-        return self.get(job.id)
+        """Encodes the call now, and queues it when Django's transaction commits. Until then, its job does not exist.
+
+        If the submission fails after a commit, the error is logged, and `result` raises it.
+        """
+        job = self.job(*args, **kwargs)
+        call = self.get(job.id)
+        self._submit_on_commit(job, lambda: None, functools.partial(setattr, call, "_refusal"))
+        return call
 
     def map(self, items: Iterable[Any], *more: Iterable[Any]) -> TaskGroup[R]:
         """Queues a call for each item, under one `context_id`.
@@ -257,7 +306,33 @@ class Task(Generic[P, R, D]):
         await self.app._destination()._asubmit(self, jobs)
         return group
 
+    def _submit_on_commit(self, job: Job, done: Callable[[], None], refused: Callable[[Exception], None]) -> None:
+        destination = self.app._destination()
+        _task_failures.split(self, job)  # Checks the handler's name while the transaction can still be rolled back.
+
+        def submit() -> None:
+            destination._submit(self, [job])
+            done()
+
+        def submit_after_commit() -> None:
+            # An exception would make Django drop the transaction's other callbacks.
+            try:
+                submit()
+            except Exception as error:
+                refused(error)
+                logging.getLogger("hero_supervisor.submission").exception(
+                    "submitting task %s (job %s) failed after its transaction had committed",
+                    self.name,
+                    job.id,
+                    extra={"task_name": self.name, "job_id": job.id},
+                )
+
+        if not _django_db.defer(submit_after_commit if isinstance(destination, _Cluster) else submit):
+            submit()
+
     def _job(self, args: Sequence[Any], kwargs: Mapping[str, Any], fields: Mapping[str, Any]) -> Job:
+        if self.function in self.app._superseded:
+            raise ValueError(f"another function has since been registered as task {self.name!r}; give each a name=…")
         try:
             self._signature.bind(*args, **kwargs)
         except TypeError as error:
@@ -295,8 +370,8 @@ class _Cluster:
         self._client = client
 
     def _submit(self, task: Task[Any, Any, Any], jobs: list[Job]) -> None:
-        for batch in _batches(jobs):
-            self._send(batch)
+        parts = (_task_failures.split(task, job) for job in jobs)
+        _task_sending.send(self._client, [(job, handling[1]) if handling else (job,) for job, handling in parts])
 
     async def _asubmit(self, task: Task[Any, Any, Any], jobs: list[Job]) -> None:
         await asyncio.to_thread(self._submit, task, jobs)
@@ -307,27 +382,11 @@ class _Cluster:
     def _group(self, context_id: str, calls: list[TaskResult[Any]]) -> TaskGroup[Any]:
         return TaskGroup(self._client, context_id, calls)
 
-    def _send(self, jobs: list[Job]) -> None:
-        try:
-            outcomes = self._client.submit_many(jobs)
-        except RequestTooBig:
-            if len(jobs) == 1:
-                raise
-            self._send(jobs[: len(jobs) // 2])
-            self._send(jobs[len(jobs) // 2 :])
-            return
-        for outcome in outcomes:
-            if error := outcome.get("error"):
-                raise rpc_error(error["code"], f"job {outcome['id']}: {error['message']}", error.get("data"))
+    def _set_schedule(self, definition: Mapping[str, Any]) -> None:
+        _task_schedules.save(self._client, definition)
 
-
-def _batches(jobs: list[Job]) -> Iterator[list[Job]]:
-    start = size = 0
-    for end, job in enumerate(jobs, 1):
-        size += len(job.payload)
-        if end == len(jobs) or end - start == _SUBMIT_JOBS or size >= _SUBMIT_CHARACTERS:
-            yield jobs[start:end]
-            start, size = end, 0
+    def _delete_schedule(self, name: str) -> bool:
+        return _task_schedules.delete(self._client, name)
 
 
 def load_app(target: str) -> App:

@@ -17,7 +17,9 @@ from datetime import datetime, timezone
 from pathlib import Path
 from typing import Any, Callable, Optional
 
+from . import _task_failures
 from ._outcome import Outcome
+from ._task_call import DEFAULT_MAX_ATTEMPTS
 from ._task_inline import WORKER, InlineWorker
 from .errors import JobFailed, Unsupported, rpc_error
 from .task_results import TaskGroup, TaskResult
@@ -25,9 +27,6 @@ from .tasks import App, Task, _test_modes
 from .types import ENDED, Attempt, Job, JobDetails, LocalPath
 
 __all__ = ["RecordedCall", "TaskQueue", "eager", "recording"]
-
-#: A runner's default.
-_MAX_ATTEMPTS = 3
 
 
 @contextlib.contextmanager
@@ -63,14 +62,17 @@ class RecordedCall:
         self.id, self.name, self._app = job.id, task.name, task.app
         self.job = dataclasses.replace(job, created_at=_now())
         call = json.loads(job.payload)
-        self.args, self.kwargs = call["args"], call["kwargs"]
+        self.args, self.kwargs = call.get("args", []), call.get("kwargs", {})
         if task._hints:
-            self.args, self.kwargs = task._hints.load_call(self.args, self.kwargs)
+            self.args, self.kwargs = task._hints.load_call(job.payload, (self.args, self.kwargs))
         self.status = "queued"
         self.attempts: list[Attempt] = []
         #: What each attempt raised.
         self._errors: list[Optional[BaseException]] = []
         self._result: dict[str, str] = {}
+        self._cause: Optional[str] = None
+        #: The `on_final_failure` task and its job, which is recorded only if this call fails.
+        self._handling: Optional[tuple[Task[Any, Any, Any], Job]] = None
 
     def __repr__(self) -> str:
         return f"<RecordedCall {self.name} {self.args} {self.kwargs} {self.status}>"
@@ -83,12 +85,14 @@ class RecordedCall:
     def _end(self, outcome: Outcome) -> None:
         self.status, key = ("completed", "success") if "success" in outcome else ("failed", "error")
         self._result = {key: outcome[key]}
+        if key == "error":
+            self._cause = outcome.get("cause", "exit" if "exit_status" in outcome else "error")
 
     def _should_retry(self, outcome: Outcome) -> bool:
         if "success" in outcome or outcome.get("retry") is False:
             return False
         met = {outcome["cause"]} if "cause" in outcome else {"failed", outcome.get("exit_status")}
-        has_attempts = len(self.attempts) < (self.job.max_attempts or _MAX_ATTEMPTS)
+        has_attempts = len(self.attempts) < (self.job.max_attempts or DEFAULT_MAX_ATTEMPTS)
         is_requested = "retry" in outcome or "retry_after_seconds" in outcome
         return has_attempts and (is_requested or not met.isdisjoint(self.job.retry_on or ()))
 
@@ -101,6 +105,8 @@ class TaskQueue:
         self._calls: dict[str, RecordedCall] = {}
         self._queued: dict[str, RecordedCall] = {}
         self._worker = InlineWorker()
+        #: What `App.set_schedule` would send to a node, by name. These schedules never fire.
+        self.schedules: dict[str, Mapping[str, Any]] = {}
 
     @property
     def calls(self) -> list[RecordedCall]:
@@ -135,13 +141,21 @@ class TaskQueue:
     def _group(self, context_id: str, calls: list[TaskResult[Any]]) -> TaskGroup[Any]:
         return _Group(context_id, calls)
 
+    def _set_schedule(self, definition: Mapping[str, Any]) -> None:
+        self.schedules[definition["name"]] = definition
+
+    def _delete_schedule(self, name: str) -> bool:
+        return self.schedules.pop(name, None) is not None
+
     def _record(self, task: Task[Any, Any, Any], job: Job) -> bool:
         """Returns whether the job is new."""
         if earlier := self._calls.get(job.id):
             if (earlier.job.runner, earlier.job.payload) != (job.runner, job.payload):
                 raise rpc_error(-32004, f"job {job.id}: a different job has this ID")
             return False
+        job, handling = _task_failures.split(task, job)
         self._calls[job.id] = RecordedCall(task, job)
+        self._calls[job.id]._handling = handling
         if not self._is_eager:
             self._queued[job.id] = self._calls[job.id]
         return True
@@ -156,7 +170,7 @@ class TaskQueue:
     def _drain(self, loop: Optional[asyncio.AbstractEventLoop]) -> None:
         while ready := [call for call in list(self._queued.values()) if self._is_ready(call)]:
             for call in ready:
-                if self._queued.pop(call.id, None) and call.status == "queued":
+                if self._queued.pop(call.id, None):
                     self._execute(call, loop)
 
     def _is_ready(self, call: RecordedCall) -> bool:
@@ -164,9 +178,20 @@ class TaskQueue:
         return all(name in self._calls and self._calls[name].status in states for name in call.job.after or ())
 
     def _execute(self, call: RecordedCall, loop: Optional[asyncio.AbstractEventLoop]) -> None:
+        if call.status == "queued":  # It may have been stopped.
+            self._make_attempts(call, loop)
+        if call.status == "failed" and call._handling:
+            handling = self._calls[call._handling[1].id] = RecordedCall(*call._handling)
+            handling.args = [_task_failures.failure_of(call._app, call.id)]
+            self._execute(handling, loop)
+        if self.propagate and call.exception is not None:
+            raise call.exception
+
+    def _make_attempts(self, call: RecordedCall, loop: Optional[asyncio.AbstractEventLoop]) -> None:
         for name in call.job.after or ():
             if self._calls[name].status != "completed" and call.job.on_failure != "run":
-                return call._end({"error": f"job {name}, after which it was to run, did not complete"})
+                reason = f"job {name}, after which it was to run, did not complete"
+                return call._end({"error": reason, "cause": "dependency"})
         call.status = "running"
         while call.status == "running":
             number, started = len(call.attempts) + 1, _now()
@@ -176,8 +201,6 @@ class TaskQueue:
             call._errors.append(error)
             if not call._should_retry(outcome):
                 call._end(outcome)
-        if self.propagate and call.exception is not None:
-            raise call.exception
 
 
 class _Result(TaskResult[Any]):
@@ -206,6 +229,7 @@ class _Result(TaskResult[Any]):
             JobDetails.read(call.job.to_json()),
             status=call.status,
             result=call._result or None,
+            cause=call._cause,
             attempt=len(attempts),
             attempts=attempts,
             created_at=call.job.created_at,
@@ -221,7 +245,7 @@ class _Result(TaskResult[Any]):
 
     def stop(self) -> None:
         if self.status() == "queued":
-            self._call._end({"error": "stopped"})
+            self._call._end({"error": "stopped", "cause": "stopped"})
 
     def logs(self, stream: str = "stdout", *, attempt: Optional[int] = None) -> str:
         if stream != "stderr":

@@ -20,6 +20,8 @@ LocalPath = Union[str, os.PathLike[str]]
 
 #: The states of jobs that have ended.
 ENDED = ("completed", "failed", "timeout")
+#: The fields of `Job` that only make sense for a single job, and not for a schedule's.
+SINGLE_JOB_FIELDS = frozenset("id run_at start_before after on_failure traceparent stdin inputs input_from".split())
 
 
 def _read_time(text: Optional[str]) -> Optional[datetime]:
@@ -125,6 +127,17 @@ class Job(_JobBase):
             if not given.get(name):
                 given.pop(name, None)  # An empty field needs no support from the node.
         return {**given, "env_vars": dict(self.env_vars), "created_at": "", "updated_at": ""}
+
+
+def scheduled(job: Union[Job, Mapping[str, Any]]) -> dict[str, Any]:
+    """Returns a schedule's `job`. Each firing has its own ID and trace, so those of a `Job` are left out."""
+    if not isinstance(job, Job):
+        return dict(job)
+    given = {name: value for name, value in job.to_json().items() if value != "" or name == "payload"}
+    if refused := sorted(SINGLE_JOB_FIELDS.intersection(given) - {"id", "traceparent"}):
+        raise TypeError(f"a schedule's job cannot have {', '.join(refused)}")
+    given["env_vars"].pop("TRACESTATE", None)
+    return {name: value for name, value in given.items() if name not in SINGLE_JOB_FIELDS}
 
 
 def _plain(value: Any) -> Any:

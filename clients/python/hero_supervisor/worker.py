@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import logging
+import math
 import os
 import signal
 import socket
@@ -14,14 +16,16 @@ from collections.abc import Awaitable, Mapping, Sequence
 from typing import Any, Callable, Optional, Protocol, TypeVar, Union
 
 from . import _outcome
+from ._async.calls import AsyncCalls
 from ._async.client import AsyncClient
 from ._execution import Execution
 from ._isolation import STOP_SIGNALS, Threads, detached_forks, run_loop
 from ._masking import Mask, SecretVariables
 from ._output import DEFAULT_LIMIT, Output
 from ._reports import Reports
+from ._rotation import Rotation
 from ._workspace import Workspace
-from .errors import HeroError, HTTPError, InvalidParams, NotFound, OwnerUnreachable, RPCError, Unavailable, WrongState
+from .errors import HeroError, InvalidParams, NotFound, RPCError, WrongState, is_permanent
 from .types import LeasedJob
 
 log = logging.getLogger("hero_supervisor.worker")
@@ -42,6 +46,10 @@ _RECENT_SECONDS = 0.01
 _UPLOAD_SECONDS = 1.0
 #: The time between checks for stopped jobs, and the most leases that one call may name.
 _STOP_CHECK_SECONDS, _MAX_LEASES = 0.5, 1000
+#: How long an ended job's report is kept after its lease has run out, and how many such reports take no slot.
+_HOLD_SECONDS, _MAX_HELD = 86400, 256
+#: How long a worker that has cancelled its jobs repeats their reports.
+_LAST_REPORT_SECONDS = 5
 #: The optional job fields that this worker handles. Nodes offer it no job that needs others.
 _FEATURES = ["args", "files", "secrets"]
 
@@ -87,7 +95,10 @@ class Worker:
     If a job is stopped, times out or loses its lease, `job.cancelled` is set, an `async` function is cancelled, and the
     function's result is discarded. A function that ignores cancellation keeps occupying its slot.
 
-    :param runner: the name of the runner.
+    If no node can be reached, a job is cancelled before its lease ends. A result that is complete is kept for a day, and
+    counts unless the job has been queued again.
+
+    :param runner: the name of the runner, or several names. Their jobs take turns.
     :param concurrency: how many jobs this worker runs at a time. The runner's own `concurrency`, 1 by default, limits
         all of its workers together.
     :param name: the worker's name in listings. Defaults to `HOST:PID`.
@@ -96,7 +107,7 @@ class Worker:
 
     def __init__(
         self,
-        runner: str,
+        runner: Union[str, Sequence[str]],
         *,
         endpoint: Union[str, Sequence[str], None] = None,
         key: Optional[str] = None,
@@ -106,7 +117,10 @@ class Worker:
     ) -> None:
         if concurrency < 1:
             raise ValueError(f"concurrency must be at least 1, got {concurrency}")
-        self._runner = runner
+        self._runners = [runner] if isinstance(runner, str) else list(dict.fromkeys(runner))
+        if not self._runners:
+            raise ValueError("the list of runners is empty")
+        self._rotation: Optional[Rotation] = None
         # Sandboxed copies of a service, and their successors, all have the same process ID.
         suffix = f":{os.urandom(3).hex()}" if "HERO_SERVICE" in os.environ else ""
         self._name = name or f"{socket.gethostname()}:{os.getpid()}{suffix}"
@@ -114,6 +128,8 @@ class Worker:
         self._client = AsyncClient(endpoint, key, **options)
         self._executors: dict[str, Executor] = {}
         self._jobs: dict[asyncio.Task[None], _Work] = {}
+        #: Those of `_jobs` that have ended and outlived their lease, and only wait to be reported.
+        self._held: set[_Work] = set()
         self._reports = Reports(self._client, self._count_recent_jobs)
         self._is_stopping = False
         self._is_cancelling = False
@@ -172,9 +188,9 @@ class Worker:
         if not self._executor_names():
             raise ValueError('the worker has no executor; register one with @worker.executor("NAME")')
         self._is_cancelling = False
-        with detached_forks(), contextlib.closing(Threads()) as threads:
+        with detached_forks(), contextlib.closing(Threads()) as self._threads:
             # Network calls run in tasks of their own: before Python 3.12, asyncio.wait_for may lose a cancellation.
-            fetcher = asyncio.ensure_future(self._fetch_and_start(threads))
+            fetcher = asyncio.ensure_future(self._fetch_and_start())
             watcher = asyncio.ensure_future(self._watch_for_stops())
             try:
                 await asyncio.wait([fetcher])
@@ -182,19 +198,26 @@ class Worker:
                     log.error("cannot fetch jobs: %s", fetcher.exception())
                 if self._jobs:
                     log.info("waiting for %d running jobs", len(self._jobs))
-                    await asyncio.wait(self._jobs)
+                while self._jobs:
+                    for work in self._held:
+                        work.give_up_after(work.lease_seconds)
+                    await asyncio.wait(self._jobs, timeout=_PAUSE)
             finally:
                 self._is_cancelling = True
                 await _cancel(fetcher)
                 await _cancel(watcher)
                 for work in self._jobs.values():
+                    work.give_up_after(0 if work in self._held else _LAST_REPORT_SECONDS)
                     work.interrupt()
                     log.info("cancelling job %s", work.job.id)
                 await asyncio.gather(*self._jobs, return_exceptions=True)
                 await self._client.close()
         fetcher.result()
 
-    async def _fetch_and_start(self, threads: Threads) -> None:
+    async def _fetch_and_start(self) -> None:
+        if len(self._runners) > 1:
+            self._rotation = Rotation(self, self._runners, self._client._calls, _FETCH_SECONDS)
+            return await self._rotation.run()
         while not self._is_stopping:
             free = self._free_slots()
             if free <= 0:
@@ -203,24 +226,44 @@ class Worker:
                 await asyncio.wait([*self._jobs, self._slot_freed], timeout=1, return_when=asyncio.FIRST_COMPLETED)
                 continue
             since = time.monotonic()
-            for item in await self._fetch(min(free, _MAX_FETCH)):
-                work = self._work(item, since, threads)
-                task = asyncio.ensure_future(self._run_slot(work, threads))
-                self._jobs[task] = work
-                task.add_done_callback(self._jobs.pop)
+            for item in await self._fetch(free):
+                self._start(item, since)
+
+    def _start(self, item: Mapping[str, Any], since: float) -> None:
+        work = self._work(item, since)
+        task = asyncio.ensure_future(self._run_slot(work))
+        self._jobs[task] = work
+        task.add_done_callback(self._free_slot)
+
+    def _free_slot(self, task: asyncio.Task[None]) -> None:
+        self._held.discard(self._jobs.pop(task))
+        if self._rotation:
+            self._rotation.distribute()
 
     def _free_slots(self) -> int:
-        return self._concurrency - len(self._jobs)
+        """Beyond `_MAX_HELD`, held reports keep their slots, which bounds their number without dropping any."""
+        return self._slots() - len(self._jobs) + min(len(self._held), _MAX_HELD)
+
+    def _slots(self) -> int:
+        return self._concurrency
+
+    def _hold(self, work: _Work) -> None:
+        self._held.add(work)
+        self._wake()
 
     def _wake(self) -> None:
         """Tells the fetcher that `_free_slots` has grown although no job has ended."""
         if self._slot_freed and not self._slot_freed.done():
             self._slot_freed.set_result(None)
+        if self._rotation:
+            self._rotation.distribute()
 
     async def _watch_for_stops(self) -> None:
         """Only a renewal reveals a stop. These extra ones cost one call for all jobs, and no write at the node."""
         while True:
             await asyncio.sleep(_STOP_CHECK_SECONDS)
+            if self._is_stopping:  # Another thread may have set it.
+                self._wake()
             running = {lease: work for work in self._jobs.values() if (lease := work.stoppable_lease)}
             leases = list(running)
             with contextlib.suppress(HeroError, LookupError, TypeError):  # Each job's own renewal handles failures.
@@ -229,18 +272,26 @@ class Worker:
                         if found["state"] == "stop":
                             running[found["lease"]].stop()
 
-    async def _run_slot(self, work: _Work, threads: Threads) -> None:
+    async def _run_slot(self, work: _Work) -> None:
         """Runs a job, and then each job that is leased with the previous one's report."""
         this = asyncio.current_task()
         assert this
         while following := await work.run():
-            work = self._jobs[this] = self._work(*following, threads)
+            if self._rotation:
+                self._rotation.note_served(work.next_runner)
+            previous = work
+            work = self._jobs[this] = self._work(*following)
+            if previous in self._held:  # The slot was given away while the report was in flight.
+                self._held.remove(previous)
+                work.interrupt()
 
-    def _work(self, item: Mapping[str, Any], since: float, threads: Threads) -> _Work:
-        execution = self._execution(item["job"]["executor"], threads)
-        work = _Work(self._client, item, since, execution, self._next_request, self._reports)
+    def _work(self, item: Mapping[str, Any], since: float) -> _Work:
+        execution = self._execution(item["job"]["executor"], self._threads)
+        work = _Work(self._client, item, since, execution, self._next_request, self._reports, self._hold)
         if self._is_stopping or self._is_cancelling:
             work.interrupt()
+        if self._is_cancelling:
+            work.give_up_after(_LAST_REPORT_SECONDS)
         return work
 
     def _count_recent_jobs(self) -> int:
@@ -253,24 +304,28 @@ class Worker:
     def _executor_names(self) -> list[str]:
         return list(self._executors)
 
-    def _request(self) -> dict[str, Any]:
-        return {"runner": self._runner, "worker": self._name, "executors": self._executor_names()}
+    def _request(self, runner: str) -> dict[str, Any]:
+        return {"runner": runner, "worker": self._name, "executors": self._executor_names()}
 
     def _next_request(self) -> dict[str, Any]:
-        return {} if self._is_stopping else {"next": {**self._request(), "features": _FEATURES}}
+        runner = self._rotation.next_runner() if self._rotation else self._runners[0]
+        return {} if self._is_stopping or runner is None else {"next": {**self._request(runner), "features": _FEATURES}}
+
+    async def _fetch_from(self, calls: AsyncCalls, runner: str, count: int, wait: int) -> list[Mapping[str, Any]]:
+        params = {**self._request(runner), "max": min(count, _MAX_FETCH), "wait_seconds": wait}
+        try:
+            return list((await calls.answer("work.fetch", {**params, "features": _FEATURES})).value)
+        except InvalidParams:  # Release 0.1.0 does not know the field.
+            return list((await calls.answer("work.fetch", params)).value)
 
     async def _fetch(self, count: int) -> list[Mapping[str, Any]]:
-        params = {**self._request(), "max": count, "wait_seconds": _FETCH_SECONDS}
         has_warned = False
         while not self._is_stopping:
             try:
-                try:
-                    return list(await self._client.call("work.fetch", {**params, "features": _FEATURES}))
-                except InvalidParams:  # Release 0.1.0 does not know the field.
-                    return list(await self._client.call("work.fetch", params))
+                return await self._fetch_from(self._client._calls, self._runners[0], count, _FETCH_SECONDS)
             except HeroError as error:
                 # After an outage, the node that knows the runner may be the last to return.
-                if _is_permanent(error) and not (has_warned and isinstance(error, NotFound)):
+                if is_permanent(error) and not (has_warned and isinstance(error, NotFound)):
                     raise
                 if not has_warned:
                     log.warning("cannot fetch jobs: %s; retrying", error)
@@ -319,7 +374,9 @@ class _Work:
         execution: _Execution,
         next_request: Callable[[], Mapping[str, Any]],
         reports: Reports,
+        on_held: Callable[[_Work], None],
     ) -> None:
+        """:param on_held: called once the code has ended and the lease has run out, if the report is still due."""
         self.received = time.monotonic()
         self._reports = reports
         secrets = item.get("secrets", {})
@@ -330,13 +387,26 @@ class _Work:
         if secrets:
             job["env_vars"] = SecretVariables(job["env_vars"])
             job["env_vars"].add_secrets(secrets)
+        if "max_attempts" in item:
+            job["max_attempts"] = item["max_attempts"]
         self.job = LeasedJob.read({"traceparent": job["env_vars"].get("TRACEPARENT"), **job})
         self._execution = execution
         self._next_request = next_request
+        #: The runner whose job the report has asked for.
+        self.next_runner = ""
         self._following: Optional[tuple[Mapping[str, Any], float]] = None
         self._client = client
-        self._lease = _Lease(item["lease"], item["lease_seconds"], since)
+        self.lease_seconds: float = item["lease_seconds"]
+        self._lease = _Lease(item["lease"], self.lease_seconds, since)
+        #: Whether nothing more is sent, because a node has ended the lease or the worker has given up.
         self._is_lost = False
+        #: Whether the lease has run out by the worker's clock. A node may still accept the report.
+        self._has_expired = False
+        #: Whether that is why the code was cancelled.
+        self._is_fenced = False
+        self._is_stopped = self._has_ended = self._is_held = False
+        self._on_held = on_held
+        self._gives_up_at = math.inf
         self._is_reporting = False
         self._renewer: Optional[asyncio.Task[None]] = None
         self._uploader: Optional[asyncio.Task[None]] = None
@@ -352,9 +422,10 @@ class _Work:
         # Most jobs end before their first upload or renewal, and a timer costs less than tasks.
         timer = loop.call_later(min(self._lease.time_to_renewal, _UPLOAD_SECONDS), self._start_upkeep, ended)
         try:
-            running = self._run_in_workspace() if has_files else self._execution.run(job)
+            running = self._run_in_workspace() if has_files else self._execute(job)
             outcome = await (self._in_task(running) if self._execution.needs_task else running)
             ended.set_result(None)
+            self._note_end()
             if self._uploader:
                 with contextlib.suppress(asyncio.CancelledError):  # The outcome must still be reported.
                     await self._uploader
@@ -368,6 +439,26 @@ class _Work:
                 if task:
                     await _cancel(task)
         return self._following
+
+    async def _execute(self, job: LeasedJob) -> Optional[_outcome.Outcome]:
+        outcome = await self._execution.run(job)
+        self._note_end()
+        return outcome
+
+    def _note_end(self) -> None:
+        self._has_ended = True
+        self._hold_if_due()
+
+    def _hold_if_due(self) -> None:
+        if self._has_ended and self._has_expired and not (self._is_held or self._is_lost):
+            self._is_held = True
+            log.warning("keeping the outcome of job %s until a node can store it", self.job.id)
+            self.give_up_after(_HOLD_SECONDS)
+            self._on_held(self)
+
+    def give_up_after(self, seconds: float) -> None:
+        """After this time, the first call that fails ends the report. A transfer that makes progress continues."""
+        self._gives_up_at = min(self._gives_up_at, time.monotonic() + seconds)
 
     def _start_upkeep(self, ended: asyncio.Future[None]) -> None:
         self._renewer = asyncio.ensure_future(self._keep_renewing())
@@ -389,10 +480,11 @@ class _Work:
         workspace, outcome = None, None
         try:
             workspace = Workspace(self.job)
-            outcome = await self._execution.run(await workspace.fill(self._transfer))
+            outcome = await self._execute(await workspace.fill(self._transfer))
             has_run = outcome and "decline_seconds" not in outcome
+            was_cancelled = self._execution.is_cancelled
             if has_run and self.job.artifacts and (limits := await self._retry("node.features", {})):
-                await workspace.collect(self._transfer, limits)
+                await workspace.collect(self._transfer, limits, functools.partial(self._check_search, was_cancelled))
         except Exception as error:  # Without a report, the job would run again.
             if self._execution.is_cancelled and not self._execution.has_started:
                 return await self._execution.run(self.job)  # Only returns the verdict.
@@ -409,17 +501,27 @@ class _Work:
                 log.warning("cannot remove the workspace of job %s: %s", self.job.id, error)
         return outcome
 
+    def _check_search(self, was_cancelled: bool) -> None:
+        """A stop ends the search for artifacts. Those of a job that was stopped while it ran are still collected."""
+        if self._is_lost or self._is_stopped and not was_cancelled:
+            raise HeroError("stopped")
+
     async def _transfer(self, method: str, params: Mapping[str, Any]) -> Any:
         result = await self._call(method, params)
-        if self._is_lost or self._execution.is_cancelled and not self._execution.has_started:
+        if self._is_lost or self._needs_no_inputs:
             raise HeroError("the transfer was cancelled")
         return result
 
     @property
+    def _needs_no_inputs(self) -> bool:
+        return self._execution.is_cancelled and not self._execution.has_started and not self._has_ended
+
+    @property
     def stoppable_lease(self) -> Optional[str]:
-        return None if self._is_reporting or self._execution.is_cancelled else self._lease.text
+        return None if self._is_reporting or self._is_held or self._execution.is_cancelled else self._lease.text
 
     def stop(self) -> None:
+        self._is_stopped = True
         self._execution.cancel({"error": "stopped"})
 
     def interrupt(self) -> None:
@@ -427,9 +529,10 @@ class _Work:
         self._execution.cancel()
 
     async def _keep_renewing(self) -> None:
-        """Renews the lease at a third of its time, until it is lost."""
+        """Renews the lease at a third of its time, until it is lost. A node that returns may revive an expired one."""
         while not self._is_lost:
-            await asyncio.sleep(max(self._lease.time_to_renewal, 0))
+            is_expired = self._has_expired and self._lease.remaining <= 0
+            await asyncio.sleep(_PAUSE if is_expired else max(self._lease.time_to_renewal, 0))
             await self._renew()
 
     async def _stream_output(self, ended: asyncio.Future[None]) -> None:
@@ -466,8 +569,9 @@ class _Work:
             if self._lease.remaining > 0:
                 log.warning("cannot renew the lease of job %s: %s; retrying", self.job.id, error)
                 await asyncio.sleep(min(_PAUSE, self._lease.remaining))
-                return
-            state = "lost"
+            elif not self._has_expired:
+                self._expire()
+            return
         if state == "lost":
             self._is_lost = True
             self._execution.kill_after(self._lease.cleanup_time)
@@ -477,6 +581,16 @@ class _Work:
             self._lease.renew(since)
         if state != "active":
             self.stop()
+
+    def _expire(self) -> None:
+        """Ends code that still runs, before another attempt can start."""
+        self._has_expired = True
+        if not self._has_ended:
+            log.warning("cancelling job %s, because its lease could not be renewed", self.job.id)
+            self._is_fenced = True
+            self._execution.kill_after(self._lease.cleanup_time)
+            self._execution.cancel()
+        self._hold_if_due()
 
     async def _report(self, outcome: Optional[_outcome.Outcome]) -> None:
         """Reports the job's outcome, or releases the job if there is none."""
@@ -498,8 +612,11 @@ class _Work:
                 return
             outcome = _outcome.without_advice(outcome)
         usage = _outcome.usage(outcome)
-        extras = {**usage, **(self._next_request() if self._execution.wants_next and not self._following else {})}
+        wants_next = self._execution.wants_next and not self._following and not self._is_held
+        extras = {**usage, **(self._next_request() if wants_next else {})}
         since = time.monotonic()
+        if "next" in extras:
+            self.next_runner = extras["next"]["runner"]
         if not self._is_lost:
             params = {"lease": self._lease.text, **outcome, **extras}
             is_recorded, leased = await self._reports.finish(params, self.job.payload)
@@ -519,6 +636,10 @@ class _Work:
 
     async def _release(self) -> None:
         """Gives the job back. If it has partly run and must not start twice, the node fails it."""
+        if self._is_fenced and self._execution.has_started:
+            with contextlib.suppress(InvalidParams):  # Before 0.4.0, the lease expires and the attempt counts as lost.
+                await self._call("work.release", {"fenced": True})
+            return
         try:
             await self._call("work.release", {"started": True} if self._execution.has_started else {})
         except InvalidParams:  # Release 0.1.0 does not know the field.
@@ -529,22 +650,22 @@ class _Work:
         return await self._retry(method, {"lease": self._lease.text, **params})
 
     async def _retry(self, method: str, params: Mapping[str, Any]) -> Any:
-        while not self._is_lost:
+        while not self._is_lost and not self._needs_no_inputs:
+            if self._is_held:  # It has no slot for another job.
+                params = {name: value for name, value in params.items() if name != "next"}
             try:
                 return await self._client.call(method, params)
             except HeroError as error:
-                if _is_permanent(error):
+                if is_permanent(error):
                     raise
-                log.warning("%s failed for job %s: %s; retrying", method, self.job.id, error)
+                if self._has_ended and time.monotonic() >= self._gives_up_at:
+                    log.error("discarding the outcome of job %s, which may run again: %s", self.job.id, error)
+                    self._is_lost = True
+                    break
+                if not self._has_expired:
+                    log.warning("%s failed for job %s: %s; retrying", method, self.job.id, error)
             await asyncio.sleep(_PAUSE)
         return None
-
-
-def _is_permanent(error: HeroError) -> bool:
-    """Whether the same request would be rejected again, by a node or by a proxy's size limit."""
-    if isinstance(error, HTTPError):
-        return error.status == 413
-    return isinstance(error, RPCError) and not isinstance(error, (OwnerUnreachable, Unavailable))
 
 
 async def _cancel(task: asyncio.Task[None]) -> None:

@@ -2,10 +2,12 @@ import os
 import sys
 
 INSTALLED_APPS = ["hero_supervisor.django"] + (["django_site"] if sys.version_info >= (3, 10) else [])
-USE_TZ = True
+USE_TZ, TIME_ZONE = True, "Asia/Tokyo"
 DATABASE = {"ENGINE": "django.db.backends.postgresql", "HOST": "127.0.0.1", "PORT": os.environ["PGPORT"]}
 DATABASES = {"default": {**DATABASE, "NAME": "hero", "USER": "hero", "CONN_MAX_AGE": None}}
+DATABASES["manual"] = {**DATABASES["default"], "AUTOCOMMIT": False}
 OVERRIDES = {
+    "django_site.tasks.only_once": {"unique": {"key": "once"}, "run_at": "1h"},
     "django_site.tasks.flaky": {"retry_on": [ConnectionError], "backoff": 0},
     "django_site.tasks.today": {"retry_on": ["failed"], "cron": "0 0 1 1 *"},
 }
@@ -16,3 +18,5 @@ TASKS = {
         "OPTIONS": {"runner": "site", "defaults": {"timeout": "2m"}, "tasks": OVERRIDES},
     }
 }
+if "USE_TIME_ZONE" in os.environ:
+    TASKS["default"]["OPTIONS"]["time_zone"] = TIME_ZONE

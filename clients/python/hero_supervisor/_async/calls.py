@@ -9,7 +9,7 @@ import time
 from collections.abc import Mapping
 from typing import Any, Optional
 
-from .. import _rpc
+from .. import _methods, _rpc
 from .._job_wait import JobWait
 from ..endpoints import Endpoint
 from ..errors import HeroError, JobFailed
@@ -36,7 +36,7 @@ class AsyncCalls:
 
     async def answer(self, method: str, params: Any = None, timeout: Optional[float] = None) -> Result:
         """Makes one call, retrying temporary refusals until `timeout` or, by default, the failover timeout."""
-        repeatable = method in _rpc.REPEATABLE
+        repeatable = method in _methods.REPEATABLE
         start = time.monotonic()
         deadline = None if timeout is None else start + timeout
         call = Call(method, params, repeatable, _rpc.waiting_time(method, params), deadline)
@@ -49,7 +49,7 @@ class AsyncCalls:
                 if pause is None or time.monotonic() + pause > (deadline or start + self._transport.timeout):
                     raise
             await sleep(pause)
-        if method in ("jobs.create", "job.run", "jobs.submit"):
+        if method in _methods.CHECKING_IDS:
             # Once for an outage, not once for each job.
             if result.unreachable and result.unreachable != self._unchecked:
                 log.warning("job ids and unique keys are not checked at: %s", ", ".join(result.unreachable))
@@ -60,7 +60,8 @@ class AsyncCalls:
 
     async def batch(self, method: str, calls: list[Any]) -> dict[int, Any]:
         """Makes calls that do not wait in one request. Returns the results of those that succeed, by position."""
-        return dict((await self._transport.send(Call(method, calls, method in _rpc.REPEATABLE, is_batch=True))).value)
+        call = Call(method, calls, method in _methods.REPEATABLE, is_batch=True)
+        return dict((await self._transport.send(call)).value)
 
     async def follow(self, method: str, params: Mapping[str, Any]) -> Any:
         """Makes one long poll, retrying indefinitely while nodes are unavailable."""

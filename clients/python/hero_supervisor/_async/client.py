@@ -10,7 +10,7 @@ from types import TracebackType
 from typing import Any, Optional, Union
 
 from .. import _files, _profiles, endpoints
-from ..errors import WrongState
+from ..errors import CannotConnect, ConnectionLost, HeroError, OwnerUnreachable, Unavailable, WrongState
 from ..types import (
     ENDED,
     ClusterStatus,
@@ -27,10 +27,12 @@ from ..types import (
     LogPart,
     Member,
     RunnerStatus,
+    scheduled,
     write_time,
 )
 from .calls import LONGEST_WAIT, MASK_WARNING, AsyncCalls
 from .files import Submissions, download
+from .streams import sleep
 from .transport import AsyncTransport, log
 
 
@@ -157,17 +159,25 @@ class AsyncClient:
         """
         return await self._act("jobs.stop", filters, dry_run)
 
-    async def retry_matching(self, filters: Mapping[str, Any], *, dry_run: bool = False) -> dict[str, Any]:
-        """Retries the failed jobs that match. Parameters and result are as for `stop_matching`."""
-        return await self._act("jobs.retry", filters, dry_run)
+    async def retry_matching(
+        self, filters: Mapping[str, Any], *, dry_run: bool = False, timeout: Optional[float] = None
+    ) -> dict[str, Any]:
+        """Retries the failed jobs that match. `timeout` is as for `retry`, and the rest as for `stop_matching`."""
+        return await self._act("jobs.retry", filters, dry_run, **await self._retry_fields(timeout))
 
     async def delete_matching(self, filters: Mapping[str, Any], *, dry_run: bool = False) -> dict[str, Any]:
         """Deletes the finished jobs that match. Parameters and result are as for `stop_matching`."""
         return await self._act("jobs.delete", filters, dry_run)
 
-    async def _act(self, method: str, filters: Mapping[str, Any], dry_run: bool) -> dict[str, Any]:
+    async def _act(self, method: str, filters: Mapping[str, Any], dry_run: bool, **fields: float) -> dict[str, Any]:
         written = {name: write_time(value) for name, value in filters.items()}
-        return dict(await self.call(method, {"filter": written, "dry_run": dry_run}))
+        return dict(await self.call(method, {"filter": written, "dry_run": dry_run, **fields}))
+
+    async def _retry_fields(self, timeout: Optional[float]) -> dict[str, float]:
+        if timeout is None:
+            return {}
+        await self._submissions.confirm_retry_timeout(self.call)
+        return {"timeout": timeout}
 
     async def create(self, job: Job) -> str:
         """Records a job, and returns its id; `start` queues it."""
@@ -182,9 +192,9 @@ class AsyncClient:
         """Ends a job, which fails with `stopped`, and returns when it has ended."""
         await self.call("job.stop", {"job_id": job_id})
 
-    async def retry(self, job_id: str) -> None:
-        """Queues a job that has ended for another attempt."""
-        await self.call("job.retry", {"job_id": job_id})
+    async def retry(self, job_id: str, *, timeout: Optional[float] = None) -> None:
+        """Queues a job that has ended for another attempt. `timeout` replaces its own, unless that is longer."""
+        await self.call("job.retry", {"job_id": job_id, **await self._retry_fields(timeout)})
 
     async def delete(self, job_id: str) -> None:
         """Deletes a job that is not running."""
@@ -488,6 +498,14 @@ class AsyncClient:
         """Changes settings such as `concurrency` or `retry_on` immediately. `None` removes an override."""
         return dict(await self.call("runner.update", {"name": name, **settings}))
 
+    async def runner_defaults(self) -> dict[str, Any]:
+        """The `workers` and `concurrency` that new runners get; `None` if one is not set."""
+        return dict(await self.call("runner.defaults"))
+
+    async def set_runner_defaults(self, **settings: Any) -> dict[str, Any]:
+        """Sets `workers` or `concurrency` for new runners, which needs an admin key. `None` clears a default."""
+        return dict(await self.call("runner.set_defaults", settings))
+
     async def pause_runner(self, name: str) -> None:
         """Pauses a runner: it accepts jobs but starts none until it is resumed."""
         await self.call("runner.pause", {"name": name})
@@ -515,15 +533,16 @@ class AsyncClient:
 
     # Schedules, as JSON objects
 
-    async def create_schedule(self, name: str, job: Mapping[str, Any], **timing: Any) -> dict[str, Any]:
+    async def create_schedule(self, name: str, job: Union[Job, Mapping[str, Any]], **timing: Any) -> dict[str, Any]:
         """Creates a schedule for a recurring job.
 
-        :param job: `runner`, `payload` and any other job fields except the ID and times.
+        :param job: a `Job`, or `runner`, `payload` and any other job fields except the ID and times.
         :param timing: `cron` with a `time_zone`, or `every_seconds`; `jitter_seconds`, `overlap`, `catch_up`,
             `late_after_seconds`.
         """
-        await self._submissions.confirm(self.call, job)
-        return dict(await self.call("schedule.create", {"name": name, "job": dict(job), **timing}))
+        fields = scheduled(job)
+        await self._submissions.confirm(self.call, fields)
+        return dict(await self.call("schedule.create", {"name": name, "job": fields, **timing}))
 
     async def schedule_template(
         self, name: str, template: str, params: Optional[Mapping[str, str]] = None, **timing: Any
@@ -534,6 +553,8 @@ class AsyncClient:
 
     async def update_schedule(self, name: str, **changes: Any) -> dict[str, Any]:
         """Changes the given fields of a schedule and keeps the others."""
+        if isinstance(changes.get("job"), Job):
+            changes["job"] = scheduled(changes["job"])
         await self._submissions.confirm(self.call, changes.get("job") or {})
         return dict(await self.call("schedule.update", {"name": name, **changes}))
 
@@ -567,12 +588,14 @@ class AsyncClient:
         webhooks: Optional[Iterable[Mapping[str, Any]]] = None,
         services: Optional[Iterable[Mapping[str, Any]]] = None,
         templates: Optional[Iterable[Mapping[str, Any]]] = None,
+        runner_defaults: Optional[Mapping[str, Any]] = None,
         dry_run: bool = False,
         prune: bool = False,
     ) -> dict[str, Any]:
         """Sets definitions as `hero-supervisor apply` does. Returns the `changes` and `warnings`.
 
-        Webhooks, services and templates are pruned only if their list is given. It does not wait for services to start.
+        Webhooks, services, templates and runner defaults are pruned only if they are given, even empty. It does not
+        wait for services to start.
         """
         lists = {"runners": [dict(item) for item in runners], "schedules": [dict(item) for item in schedules]}
         if webhooks is not None:
@@ -581,7 +604,10 @@ class AsyncClient:
             lists["services"] = [dict(item) for item in services]
         if templates is not None:
             lists["templates"] = [dict(item) for item in templates]
-        return dict(await self.call("config.apply", {"name": name, **lists, "dry_run": dry_run, "prune": prune}))
+        params = {"name": name, **lists, "dry_run": dry_run, "prune": prune}
+        if runner_defaults is not None:
+            params["runner_defaults"] = dict(runner_defaults)
+        return dict(await self.call("config.apply", params))
 
     # Templates
 
@@ -633,12 +659,21 @@ class AsyncClient:
 
     # Services
 
-    async def create_service(self, name: str, runner: str, payload: str, **fields: Any) -> dict[str, Any]:
-        """Keeps a program running. `fields` are those of `service.create`. It does not wait for the start."""
+    async def create_service(
+        self, name: str, runner: str, payload: str, *, worker_runners: Optional[Iterable[str]] = None, **fields: Any
+    ) -> dict[str, Any]:
+        """Keeps a program running. `fields` are those of `service.create`. It does not wait for the start.
+
+        :param worker_runners: with `worker=True`, further runners whose jobs the service's key may take.
+        """
+        if worker_runners is not None:
+            fields["worker_runners"] = _names(worker_runners)
         return dict(await self.call("service.create", {"name": name, "runner": runner, "payload": payload, **fields}))
 
     async def update_service(self, name: str, **fields: Any) -> dict[str, Any]:
         """Begins a rolling change of the given fields; `None` resets one."""
+        if fields.get("worker_runners") is not None:
+            fields["worker_runners"] = _names(fields["worker_runners"])
         return dict(await self.call("service.update", {"name": name, **fields}))
 
     async def scale_service(self, name: str, count: int) -> dict[str, Any]:
@@ -648,6 +683,16 @@ class AsyncClient:
     async def restart_service(self, name: str) -> dict[str, Any]:
         """Begins to replace the copies, one at a time."""
         return dict(await self.call("service.restart", {"name": name}))
+
+    async def signal_service(
+        self, name: str, signal: str, *, nodes: Optional[Iterable[str]] = None, replica: Optional[int] = None
+    ) -> dict[str, Any]:
+        """Sends a signal, such as "HUP", to the main process of each copy.
+
+        Returns the copies that were `signalled`, and those that `failed`. Raises an error if none was signalled.
+        """
+        params = {"name": name, "signal": signal, "nodes": None if nodes is None else _names(nodes), "replica": replica}
+        return dict(await self.call("service.signal", params))
 
     async def stop_service(self, name: str) -> dict[str, Any]:
         """Stops a service and waits for its copies to end."""
@@ -762,6 +807,29 @@ class AsyncClient:
     async def resume_store(self) -> bool:
         """Ends the pause of `store import --paused`. Returns whether there was one."""
         return bool((await self.call("store.resume", {}))["was_paused"])
+
+    async def move_store(self, postgres: str, *, without: Sequence[str] = (), dry_run: bool = False) -> dict[str, Any]:
+        """Moves the cluster from SQLite to an empty PostgreSQL database, and returns the last result of `store.move`.
+
+        It waits for the running jobs, and then for as long as the nodes are down to copy their stores.
+
+        :param without: members that are down, and whose jobs are given up.
+        :param dry_run: only checks the members and returns the plan.
+        """
+        params = {"postgres": postgres, "without": list(without), "dry_run": dry_run}
+        while True:
+            try:
+                status = dict(await self.call("store.move", params))
+                if dry_run or status["state"] == "moved":
+                    return status
+                if status["state"] == "planned":
+                    raise HeroError("the move was undone; the node uses SQLite")
+                # From then on, the calls only watch.
+                params["dry_run"] = status["state"] == "moving"
+            except (CannotConnect, ConnectionLost, OwnerUnreachable, Unavailable):
+                if dry_run or not params["dry_run"]:
+                    raise
+            await sleep(0.2)
 
     async def confirm_clock(self) -> int:
         """Confirms that the responding node's clock is correct. Returns the size of its jump, in seconds."""

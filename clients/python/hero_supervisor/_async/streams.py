@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import os
+import socket
 import ssl
 import sys
 from typing import Optional
@@ -70,6 +72,11 @@ class Stream:
             return False
         # Poll the socket too: the event loop may not have seen the EOF yet.
         return is_quiet(self._writer.get_extra_info("socket").fileno())
+
+    def hang_up(self) -> None:
+        """Ends this side of the connection. A response that is on its way can still be read."""
+        with contextlib.suppress(OSError, AttributeError):  # It is closed.
+            self._writer.get_extra_info("socket").shutdown(socket.SHUT_WR)
 
     def close(self) -> None:
         # A forked child shares the loop's epoll instance, and would unregister its parent's socket.

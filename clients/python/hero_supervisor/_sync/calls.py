@@ -10,7 +10,7 @@ import time
 from collections.abc import Mapping
 from typing import Any, Optional
 
-from .. import _rpc
+from .. import _methods, _rpc
 from .._job_wait import JobWait
 from ..endpoints import Endpoint
 from ..errors import HeroError, JobFailed
@@ -37,7 +37,7 @@ class Calls:
 
     def answer(self, method: str, params: Any = None, timeout: Optional[float] = None) -> Result:
         """Makes one call, retrying temporary refusals until `timeout` or, by default, the failover timeout."""
-        repeatable = method in _rpc.REPEATABLE
+        repeatable = method in _methods.REPEATABLE
         start = time.monotonic()
         deadline = None if timeout is None else start + timeout
         call = Call(method, params, repeatable, _rpc.waiting_time(method, params), deadline)
@@ -50,7 +50,7 @@ class Calls:
                 if pause is None or time.monotonic() + pause > (deadline or start + self._transport.timeout):
                     raise
             sleep(pause)
-        if method in ("jobs.create", "job.run", "jobs.submit"):
+        if method in _methods.CHECKING_IDS:
             # Once for an outage, not once for each job.
             if result.unreachable and result.unreachable != self._unchecked:
                 log.warning("job ids and unique keys are not checked at: %s", ", ".join(result.unreachable))
@@ -61,7 +61,8 @@ class Calls:
 
     def batch(self, method: str, calls: list[Any]) -> dict[int, Any]:
         """Makes calls that do not wait in one request. Returns the results of those that succeed, by position."""
-        return dict((self._transport.send(Call(method, calls, method in _rpc.REPEATABLE, is_batch=True))).value)
+        call = Call(method, calls, method in _methods.REPEATABLE, is_batch=True)
+        return dict((self._transport.send(call)).value)
 
     def follow(self, method: str, params: Mapping[str, Any]) -> Any:
         """Makes one long poll, retrying indefinitely while nodes are unavailable."""

@@ -11,7 +11,7 @@ from types import TracebackType
 from typing import Any, Optional, Union
 
 from .. import _files, _profiles, endpoints
-from ..errors import WrongState
+from ..errors import CannotConnect, ConnectionLost, HeroError, OwnerUnreachable, Unavailable, WrongState
 from ..types import (
     ENDED,
     ClusterStatus,
@@ -28,10 +28,12 @@ from ..types import (
     LogPart,
     Member,
     RunnerStatus,
+    scheduled,
     write_time,
 )
 from .calls import LONGEST_WAIT, MASK_WARNING, Calls
 from .files import Submissions, download
+from .streams import sleep
 from .transport import Transport, log
 
 
@@ -158,17 +160,25 @@ class Client:
         """
         return self._act("jobs.stop", filters, dry_run)
 
-    def retry_matching(self, filters: Mapping[str, Any], *, dry_run: bool = False) -> dict[str, Any]:
-        """Retries the failed jobs that match. Parameters and result are as for `stop_matching`."""
-        return self._act("jobs.retry", filters, dry_run)
+    def retry_matching(
+        self, filters: Mapping[str, Any], *, dry_run: bool = False, timeout: Optional[float] = None
+    ) -> dict[str, Any]:
+        """Retries the failed jobs that match. `timeout` is as for `retry`, and the rest as for `stop_matching`."""
+        return self._act("jobs.retry", filters, dry_run, **self._retry_fields(timeout))
 
     def delete_matching(self, filters: Mapping[str, Any], *, dry_run: bool = False) -> dict[str, Any]:
         """Deletes the finished jobs that match. Parameters and result are as for `stop_matching`."""
         return self._act("jobs.delete", filters, dry_run)
 
-    def _act(self, method: str, filters: Mapping[str, Any], dry_run: bool) -> dict[str, Any]:
+    def _act(self, method: str, filters: Mapping[str, Any], dry_run: bool, **fields: float) -> dict[str, Any]:
         written = {name: write_time(value) for name, value in filters.items()}
-        return dict(self.call(method, {"filter": written, "dry_run": dry_run}))
+        return dict(self.call(method, {"filter": written, "dry_run": dry_run, **fields}))
+
+    def _retry_fields(self, timeout: Optional[float]) -> dict[str, float]:
+        if timeout is None:
+            return {}
+        self._submissions.confirm_retry_timeout(self.call)
+        return {"timeout": timeout}
 
     def create(self, job: Job) -> str:
         """Records a job, and returns its id; `start` queues it."""
@@ -183,9 +193,9 @@ class Client:
         """Ends a job, which fails with `stopped`, and returns when it has ended."""
         self.call("job.stop", {"job_id": job_id})
 
-    def retry(self, job_id: str) -> None:
-        """Queues a job that has ended for another attempt."""
-        self.call("job.retry", {"job_id": job_id})
+    def retry(self, job_id: str, *, timeout: Optional[float] = None) -> None:
+        """Queues a job that has ended for another attempt. `timeout` replaces its own, unless that is longer."""
+        self.call("job.retry", {"job_id": job_id, **self._retry_fields(timeout)})
 
     def delete(self, job_id: str) -> None:
         """Deletes a job that is not running."""
@@ -489,6 +499,14 @@ class Client:
         """Changes settings such as `concurrency` or `retry_on` immediately. `None` removes an override."""
         return dict(self.call("runner.update", {"name": name, **settings}))
 
+    def runner_defaults(self) -> dict[str, Any]:
+        """The `workers` and `concurrency` that new runners get; `None` if one is not set."""
+        return dict(self.call("runner.defaults"))
+
+    def set_runner_defaults(self, **settings: Any) -> dict[str, Any]:
+        """Sets `workers` or `concurrency` for new runners, which needs an admin key. `None` clears a default."""
+        return dict(self.call("runner.set_defaults", settings))
+
     def pause_runner(self, name: str) -> None:
         """Pauses a runner: it accepts jobs but starts none until it is resumed."""
         self.call("runner.pause", {"name": name})
@@ -516,15 +534,16 @@ class Client:
 
     # Schedules, as JSON objects
 
-    def create_schedule(self, name: str, job: Mapping[str, Any], **timing: Any) -> dict[str, Any]:
+    def create_schedule(self, name: str, job: Union[Job, Mapping[str, Any]], **timing: Any) -> dict[str, Any]:
         """Creates a schedule for a recurring job.
 
-        :param job: `runner`, `payload` and any other job fields except the ID and times.
+        :param job: a `Job`, or `runner`, `payload` and any other job fields except the ID and times.
         :param timing: `cron` with a `time_zone`, or `every_seconds`; `jitter_seconds`, `overlap`, `catch_up`,
             `late_after_seconds`.
         """
-        self._submissions.confirm(self.call, job)
-        return dict(self.call("schedule.create", {"name": name, "job": dict(job), **timing}))
+        fields = scheduled(job)
+        self._submissions.confirm(self.call, fields)
+        return dict(self.call("schedule.create", {"name": name, "job": fields, **timing}))
 
     def schedule_template(
         self, name: str, template: str, params: Optional[Mapping[str, str]] = None, **timing: Any
@@ -535,6 +554,8 @@ class Client:
 
     def update_schedule(self, name: str, **changes: Any) -> dict[str, Any]:
         """Changes the given fields of a schedule and keeps the others."""
+        if isinstance(changes.get("job"), Job):
+            changes["job"] = scheduled(changes["job"])
         self._submissions.confirm(self.call, changes.get("job") or {})
         return dict(self.call("schedule.update", {"name": name, **changes}))
 
@@ -568,12 +589,14 @@ class Client:
         webhooks: Optional[Iterable[Mapping[str, Any]]] = None,
         services: Optional[Iterable[Mapping[str, Any]]] = None,
         templates: Optional[Iterable[Mapping[str, Any]]] = None,
+        runner_defaults: Optional[Mapping[str, Any]] = None,
         dry_run: bool = False,
         prune: bool = False,
     ) -> dict[str, Any]:
         """Sets definitions as `hero-supervisor apply` does. Returns the `changes` and `warnings`.
 
-        Webhooks, services and templates are pruned only if their list is given. It does not wait for services to start.
+        Webhooks, services, templates and runner defaults are pruned only if they are given, even empty. It does not
+        wait for services to start.
         """
         lists = {"runners": [dict(item) for item in runners], "schedules": [dict(item) for item in schedules]}
         if webhooks is not None:
@@ -582,7 +605,10 @@ class Client:
             lists["services"] = [dict(item) for item in services]
         if templates is not None:
             lists["templates"] = [dict(item) for item in templates]
-        return dict(self.call("config.apply", {"name": name, **lists, "dry_run": dry_run, "prune": prune}))
+        params = {"name": name, **lists, "dry_run": dry_run, "prune": prune}
+        if runner_defaults is not None:
+            params["runner_defaults"] = dict(runner_defaults)
+        return dict(self.call("config.apply", params))
 
     # Templates
 
@@ -634,12 +660,21 @@ class Client:
 
     # Services
 
-    def create_service(self, name: str, runner: str, payload: str, **fields: Any) -> dict[str, Any]:
-        """Keeps a program running. `fields` are those of `service.create`. It does not wait for the start."""
+    def create_service(
+        self, name: str, runner: str, payload: str, *, worker_runners: Optional[Iterable[str]] = None, **fields: Any
+    ) -> dict[str, Any]:
+        """Keeps a program running. `fields` are those of `service.create`. It does not wait for the start.
+
+        :param worker_runners: with `worker=True`, further runners whose jobs the service's key may take.
+        """
+        if worker_runners is not None:
+            fields["worker_runners"] = _names(worker_runners)
         return dict(self.call("service.create", {"name": name, "runner": runner, "payload": payload, **fields}))
 
     def update_service(self, name: str, **fields: Any) -> dict[str, Any]:
         """Begins a rolling change of the given fields; `None` resets one."""
+        if fields.get("worker_runners") is not None:
+            fields["worker_runners"] = _names(fields["worker_runners"])
         return dict(self.call("service.update", {"name": name, **fields}))
 
     def scale_service(self, name: str, count: int) -> dict[str, Any]:
@@ -649,6 +684,16 @@ class Client:
     def restart_service(self, name: str) -> dict[str, Any]:
         """Begins to replace the copies, one at a time."""
         return dict(self.call("service.restart", {"name": name}))
+
+    def signal_service(
+        self, name: str, signal: str, *, nodes: Optional[Iterable[str]] = None, replica: Optional[int] = None
+    ) -> dict[str, Any]:
+        """Sends a signal, such as "HUP", to the main process of each copy.
+
+        Returns the copies that were `signalled`, and those that `failed`. Raises an error if none was signalled.
+        """
+        params = {"name": name, "signal": signal, "nodes": None if nodes is None else _names(nodes), "replica": replica}
+        return dict(self.call("service.signal", params))
 
     def stop_service(self, name: str) -> dict[str, Any]:
         """Stops a service and waits for its copies to end."""
@@ -763,6 +808,29 @@ class Client:
     def resume_store(self) -> bool:
         """Ends the pause of `store import --paused`. Returns whether there was one."""
         return bool((self.call("store.resume", {}))["was_paused"])
+
+    def move_store(self, postgres: str, *, without: Sequence[str] = (), dry_run: bool = False) -> dict[str, Any]:
+        """Moves the cluster from SQLite to an empty PostgreSQL database, and returns the last result of `store.move`.
+
+        It waits for the running jobs, and then for as long as the nodes are down to copy their stores.
+
+        :param without: members that are down, and whose jobs are given up.
+        :param dry_run: only checks the members and returns the plan.
+        """
+        params = {"postgres": postgres, "without": list(without), "dry_run": dry_run}
+        while True:
+            try:
+                status = dict(self.call("store.move", params))
+                if dry_run or status["state"] == "moved":
+                    return status
+                if status["state"] == "planned":
+                    raise HeroError("the move was undone; the node uses SQLite")
+                # From then on, the calls only watch.
+                params["dry_run"] = status["state"] == "moving"
+            except (CannotConnect, ConnectionLost, OwnerUnreachable, Unavailable):
+                if dry_run or not params["dry_run"]:
+                    raise
+            sleep(0.2)
 
     def confirm_clock(self) -> int:
         """Confirms that the responding node's clock is correct. Returns the size of its jump, in seconds."""

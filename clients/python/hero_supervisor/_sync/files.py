@@ -50,6 +50,7 @@ def download(
     metadata: Optional[Mapping[str, Any]] = None,
 ) -> list[Path]:
     plan = offload(_files.Download, entries, metadata or {}, directory, force)
+    offload(plan.begin)
     calls = _files.in_calls(_files.chunks_of(entry for entry, _ in plan.needed))
     received: deque[str] = deque()
     for entry, path in plan.needed:
@@ -83,6 +84,17 @@ class Submissions:
                 pass
             if feature not in self._support["features"]:
                 raise Unsupported(f"the cluster does not support {field}; upgrade all nodes to 0.2.0 or later")
+
+    def confirm_retry_timeout(self, call: Caller) -> None:
+        """An older node would ignore the timeout of a retry."""
+        if self._support.get("retry_timeout"):
+            return
+        try:
+            self._support = call("node.features", {})
+        except MethodNotFound:
+            pass
+        if not self._support.get("retry_timeout"):
+            raise Unsupported("a retry with a timeout needs 0.4.0 or later on all nodes; upgrade them first")
 
     def encode(self, call: Caller, jobs: Iterable[Job]) -> list[dict[str, Any]]:
         encoded = [job.to_json() for job in jobs]

@@ -8,22 +8,29 @@ import functools
 import importlib
 import inspect
 import sys
-import traceback
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Optional
 
 from django.apps import apps
 from django.utils import timezone
 
 from .. import _task_json
-from .._task_names import qualified_name
+from .._outcome import exit_status
 from ..task_context import Retry, current_task
 from ..task_options import check_definition, check_options
 from ..tasks import App, Task
+from ..types import Job
+from . import _times
 from ._api import PACKAGE, SUCCESSFUL, Status, base, normalize_json, signals
-from ._results import new_result, update
+from ._results import fail, new_result, update
 
-APP_OPTIONS = ("endpoint", "key", "profile", "ca_file", "tls_certificate", "tls_key", "patience", "name", "pydantic")
+_CLIENT_OPTIONS = ("endpoint", "key", "profile", "ca_file", "tls_certificate", "tls_key", "patience")
+APP_OPTIONS = (*_CLIENT_OPTIONS, "name", "pydantic", "time_zone")
+
+
+def _refuse_placement(options: Mapping[str, Any]) -> None:
+    if "runner" in options or "priority" in options:
+        raise TypeError("set a task's runner and priority with @task(queue_name=…, priority=…)")
 
 
 class DjangoApp(App):
@@ -33,8 +40,7 @@ class DjangoApp(App):
         self._defaults = check_options(options.get("defaults", {}))
         self._overrides = {name: check_definition(given) for name, given in options.get("tasks", {}).items()}
         for given in self._defaults, *self._overrides.values():
-            if "runner" in given or "priority" in given:
-                raise TypeError("set a task's runner and priority with @task(queue_name=…, priority=…)")
+            _refuse_placement(given)
         self._definitions: dict[str, Any] = {}
 
     def runner_of(self, queue: str) -> str:
@@ -46,7 +52,9 @@ class DjangoApp(App):
         """Returns the task that runs one of Django's, and registers it on first use."""
         name = definition.module_path
         if name not in self._definitions or self._definitions[name].func is not definition.func:
-            options = {**self._defaults, **self._overrides.get(name, {}), **self.placement(definition)}
+            own = getattr(definition, "options", {})
+            _refuse_placement(own)
+            options = {**self._defaults, **own, **self._overrides.get(name, {}), **self.placement(definition)}
             self._registrations.pop(name, None)  # Django allows only module-level functions, so this is a reload.
             self.task(name=name, pydantic=False, **options)(functools.partial(self._execute, name))
             self._definitions[name] = definition
@@ -72,6 +80,15 @@ class DjangoApp(App):
         queue = queues.get(runner or "", found.queue_name)
         return found if queue == found.queue_name else found.using(queue_name=queue)
 
+    def _prepare(self, task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tuple[Task[Any, Any, Any], Job]:
+        if not isinstance(task, base.Task):
+            return super()._prepare(task, args, kwargs)
+        self.check_arguments(task, args, kwargs)
+        own = self.adopt(task)
+        delay = _times.delay_options(task.run_after, own._options.get("env_vars")) if task.run_after else {}
+        own = own.options(**{**self.placement(task), **delay})
+        return own, own.job(*normalize_json(args), **normalize_json(kwargs))
+
     def _find(self, name: str) -> Optional[Task[Any, Any, Any]]:
         if name not in self.tasks:
             module, _, attribute = name.rpartition(".")
@@ -88,8 +105,9 @@ class DjangoApp(App):
         assert context
         definition = self.definition(name, context.runner)
         sender, now = type(definition.get_backend()), timezone.now()
-        result = new_result(definition, context.id, args, kwargs)
-        update(result, status=Status.RUNNING, enqueued_at=context.created_at, started_at=now, last_attempted_at=now)
+        result = new_result(definition, context.id, context.args, context.kwargs)
+        enqueued_at = _times.enqueued_at(context.id, context.created_at)
+        update(result, status=Status.RUNNING, enqueued_at=enqueued_at, started_at=now, last_attempted_at=now)
         # Django counts attempts by this list. A worker is not told who made the earlier ones.
         result.worker_ids.extend([""] * (context.attempt - 1) + [context.worker])
         signals.task_started.send(sender, task_result=result)
@@ -105,12 +123,12 @@ class DjangoApp(App):
         except Retry:
             raise
         except BaseException as error:
-            path = qualified_name(type(error))
-            result.errors.append(base.TaskError(exception_class_path=path, traceback=traceback.format_exc()))
-            update(result, status=Status.FAILED, finished_at=timezone.now())
-            signals.task_finished.send_robust(sender, task_result=result)  # One of Django's receivers logs the error.
-            context._logged = error, PACKAGE
-            raise
+            if not isinstance(error, SystemExit) or exit_status(error):
+                fail(result, error)
+                signals.task_finished.send_robust(sender, task_result=result)  # One of Django's receivers logs it.
+                context._logged = error, PACKAGE
+                raise
+            value = None
         update(result, status=SUCCESSFUL, finished_at=timezone.now(), _return_value=value)
         signals.task_finished.send_robust(sender, task_result=result)
         return value

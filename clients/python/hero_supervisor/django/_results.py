@@ -6,15 +6,18 @@ from __future__ import annotations
 import builtins
 import json
 import re
+import traceback
 from datetime import datetime
 from typing import Any, Optional
 
 from django.conf import settings
 from django.utils import timezone
 
+from .._task_names import qualified_name
 from ..errors import NotFound
 from ..task_results import TaskResult
 from ..types import JobDetails
+from . import _times
 from ._api import SUCCESSFUL, Status, base
 
 _STATUS = {"created": Status.READY, "queued": Status.READY, "running": Status.RUNNING, "completed": SUCCESSFUL}
@@ -34,13 +37,19 @@ def update(result: Any, **fields: Any) -> None:
         object.__setattr__(result, name, value)
 
 
+def fail(result: Any, error: BaseException) -> None:
+    trace = "".join(traceback.format_exception(type(error), error, error.__traceback__))
+    result.errors.append(base.TaskError(exception_class_path=qualified_name(type(error)), traceback=trace))
+    update(result, status=Status.FAILED, finished_at=timezone.now())
+
+
 def fill(result: Any, job: JobDetails, call: TaskResult[Any]) -> None:
     """Copies the state of a job."""
     failed = [attempt for attempt in job.attempts if attempt.outcome not in (None, "completed")]
     update(
         result,
         status=_STATUS.get(job.status or "", Status.FAILED),
-        enqueued_at=job.created_at,
+        enqueued_at=_times.enqueued_at(job.id, job.created_at),
         started_at=job.attempts[0].started_at if job.attempts else job.started_at,
         last_attempted_at=job.attempts[-1].started_at if job.attempts else job.started_at,
         finished_at=job.completed_at,

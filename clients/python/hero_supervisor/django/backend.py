@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import json
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -10,11 +11,12 @@ from typing import Any
 from django.core.exceptions import ImproperlyConfigured
 from django.utils import timezone
 
-from .. import _django_db
 from ..errors import InvalidParams, NotFound
-from ._api import BaseTaskBackend, TaskResultDoesNotExist, normalize_json, signals, task_backends
+from . import _times
+from ._api import BaseTaskBackend, TaskResultDoesNotExist, signals, task_backends
 from ._app import APP_OPTIONS, DjangoApp
-from ._results import fill, new_result, update
+from ._definition import Task
+from ._results import fail, fill, new_result, update
 
 _OPTIONS = ("runner", "on_commit", "defaults", "tasks", "imports", *APP_OPTIONS)
 
@@ -25,6 +27,7 @@ _apps: dict[str, DjangoApp] = {}
 class HeroBackend(BaseTaskBackend):
     """Queues Django's tasks as jobs, with a runner for each queue."""
 
+    task_class = Task
     supports_defer = supports_async_task = supports_get_result = supports_priority = True
 
     def __init__(self, alias: str, params: Mapping[str, Any]) -> None:
@@ -44,21 +47,24 @@ class HeroBackend(BaseTaskBackend):
 
     def enqueue(self, task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Any:
         self.validate_task(task)
-        self.app.check_arguments(task, args, kwargs)
-        delay = {"run_at": task.run_after} if task.run_after else {}
-        own = self.app.adopt(task).options(**{**self.app.placement(task), **delay})
-        job, destination = own.job(*normalize_json(args), **normalize_json(kwargs)), self.app._destination()
+        own, job = self.app._prepare(task, args, kwargs)
+        if not own._options.get("id"):
+            job = dataclasses.replace(job, id=_times.new_id())
         result = new_result(task, job.id, args, kwargs)
 
-        def submit() -> None:
-            destination._submit(own, [job])
-            update(result, enqueued_at=timezone.now())
+        def submitted() -> None:
+            update(result, enqueued_at=_times.enqueued_at(job.id, timezone.now()))
             signals.task_enqueued.send(type(self), task_result=result)
 
+        def refused(error: Exception) -> None:
+            if not result.enqueued_at:  # Otherwise a receiver of the signal has raised it.
+                fail(result, error)
+
         if self.options.get("on_commit", True):
-            _django_db.on_commit(submit)
+            own._submit_on_commit(job, submitted, refused)
         else:
-            submit()
+            self.app._destination()._submit(own, [job])
+            submitted()
         return result
 
     def get_result(self, result_id: str) -> Any:
@@ -74,7 +80,7 @@ class HeroBackend(BaseTaskBackend):
             raise TaskResultDoesNotExist(f"job {result_id} is not a task") from None
         if not (task := self.app.definition(name, job.runner)):
             raise TaskResultDoesNotExist(f"job {result_id} is a call of {name}, which is not one of Django's tasks")
-        task = task.using(priority=job.priority or 0, run_after=job.run_at)
+        task = task.using(priority=job.priority or 0, run_after=_times.run_after(job))
         result = new_result(task, job.id, payload.get("args", []), payload.get("kwargs", {}))
         fill(result, job, call)
         return result

@@ -1,17 +1,14 @@
 """The same jobs on their owner, on a peer, on `hero-supervisor worker` and on the Python worker.
 
+Each place has a module of its own, test_conformance_PLACE.py, so that they run concurrently.
 Whatever a subclass overrides or adds is described in docs/guides/workers.md or clients/python/README.md.
 """
 
 import fcntl
-import json
 import os
-import signal
-from unittest import mock
 
-from cluster import BINARY, eventually
+from cluster import eventually
 from relay import Relay
-from worker_case import WorkerCase
 
 #: Below the default, so that the Python worker has to learn it from the node.
 CAP = 800_000
@@ -305,36 +302,6 @@ for p in variables['P'], variables['Q']:
         self.assertGreater(attempt.peak_memory_bytes, 64 << 20)
 
 
-class NodeTests(Cases, WorkerCase):
-    def test_shutdown_and_crash_interrupt_the_job(self):
-        for number in signal.SIGTERM, signal.SIGKILL:
-            with self.subTest(number):
-                self.setUp()
-                job = self.held()
-                self.node.stop(number)
-                eventually(lambda: not self.is_executing(), "the job is killed")
-                self.let_go()
-                self.node.start()
-                self.assert_outcome(job, "completed", 2, success="done")
-
-
-class PeerTests(Cases, WorkerCase):
-    nodes = 2
-
-    @classmethod
-    def setUpClass(cls):
-        super().setUpClass()
-        cls.node.stop()
-        with mock.patch.dict(os.environ, HERO_JOBS_SLOTS="0"):
-            cls.node.start()
-        eventually(lambda: cls.client.cluster_status().ready, "the owner is ready")
-        assert cls.client.cluster_slots()[0]["total"] == 0
-
-    def setUp(self):
-        super().setUp()
-        self.client.update_runner(self.runner, workers="cluster")
-
-
 class RemoteCases(Cases):
     def setUp(self):
         super().setUp()
@@ -396,37 +363,3 @@ class RemoteCases(Cases):
         details = self.ended(job)
         self.assertEqual(details.result, {"success": "done"})
         self.assertEqual(details.attempts[0].outcome, "lost")
-
-
-class CommandWorkerTests(RemoteCases, WorkerCase):
-    cap = CAP
-
-    def worker_command(self, endpoint):
-        config = self.directory / "worker.json"
-        config.write_text(json.dumps({"jobs": {"max_output_bytes": self.cap}}))
-        return [BINARY, "worker", "--runner", self.runner, "--endpoint", endpoint, "--config", config]
-
-    def test_the_node_counts_what_exceeds_its_own_cap(self):
-        self.cap = 10 * CAP
-        self.setUp()
-        job = self.submit(f"out(b'x' * {3 * CAP}); sys.exit(1)")
-        self.assertIs(self.assert_outcome(job, "failed").truncated, True)
-        with self.assertLogs("hero_supervisor", "WARNING"):
-            self.assertEqual(len(self.output(job)) + self.client.read_logs(job).dropped, 3 * CAP)
-
-
-class PythonWorkerTests(RemoteCases, WorkerCase):
-    verbs = AS_FUNCTION
-    exit_error = "SystemExit: 3"
-    exception_error = "^KeyError: 'x'$"
-
-    def test_result_over_the_cap(self):
-        job = self.submit(f"result('x' * {CAP + 5})")
-        self.assertEqual(len(self.client.result(job)), CAP + 5)
-        self.assertIs(self.client.get(job).truncated, False)
-        job = self.submit("result('x' * 11_000_000)")
-        self.assertIn("its result was refused", self.assert_outcome(job, "failed").result["error"])
-
-    def test_cpu_time_and_peak_memory(self):
-        (attempt,) = self.assert_outcome(self.submit("pass"), "completed").attempts
-        self.assertEqual((attempt.cpu_seconds, attempt.peak_memory_bytes), (None, None))

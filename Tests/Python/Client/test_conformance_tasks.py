@@ -3,8 +3,8 @@
 import json
 import sys
 
+from conformance import AS_PROCESS, CAP, RemoteCases
 from task_app import execute
-from test_conformance import AS_PROCESS, CAP, RemoteCases
 from worker_case import WorkerCase
 
 

@@ -1,0 +1,175 @@
+"""Last attempts, `on_final_failure`, schedules from an application's data, and submissions during a restart."""
+
+import signal
+import threading
+import time
+import unittest
+from unittest import mock
+
+from cluster import Cluster, eventually, free_port
+from failing_app import app, attempt, report, yearly
+from task_case import TaskCase
+
+from hero_supervisor import App, CannotConnect, Client, Conflict, JobFailed, NotFound, testing
+
+
+def handled(call):
+    dependent = app.get(f"on-failure.{call.id}")
+    eventually(dependent.status, "the caller or the worker has submitted it")
+    return dependent.result(60)
+
+
+class Cases:
+    def test_the_handler_runs_once_after_the_last_attempt(self):
+        call = attempt.options(max_attempts=2).submit("retry", note=1)
+        call_and_arguments = {"id": call.id, "name": "failing_app.attempt", "args": ["retry"], "kwargs": {"note": 1}}
+        end = {"error": "hero_supervisor.task_context.Retry: again", "cause": "exit", "attempts": 2}
+        self.assertEqual(handled(call), {**call_and_arguments, **end})
+
+    def test_a_call_that_never_starts_is_handled_too(self):
+        call = attempt.options(after=attempt.options(max_attempts=1).submit("retry")).submit("succeed")
+        self.assertEqual((handled(call)["cause"], handled(call)["attempts"]), ("dependency", 0))
+
+    def test_a_wrong_handler_is_refused(self):
+        self.assertRaisesRegex(TypeError, "a task or its name", attempt.options, on_final_failure=print)
+        self.assertRaisesRegex(ValueError, "no such task", attempt.options(on_final_failure="absent").submit, "x")
+
+
+class FailureTests(Cases, TaskCase):
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        app.client = cls.client
+        cls.add_runner("periodic")
+        cls.start_worker("failing_app", "failing", "--runner", "periodic", "--stop-grace", "1s")
+
+    def test_a_task_knows_its_last_attempt(self):
+        self.client.update_runner("failing", max_attempts=2)
+        for task, limit in (attempt, 2), (attempt.options(max_attempts=3), 3):
+            handled(call := task.submit("retry"))
+            logs = [call.logs(attempt=number) for number in (1, limit)]
+            self.assertEqual(logs, [f"1 {limit} False\n", f"{limit} {limit} True\n"])
+
+    def test_a_timeout_a_killed_process_and_a_stop_are_handled(self):
+        stopped = attempt.options(run_at="1h").submit("succeed")
+        stopped.stop()
+        calls = attempt.options(timeout=0.3).submit("sleep"), attempt.submit("kill"), stopped
+        self.assertEqual([handled(call)["cause"] for call in calls], ["timeout", "signal", "stopped"])
+
+    def test_only_the_failures_of_a_map_are_handled_also_if_it_is_repeated(self):
+        for _ in range(2):
+            group = attempt.options(id="map", max_attempts=1).map(["succeed", "retry"])
+        self.assertEqual([bool(handled(call)) for call in group.calls], [False, True])
+
+    def test_a_refused_call_leaves_no_dependent(self):
+        task = attempt.options(unique={"key": "one"}, run_at="1h")
+        task.submit("succeed")
+        self.assertRaisesRegex(Conflict, "job second", task.options(id="second").submit, "succeed")
+        self.assertRaises(NotFound, self.client.get, "on-failure.second")
+
+    def test_a_call_from_another_client_is_handled(self):
+        self.assertEqual(handled(app.get(self.client.submit(attempt.job("kill"))))["cause"], "signal")
+        call = attempt.options(on_final_failure=None).submit("kill")
+        self.assertRaises(JobFailed, call.result, 60)
+        self.assertRaises(NotFound, self.client.get, f"on-failure.{call.id}")
+
+    def test_a_worker_says_that_its_key_cannot_handle_failures(self):
+        with mock.patch.dict(self.environment, HERO_SECRET=self.client.create_key("plain", "worker").key):
+            worker = self.start_worker("failing_app", "plain")
+        self.assertIn("needs a worker whose key has the user scope", worker.log())
+        call = attempt.options(runner="plain", on_final_failure=report.options(runner="plain")).submit("succeed")
+        self.assertRaisesRegex(JobFailed, "cannot read the outcome.*user scope", handled, call)
+
+    def test_a_periodic_call_expires(self):
+        app.apply_schedules()
+        self.client.pause_runner("periodic")
+        late = app.get(self.client.trigger_schedule(yearly.name))
+        time.sleep(0.25)  # The call must be older than its start_before.
+        self.client.resume_runner("periodic")
+        self.assertRegex(handled(late)["error"], "^expired: .* start_before is 0.2 s")
+        app.set_schedule("patient", yearly.options(start_before="1h"), every="7d")
+        self.assertEqual(app.get(self.client.trigger_schedule("patient")).result(60), "ran")
+        absolute = yearly.options(start_before="2999-01-01T00:00Z")
+        self.assertRaisesRegex(TypeError, "must be a duration", app.set_schedule, "x", absolute, every="7d")
+
+    def test_schedules_from_data(self):
+        def run():
+            # A firing's ID has the time in seconds, so a changed job may be refused once.
+            return app.get(eventually(lambda: self.client.trigger_schedule("customer-7"), "it fires")).result(60)
+
+        app.set_schedule("customer-7", attempt, ["succeed", 1], cron="0 0 1 1 *", time_zone="Asia/Tokyo", jitter=0)
+        self.assertEqual(run(), 1)
+        self.client.update_schedule("customer-7", overlap="skip")
+        app.set_schedule("customer-7", attempt.options(priority=5), ["succeed"], {"note": 2}, cron="0 0 2 1 *")
+        app.apply_schedules(prune=True)
+        found = self.client.schedule("customer-7")
+        self.assertEqual((found["time_zone"], found["overlap"], found["job"]["priority"]), ("UTC", "queue", 5))
+        self.assertEqual(run(), 2)
+        self.client.update_schedule("customer-7", job=attempt.job("succeed", 3))
+        self.assertEqual(run(), 3)
+        self.assertEqual([app.delete_schedule("customer-7") for _ in range(2)], [True, False])
+        self.client.create_schedule("customer-7", attempt.job("succeed", 4), every_seconds=86400)
+        self.assertEqual(run(), 4)
+
+    def test_other_schedules_are_left_alone(self):
+        app.apply_schedules()
+        self.client.create_schedule("backup", {"runner": "failing", "payload": "true"}, cron="0 0 1 1 *")
+        for name in yearly.name, "backup":
+            self.assertRaisesRegex(Conflict, "another name", app.set_schedule, name, yearly, every="1h")
+            self.assertRaises(Conflict, app.delete_schedule, name)
+        self.assertRaisesRegex(TypeError, "missing a required", app.set_schedule, "x", attempt, every="1h")
+        self.assertRaisesRegex(TypeError, "cron or every", app.set_schedule, "x", yearly)
+        delayed = attempt.options(run_at="1h").job("x")
+        self.assertRaisesRegex(TypeError, "run_at", self.client.create_schedule, "x", delayed, every_seconds=60)
+
+
+class EagerTests(Cases, unittest.TestCase):
+    def run(self, result=None):
+        with testing.eager() as self.queue:
+            return super().run(result)
+
+    def test_only_a_failure_records_the_handler(self):
+        self.queue.propagate = True
+        attempt.submit("succeed")
+        self.assertRaisesRegex(Exception, "again", attempt.submit, "retry")
+        (call,) = self.queue.calls_of(report)
+        self.assertEqual((call.args[0].attempts, call.status), (3, "completed"))
+
+    def test_schedules_are_recorded(self):
+        app.set_schedule("a", attempt, ["succeed"], every="1h")
+        self.assertEqual(self.queue.schedules["a"]["every_seconds"], 3600)
+        self.assertEqual((app.delete_schedule("a"), self.queue.schedules), (True, {}))
+
+
+class RestartTests(unittest.TestCase):
+    def test_a_submission_outlasts_a_restart(self):
+        cluster = Cluster(1)
+        self.addCleanup(cluster.stop)
+        own = App("r", endpoint=cluster.endpoints, key=cluster.key, patience=60)
+        self.addCleanup(own.client.close)
+        own.client.register_runner("r")
+        own.client.update_runner("r", workers="remote")
+        cluster.nodes[0].stop(signal.SIGTERM)
+        refused, submit_many = threading.Event(), own.client.submit_many
+
+        def observed(jobs):
+            try:
+                return submit_many(jobs)
+            except CannotConnect:
+                if not refused.is_set():
+                    refused.set()
+                    cluster.nodes[0].start()
+                raise
+
+        own.client.submit_many = observed
+        call = own.task(abs).submit(1)
+        self.assertEqual((refused.is_set(), eventually(call.status, "it exists")), (True, "queued"))
+
+    def test_only_the_first_submission_waits_for_a_long_outage(self):
+        own = App("r")
+        own.client = Client(f"127.0.0.1:{free_port()}", "key" * 20, patience=30)
+        with mock.patch("hero_supervisor._task_sending.time") as clock:
+            clock.monotonic.side_effect = lambda: sum(call.args[0] for call in clock.sleep.call_args_list)
+            for _ in range(3):
+                self.assertRaises(CannotConnect, own.task(abs).submit, 1)
+            self.assertAlmostEqual(clock.monotonic(), 30, delta=1)

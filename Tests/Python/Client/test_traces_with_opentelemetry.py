@@ -1,0 +1,50 @@
+"""A task's span is a child of its caller's."""
+
+import importlib.util
+import json
+import unittest
+
+from task_case import TaskCase
+
+from hero_supervisor import JobFailed
+
+if HAS_LIBRARIES := importlib.util.find_spec("opentelemetry"):
+    from opentelemetry.sdk.trace import TracerProvider
+    from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
+    from traced_app import Change, app, outer, patch
+
+REMOTE = {"traceparent": "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01", "tracestate": "vendor=1"}
+
+
+@unittest.skipUnless(HAS_LIBRARIES, "needs scripts/pypi")
+class TraceTests(TaskCase):
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        app.client = cls.client
+        cls.start_worker("traced_app", "traced")
+        cls.tracer = TracerProvider().get_tracer("test")
+
+    def test_spans_form_a_chain(self):
+        with self.tracer.start_as_current_span("request", TraceContextTextMapPropagator().extract(REMOTE)) as span:
+            call = outer.submit()
+        subtask = app.get(call.result(60))
+        self.assertRaisesRegex(JobFailed, "timed out", subtask.result, 60)
+        first, second = json.loads(call.logs()), json.loads(subtask.logs())
+        self.assertEqual((first["parent"], second["parent"]), (span.context.span_id, first["span"]))
+        self.assertEqual((second["trace"], second["state"]), (span.context.trace_id, {"vendor": "1"}))
+        self.assertEqual((first["status"], second["status"]), ("UNSET", "ERROR"))
+
+    def test_a_call_with_an_id_can_be_repeated_from_another_trace(self):
+        for state in "vendor=1", "vendor=2":
+            remote = TraceContextTextMapPropagator().extract({**REMOTE, "tracestate": state})
+            with self.tracer.start_as_current_span("request", remote):
+                call = patch.options(id="once").submit(Change())
+        self.assertEqual(call.result(60), Change())
+
+    def test_unset_fields_survive_a_node_and_the_masking_of_secrets(self):
+        self.client.set_secret("traced", "token", "hunter2hunter2")
+        call = patch.options(secret_env={"TOKEN": "token"}).submit(Change(title="x"))
+        self.assertEqual(call.result(60).model_dump(exclude_unset=True), {"title": "x"})
+        self.assertEqual(call.logs().splitlines()[0], "{'title': 'x'}")
+        self.assertEqual(app.get(call.id).result(), {"title": "x", "body": None})

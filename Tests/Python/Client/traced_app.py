@@ -1,0 +1,48 @@
+"""An app that prints its OpenTelemetry spans, and one task with pydantic."""
+
+import json
+import time
+from typing import Optional
+
+import pydantic
+from opentelemetry import trace
+from opentelemetry.sdk.trace import SpanProcessor, TracerProvider
+
+from hero_supervisor import App
+
+app = App("traced")
+
+
+class Printer(SpanProcessor):
+    def on_end(self, span):
+        own = span.context
+        ids = {"trace": own.trace_id, "span": own.span_id, "parent": span.parent and span.parent.span_id}
+        print(json.dumps({**ids, "state": dict(own.trace_state), "status": span.status.status_code.name}))
+
+
+@app.on_process_start
+def export_spans():
+    provider = TracerProvider()
+    provider.add_span_processor(Printer())
+    trace.set_tracer_provider(provider)
+
+
+@app.task
+async def outer():
+    return (await inner.options(timeout=0.2).asubmit()).id
+
+
+@app.task
+def inner():
+    time.sleep(300)
+
+
+class Change(pydantic.BaseModel):
+    title: Optional[str] = None
+    body: Optional[str] = None
+
+
+@app.task(pydantic=True)
+def patch(change: Change) -> Change:
+    print(change.model_dump(exclude_unset=True))
+    return change
