@@ -29,10 +29,12 @@ test: deps  ## Lint, build and run all tests with fixed seeds (ONLY=part selects
 test-long: deps  ## Run hours of chaos tests and fuzzing with new seeds; resumable (ONLY=name selects jobs)
 	@scripts/test-long $(ONLY)
 
-test-upgrade: build  ## Test a rolling upgrade from the previous release (needs git history)
-	@HERO_BINARY=$(abspath $(BUILD))/debug/hero-supervisor scripts/test-upgrade
+test-upgrade: build  ## Test an upgrade, its rollback and old programs (needs git history; ONLY=part selects parts)
+	@HERO_BINARY=$(abspath $(BUILD))/debug/hero-supervisor scripts/test-upgrade $(ONLY)
 
-reference: build  ## Regenerate the API and CLI references in docs/reference
+reference: deps  ## Regenerate the API and CLI references, and the tables of methods
+	@scripts/reference --api
+	@scripts/compile
 	@scripts/reference
 
 deps:  ## Install missing build dependencies with apt
@@ -86,7 +88,7 @@ bench-all: deps  ## Run all benchmarks and save results in .build/benchmarks (ab
 	Benchmarks/run --record $(BENCH) calls lag profile || failed="$$failed run"; \
 	Benchmarks/cluster --record $(BENCH) || failed="$$failed cluster"; \
 	Benchmarks/store --record $(BENCH) || failed="$$failed store"; \
-	for name in services alerts records; do Benchmarks/$$name || failed="$$failed $$name"; done; \
+	for name in services alerts records database-outage scale; do Benchmarks/$$name || failed="$$failed $$name"; done; \
 	[ -z "$$failed" ] || { echo "failed benchmarks:$$failed" >&2; exit 1; }
 
 python:  ## Build the Python client's wheel in .build/python

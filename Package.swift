@@ -97,8 +97,10 @@ let package = Package(
 
     .target(
       name: "EventLoop",
-      dependencies: ["CLibUV", "CSpawn", .product(name: "DequeModule", package: "swift-collections")],
-      swiftSettings: generic),
+      dependencies: [
+        "CLibUV", "CSpawn", .product(name: "DequeModule", package: "swift-collections"),
+        .product(name: "Logging", package: "swift-log"),
+      ], swiftSettings: generic),
     .target(name: "JSON", dependencies: ["CJansson", "CSimdJSON", "ExactText"], swiftSettings: generic),
     .target(name: "JSONRPC", dependencies: ["ExactText", "JSON"], swiftSettings: generic),
     .target(name: "TLS", dependencies: ["COpenSSL", "EventLoop"], swiftSettings: swift),
@@ -109,10 +111,12 @@ let package = Package(
         "COpenSSL", "EventLoop", "ExactText", .product(name: "HeapModule", package: "swift-collections"),
         .product(name: "HashTreeCollections", package: "swift-collections"),
       ], swiftSettings: simulated),
+    // The encodings of values, and the calls that carry them between nodes. It knows no socket.
+    .target(name: "Wire", dependencies: ["EventLoop", "ExactText", "Gossip"], swiftSettings: swift),
     .target(
       name: "Cluster",
       dependencies: [
-        "CDirectories", "COpenSSL", "EventLoop", "ExactText", "Gossip", "TLS",
+        "CDirectories", "COpenSSL", "EventLoop", "ExactText", "Gossip", "TLS", "Wire",
         .product(name: "Logging", package: "swift-log"),
       ], swiftSettings: swift),
     .target(
@@ -122,10 +126,10 @@ let package = Package(
         .product(name: "Logging", package: "swift-log"), .product(name: "DequeModule", package: "swift-collections"),
       ],
       swiftSettings: swift),
-    // Jobs, runner settings, events and the store protocols. It uses `Cluster` for their wire encodings.
     .target(name: "JobFiles", dependencies: ["EventLoop", "ExactText", "JSON", "TLS"], swiftSettings: swift),
+    // Jobs, runner settings, events, their wire encodings, and the store protocols.
     .target(
-      name: "JobModel", dependencies: ["Cluster", "EventLoop", "ExactText", "JobFiles", "JSON"], swiftSettings: generic),
+      name: "JobModel", dependencies: ["EventLoop", "ExactText", "JobFiles", "JSON", "Wire"], swiftSettings: generic),
     // Runs an attempt. It knows no queue, store or peer.
     .target(
       name: "Execution",
@@ -150,11 +154,47 @@ let package = Package(
         "Terminal",
         .product(name: "HeapModule", package: "swift-collections"),
       ], swiftSettings: swift),
+    // The layers of a node, lowest first. This one holds a node's runners and knows no peers.
+    .target(
+      name: "Runners",
+      dependencies: [
+        "Catalog", "Cluster", "EventLoop", "ExactText", "Execution", "Gossip", "JobModel", "Queueing",
+        .product(name: "Logging", package: "swift-log"),
+      ], swiftSettings: swift),
+    // Who owns what, and how to call a peer.
+    .target(name: "Placement", dependencies: ["Cluster", "EventLoop", "Gossip", "Runners"], swiftSettings: swift),
+    // Keeps a node's copies of services.
+    .target(
+      name: "Services",
+      dependencies: [
+        "Cluster", "EventLoop", "ExactText", "Gossip", "Placement", .product(name: "Logging", package: "swift-log"),
+      ], swiftSettings: swift),
+    // Acquires and releases runners, and moves their jobs.
+    .target(
+      name: "Hosting",
+      dependencies: [
+        "Cluster", "EventLoop", "ExactText", "Gossip", "JobFiles", "JobModel", "Queueing", "Services",
+        .product(name: "Logging", package: "swift-log"), .product(name: "DequeModule", package: "swift-collections"),
+      ], swiftSettings: swift),
+    // Routes calls to the responsible node, and wires the layers below.
+    .target(
+      name: "Registry",
+      dependencies: [
+        "Cluster", "EventLoop", "ExactText", "Gossip", "Hosting", "JobFiles", "JobModel",
+        .product(name: "Logging", package: "swift-log"),
+      ], swiftSettings: swift),
+    // Fires schedules and starts pending runs.
+    .target(
+      name: "Scheduling",
+      dependencies: [
+        "Cluster", "EventLoop", "ExactText", "Gossip", "Registry", .product(name: "Logging", package: "swift-log"),
+      ], swiftSettings: swift),
+    // The library product: it re-exports the layers, and keeps deprecated names.
     .target(
       name: "Supervisor",
       dependencies: [
-        "Catalog", "Cluster", "EventLoop", "ExactText", "Execution", "Gossip", "JobFiles", "JobModel", "Queueing",
-        .product(name: "Logging", package: "swift-log"), .product(name: "DequeModule", package: "swift-collections"),
+        "Catalog", "Cluster", "Execution", "Hosting", "JobModel", "Placement", "Queueing", "Registry", "Runners",
+        "Scheduling", "Services",
       ], swiftSettings: swift),
     // What both stores share.
     .target(
@@ -191,8 +231,9 @@ let package = Package(
     .target(
       name: "Configuration",
       dependencies: [
-        "Cluster", "EventLoop", "ExactText", "Gossip", "HTTPServer", "JobStoreSupport", "JSONRPC", "PostgresJobStore",
-        "Supervisor", "SupervisorAPI", "TLS", "Terminal", "Webhooks", .product(name: "Logging", package: "swift-log"),
+        "Catalog", "Cluster", "EventLoop", "ExactText", "Execution", "Gossip", "HTTPServer", "JSONRPC", "JobModel",
+        "JobStoreSupport", "PostgresJobStore", "Supervisor", "SupervisorAPI", "TLS", "Terminal", "Webhooks",
+        .product(name: "Logging", package: "swift-log"),
       ], swiftSettings: swift),
     // Exports a store's jobs to a file, and imports them.
     .target(
@@ -210,11 +251,19 @@ let package = Package(
         "CCurl", "COpenSSL", "EventLoop", "ExactText", "JSONRPC", "Supervisor", "SupervisorAPI", "TLS",
         .product(name: "Logging", package: "swift-log"), .product(name: "DequeModule", package: "swift-collections"),
       ], swiftSettings: swift),
+    // Decides which node tells the webhooks about a problem, and when.
+    .target(
+      name: "Alerts",
+      dependencies: [
+        "Cluster", "EventLoop", "ExactText", "Gossip", "JSONRPC", "Registry", "Webhooks",
+        .product(name: "Logging", package: "swift-log"),
+      ], swiftSettings: swift),
     // One node, wired from the parts above.
     .target(
       name: "Node",
       dependencies: [
-        "Cluster", "Configuration", "EventLoop", "ExactText", "Gossip", "HTTPServer", "JobStoreSupport", "JSONRPC",
+        "Alerts", "Cluster", "Configuration", "EventLoop", "ExactText", "Gossip", "HTTPServer", "JobStoreSupport",
+        "JSONRPC",
         "PostgresJobStore", "StoreTransfer",
         "Supervisor", "SQLiteJobStore", "SupervisorAPI", "TLS", "Terminal", "Webhooks",
         .product(name: "Logging", package: "swift-log"),
@@ -223,7 +272,7 @@ let package = Package(
       name: "Commands",
       dependencies: [
         "COpenSSL", "CYAML", "Cluster", "Configuration", "EventLoop", "ExactText", "JobFiles", "JSONRPC", "Node",
-        "StoreTransfer",
+        "PostgresJobStore", "StoreTransfer",
         "Supervisor", "SupervisorAPI",
         "SupervisorClient", "TLS", "Terminal", .product(name: "ArgumentParser", package: "swift-argument-parser"),
         .product(name: "Logging", package: "swift-log"),
@@ -246,7 +295,9 @@ let package = Package(
       name: "gossip-simulator", dependencies: ["Gossip", "GossipSimulator"], path: "Benchmarks/gossip-simulator",
       swiftSettings: swift),
     .testTarget(
-      name: "ClusterTests", dependencies: ["Cluster", "TestKit", "TLS", "TLSFixtures"], swiftSettings: tests),
+      name: "ClusterTests",
+      dependencies: ["Cluster", "EventLoop", "ExactText", "Gossip", "TLS", "TLSFixtures", "TestKit", "Wire"],
+      swiftSettings: tests),
     .testTarget(name: "GossipTests", dependencies: ["Gossip", "GossipSimulator", "TestKit"], swiftSettings: tests),
     .testTarget(name: "JSONTests", dependencies: ["CJansson", "JSON", "TestKit"], swiftSettings: tests),
     .testTarget(name: "JSONRPCTests", dependencies: ["JSONRPC", "TestKit"], swiftSettings: tests),
@@ -259,29 +310,36 @@ let package = Package(
     .target(
       name: "JobFixtures", dependencies: ["JobModel", "Queueing"], path: "Tests/JobFixtures", swiftSettings: swift),
     .testTarget(
-      name: "JobModelTests", dependencies: ["Supervisor", "Gossip", "EventLoop", "JobFixtures", "TestKit"],
+      name: "JobModelTests", dependencies: ["Cluster", "EventLoop", "Gossip", "JobFixtures", "JobModel", "TestKit"],
       swiftSettings: tests),
     .testTarget(
-      name: "QueueingTests", dependencies: ["Supervisor", "Gossip", "EventLoop", "JobFixtures", "TestKit"],
+      name: "QueueingTests",
+      dependencies: [
+        "EventLoop", "ExactText", "Gossip", "JSON", "JobFixtures", "JobModel", "Queueing", "Runners", "Supervisor",
+        "TestKit",
+      ],
       swiftSettings: tests),
     .testTarget(
-      name: "ExecutionTests", dependencies: ["Supervisor", "Gossip", "EventLoop", "JobFixtures", "TestKit"],
+      name: "ExecutionTests", dependencies: ["EventLoop", "Execution", "Gossip", "JobFixtures", "JobModel", "TestKit"],
       swiftSettings: tests),
     .testTarget(
-      name: "CatalogTests", dependencies: ["Supervisor", "Gossip", "EventLoop", "JobFixtures", "TestKit"],
+      name: "CatalogTests",
+      dependencies: ["Catalog", "Cluster", "EventLoop", "Gossip", "JobFixtures", "JobModel", "TestKit"],
       exclude: ["Fixtures"], swiftSettings: tests),
     .testTarget(
       name: "SupervisorTests",
       dependencies: [
-        "Supervisor", "Gossip", "EventLoop", "JobFixtures", "TestKit", .product(name: "Logging", package: "swift-log"),
+        "Catalog", "Cluster", "EventLoop", "ExactText", "Execution", "Gossip", "Hosting", "JobFiles", "JobFixtures",
+        "JobModel", "Placement", "Queueing", "Registry", "Runners", "Scheduling", "Services", "Supervisor", "TestKit",
+        "Wire", .product(name: "Logging", package: "swift-log"),
       ],
       exclude: ["Fixtures"], swiftSettings: tests),
     .testTarget(
       name: "JobStoreSupportTests",
-      dependencies: ["JobStoreSupport", "Supervisor", "EventLoop", "TestKit"], swiftSettings: tests),
+      dependencies: ["EventLoop", "JobModel", "JobStoreSupport", "TestKit"], swiftSettings: tests),
     // What every store must do, for the tests of each.
     .target(
-      name: "JobStoreConformance", dependencies: ["JobStoreSupport", "Supervisor", "EventLoop", "TestKit"],
+      name: "JobStoreConformance", dependencies: ["EventLoop", "ExactText", "JobModel", "JobStoreSupport", "TestKit"],
       path: "Tests/JobStoreConformance",
       swiftSettings: tests),
     // Starts a private PostgreSQL server for tests.
@@ -289,13 +347,14 @@ let package = Package(
     .testTarget(
       name: "PostgresJobStoreTests",
       dependencies: [
-        "PostgresJobStore", "JobStoreConformance", "PostgresServer", "Supervisor", "Gossip", "EventLoop", "TestKit",
+        "Cluster", "EventLoop", "ExactText", "Gossip", "JobModel", "JobStoreConformance", "JobStoreSupport",
+        "PostgresJobStore", "PostgresServer", "Supervisor", "TestKit",
       ],
       swiftSettings: tests),
     .testTarget(
       name: "SQLiteJobStoreTests",
       dependencies: [
-        "SQLiteJobStore", "JobStoreConformance", "JobStoreSupport", "Supervisor", "Gossip", "EventLoop", "TestKit",
+        "EventLoop", "Gossip", "JobModel", "JobStoreConformance", "JobStoreSupport", "SQLiteJobStore", "TestKit",
       ],
       swiftSettings: tests),
     .testTarget(
@@ -314,11 +373,19 @@ let package = Package(
     .testTarget(
       name: "HeroSupervisorTests",
       dependencies: [
-        "hero-supervisor", "Commands", "Configuration", "JobStoreConformance", "Node", "StoreTransfer",
-        "PostgresJobStore", "PostgresServer",
-        "SQLiteJobStore",
-        "SupervisorClient", "TestKit", "TLSFixtures",
+        "Alerts", "Commands", "Configuration", "EventLoop", "ExactText", "Execution", "Gossip", "HTTPServer", "JSONRPC",
+        "JobModel", "JobStoreConformance", "Node", "PostgresJobStore", "PostgresServer", "SQLiteJobStore",
+        "StoreTransfer", "Supervisor", "SupervisorAPI", "SupervisorClient", "TLS", "TLSFixtures", "Terminal", "TestKit",
+        "hero-supervisor",
       ],
+      swiftSettings: tests),
+    // The fuzzer's targets, which Fuzz/ builds again with instrumentation.
+    .testTarget(
+      name: "FuzzTests",
+      dependencies: [
+        "Catalog", "Cluster", "Configuration", "Gossip", "Hosting", "JSONRPC", "JobModel", "Registry", "Runners",
+        "Supervisor", "SupervisorAPI", "TLS", "TestKit", "Webhooks",
+      ], exclude: ["Corpus"],
       swiftSettings: tests),
   ],
   swiftLanguageModes: [.v6]

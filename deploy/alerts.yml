@@ -104,6 +104,20 @@ groups:
         annotations:
           summary: A node is running out of disk space
           runbook: docs/operations/troubleshooting.md#the-disk-is-full
+      - alert: HeroConnectionsLow
+        expr: max by (job, kind, subject) (hero_problem{kind="connections_low"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: PostgreSQL is running out of connections
+          runbook: docs/operations/troubleshooting.md#the-database-has-too-many-clients
+      - alert: HeroLeaseTooShort
+        # The problem lasts only five minutes, so the rule has no `for`, and keeps it visible for an hour.
+        expr: max by (job, kind, subject) (max_over_time(hero_problem{kind="lease_too_short"}[1h]))
+        labels: {severity: warning}
+        annotations:
+          summary: Running work was killed during a database outage
+          runbook: docs/operations/troubleshooting.md#a-database-outage-killed-jobs
       - alert: HeroQueueUnserved
         expr: max by (job, kind, subject) (hero_problem{kind="queue_unserved"})
         for: 5m
@@ -111,8 +125,15 @@ groups:
         annotations:
           summary: No node or worker can run a runner's jobs
           runbook: docs/operations/troubleshooting.md#a-job-does-not-start
+      - alert: HeroWorkNeedsAttention
+        expr: max by (job, kind, subject) (hero_problem{kind=~"run_lost|run_out_of_order|dependency_missing"})
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: A scheduled run is lost or out of order, or a job waits for one that does not exist
+          runbook: docs/operations/troubleshooting.md#a-schedule-does-not-run
       - alert: HeroServiceFailing
-        expr: max by (job, kind, subject) (hero_problem{kind=~"service_failing|service_halted|service_unplaced"})
+        expr: max by (job, kind, subject) (hero_problem{kind=~"service_access_lost|service_failing|service_halted|service_unplaced"})
         for: 2m
         labels: {severity: critical}
         annotations:

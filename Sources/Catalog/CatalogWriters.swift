@@ -1,3 +1,4 @@
+import EventLoop
 import Gossip
 import JSONRPC
 import JobModel
@@ -7,20 +8,29 @@ import JobModel
 package struct CatalogWriters: Sendable {
   package let records: RecordWriter
   package let runners: RunnerWriter
+  package let runnerDefaults: RunnerDefaultsWriter
   package let schedules: ScheduleWriter
   package let secrets: SecretWriter
   package let services: ServiceWriter
   package let templates: TemplateWriter
   package let webhooks: WebhookWriter
+  private let tenures: TenureWriter
 
-  package init(host: any CatalogHost, records: RecordWriter, vault: SecretVault) {
+  package init(host: any CatalogHost, records: RecordWriter, vault: SecretVault, keys: any LimitedKeys) {
     self.records = records
+    tenures = TenureWriter(host: host, records: records, keys: keys)
     secrets = SecretWriter(host: host, records: records, vault: vault)
-    runners = RunnerWriter(host: host, records: records, secrets: secrets)
+    runners = RunnerWriter(host: host, records: records, secrets: secrets, tenures: tenures)
+    runnerDefaults = RunnerDefaultsWriter(host: host, records: records)
     schedules = ScheduleWriter(host: host, records: records)
     services = ServiceWriter(host: host, records: records)
-    templates = TemplateWriter(host: host, records: records, schedules: schedules)
+    templates = TemplateWriter(host: host, records: records, schedules: schedules, tenures: tenures)
     webhooks = WebhookWriter(host: host, records: records, vault: vault)
+  }
+
+  /// The creation time that gives a new key its rights to these templates and runners.
+  package func timeOfKey(templates: [TemplateName], runners: [RunnerName]) async -> Timestamp {
+    await tenures.creationTime(templates: templates, runners: runners)
   }
 
   /// Describes a writer's error for the log.
@@ -31,6 +41,7 @@ package struct CatalogWriters: Sendable {
 
 /// The running cluster, as far as definitions depend on it. `RunnerRegistry` implements and documents it.
 package protocol CatalogHost: Actor {
+  nonisolated var loop: EventLoop { get }
   nonisolated var overrides: RunnerDirectory { get }
   nonisolated var schedules: ScheduleDirectory { get }
   nonisolated var scheduleTime: Int64 { get }
@@ -41,6 +52,8 @@ package protocol CatalogHost: Actor {
 
   nonisolated func size(of name: RunnerName, queue: QueueName, overrides: RunnerOverrides) -> ResourceAmounts?
   nonisolated func queue(of name: RunnerName) -> QueueName?
+  nonisolated func isConfigured(_ name: RunnerName, queue: QueueName) -> Bool
+  nonisolated func isMember(_ name: NodeName) -> Bool
   nonisolated func wasRemoved(_ name: RunnerName) -> Bool
   nonisolated func firing(forResuming name: ScheduleName) -> Firing?
   func configuredRunners() async throws(SupervisorError) -> Set<RunnerName>
@@ -48,14 +61,28 @@ package protocol CatalogHost: Actor {
   func isStopped(runner name: RunnerName) async -> Bool
   func unfinishedJobs(of name: RunnerName) async throws(SupervisorError) -> String?
   func problem(of job: Job, queue: QueueName, overrides: RunnerOverrides) async -> String?
+  nonisolated func checkRefusal(of job: Job, queue: QueueName, overrides: RunnerOverrides) -> String?
+  nonisolated func shedsExecutors(of name: RunnerName, queue: QueueName) -> Bool
+  func exemptExecutors() async -> ExemptExecutors?
   func require(_ feature: ClusterFeature, for subject: String?) async throws(SupervisorError)
   func requireSupport(for schedule: Schedule) async throws(SupervisorError)
   func register(_ name: RunnerName, queue: QueueName, overrides: RunnerOverrides) async throws(SupervisorError)
   func remove(_ name: RunnerName) async throws(SupervisorError)
 }
 
+extension CatalogHost {
+  /// Throws while this node may not know all runners.
+  func requireReady() async throws(JSONRPCError) {
+    if let reason = await unreadiness { throw .unavailable(reason, retryAfterMilliseconds: 500) }
+  }
+}
+
 /// What a caller's key may change.
 package protocol CatalogAccess: Sendable {
+  var isAdmin: Bool { get }
+  /// When the key was created, if it is limited to some runners.
+  var limitedSince: Timestamp? { get }
+  var allowsAllRunners: Bool { get }
   func allows(_ runner: RunnerName) -> Bool
   func require(_ runner: RunnerName) throws(JSONRPCError)
   func require(_ queue: QueueName) throws(JSONRPCError)

@@ -15,7 +15,7 @@ struct ClusterContext: Sendable {
   var isClosed: Bool { tasks.isClosed }
 
   /// Returns the other members that are alive or suspected.
-  func peers() async -> [Member] { await gossip.membership.members.filter { $0.isPresent && $0.name != name } }
+  func peers() async -> [Member] { await gossip.members.filter { $0.isPresent && $0.name != name } }
 }
 
 /// The background tasks of a node and its parts. None starts once the node is closed.

@@ -40,6 +40,11 @@ extension ClusterNode {
   /// Returns the current version of a record.
   package func record(_ subject: Record.Subject) async -> Record? { await gossip?.membership.records[subject] }
 
+  /// See `GossipNode.memberRecords`.
+  package func memberRecords(of kind: RecordKind) async -> [MemberName: Record] {
+    await gossip?.memberRecords(of: kind) ?? [:]
+  }
+
   /// Announces a new version of a record, after persisting it if this node has a `RecordKeeper`.
   package func publish(_ subject: Record.Subject, body: [UInt8], isRemoved: Bool = false)
     async throws(RecordsUnwritable)

@@ -67,7 +67,11 @@ public actor ClusterNode {
     self.onEvent = onEvent
     keyring = try Keyring(keys: configuration.keys, cluster: configuration.cluster)
     tasks = ClusterTasks(on: loop)
-    previousRun = PeerSnapshot(reading: configuration.snapshotPath)
+    previousRun = PeerSnapshot(reading: configuration.snapshotPath) { reason in
+      logger.warning(
+        "cannot read all saved addresses of peers; this node may need a seed to find them",
+        metadata: ["path": "\(configuration.snapshotPath)", "reason": "\(reason)"])
+    }
   }
 
   // MARK: Start
@@ -179,7 +183,7 @@ public actor ClusterNode {
   }
   /// All known members, including this node, sorted by name.
   public var members: [Member] {
-    get async { await gossip?.membership.members ?? [] }
+    get async { await gossip?.members ?? [] }
   }
   /// This node's estimate of its own slowness, the local health score of SWIM's Lifeguard extension; 0 is healthy.
   public var healthScore: Int {
@@ -386,6 +390,7 @@ public actor ClusterNode {
       if let faults = await monitor?.check() { onEvent(.faults(faults)) }
       await publishIsolation()
       for link in await links?.usable ?? [] where link.isDialler {
+        guard await pushPull?.restartedAddress(of: link) != nil else { continue }
         tasks.start(on: pushPull) { await $0.runIfRestarted(link) }
       }
     }

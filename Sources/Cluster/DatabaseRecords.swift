@@ -83,7 +83,7 @@ actor DatabaseRecords {
   }
 
   private func poll() async {
-    while (try? await loop.sleep(for: Self.pollInterval)) != nil {
+    await loop.repeating(every: Self.pollInterval) {
       // Read first: the author of a gossiped record has usually stored it.
       if (try? await refresh()) != nil, !Task.isCancelled { await upload() }
     }

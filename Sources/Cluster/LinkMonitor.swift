@@ -24,17 +24,16 @@ actor LinkMonitor {
   }
 
   private func keepConnecting(_ peer: MemberName, after first: Duration) async {
-    var pause = first
-    while true {
-      if pause > .zero { try? await node.loop.sleep(for: pause) }
-      guard !node.isClosed, let member = await node.gossip.member(peer), member.isPresent,
-        await node.links.link(to: peer) == nil
-      else { break }
+    if first > .zero { try? await node.loop.sleep(for: first) }
+    var pause = RetryDelay(from: max(first * 2, .milliseconds(100)), upTo: .seconds(5))
+    while !node.isClosed, let member = await node.gossip.member(peer), member.isPresent,
+      await node.links.link(to: peer) == nil
+    {
       let address = member.profile.address
       if case .failure(let refusal) = await node.links.dial(address) { dialFailed(peer, "\(address): \(refusal)") }
-      pause = min(max(pause * 2, .milliseconds(100)), .seconds(5))
+      try? await node.loop.sleep(for: pause.next())
     }
-    // Nothing suspends between the `guard` that found a link and this removal. If that link is lost later, `connect`
+    // Nothing suspends between the check that found a link and this removal. If that link is lost later, `connect`
     // therefore does not find the peer in `connecting`, and starts a new dial loop.
     connecting.remove(peer)
   }

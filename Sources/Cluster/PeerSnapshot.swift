@@ -13,14 +13,21 @@ struct PeerSnapshot: Hashable, Sendable {
 
   init() {}
 
-  /// Reads the snapshot. Ignores a missing file and damaged lines, since peers and seeds supply the rest.
-  init(reading path: String) {
-    guard let file = fopen(path, "re") else { return }
+  /// Reads what it can of the snapshot, since peers and seeds supply the rest.
+  /// - Parameter report: receives why an existing file could not be read whole.
+  init(reading path: String, report: (String) -> Void = { _ in }) {
+    guard let file = fopen(path, "re") else {
+      if errno != ENOENT { report(UVError(errno: errno, operation: "open").message) }
+      return
+    }
     defer { fclose(file) }
+    var lineCount = 0
+    defer { if lineCount != peers.count + 1 { report("the file is damaged") } }
     var line: UnsafeMutablePointer<CChar>?
     var capacity = 0
     defer { free(line) }
     while getline(&line, &capacity, file) > 0, let line {
+      lineCount += 1
       let words = String(cString: line).split(whereSeparator: \.isWhitespace)
       guard words.count == 2 else { continue }
       switch words[0] {

@@ -81,10 +81,14 @@ actor PushPull {
   /// A peer that lost its disk and restarted between two probes is never suspected. Without seeds it finds nobody, and
   /// it sends no digest to addresses that it does not know, so nothing else would bring it back.
   func runIfRestarted(_ link: PeerLink) async {
+    if let address = await restartedAddress(of: link) { await run(with: address) }
+  }
+
+  func restartedAddress(of link: PeerLink) async -> MemberAddress? {
     guard let known = await node.gossip.member(link.name), known.isPresent,
       known.profile.address == link.peer.profile.address, known.profile.startedAt != link.peer.profile.startedAt
-    else { return }
-    await run(with: known.profile.address)
+    else { return nil }
+    return known.profile.address
   }
 
   /// Returns the encoded state without its large records.
@@ -109,7 +113,6 @@ actor PushPull {
   }
 
   private func syncLargeRecords(_ link: PeerLink) async throws {
-    guard link.version >= ClusterFeature.largeRecords.version else { return }
     let own = LargeRecordSync(await node.gossip.membership.records.all)
     let deadline = MonotonicClock.now + .seconds(60)
     let response = try LargeRecordSync.Response(
@@ -156,7 +159,7 @@ actor PushPull {
   }
 
   private func name(at address: MemberAddress) async -> MemberName? {
-    await node.gossip.membership.members.first { $0.profile.address == address && $0.name != node.name }?.name
+    await node.gossip.members.first { $0.profile.address == address && $0.name != node.name }?.name
   }
 
   /// - Parameter message: the channel byte, the `Mode` byte, then the encoded state.

@@ -41,7 +41,7 @@ actor SnapshotWriter {
 
   /// Drops the addresses of forgotten members, which a node that is left alone would otherwise keep trying.
   func dropForgotten() async {
-    let known = Set(await node.gossip.membership.members.map(\.profile.address))
+    let known = Set(await node.gossip.members.map(\.profile.address))
     snapshot.peers.removeAll { !known.contains($0) }
     schedule()
   }
@@ -50,7 +50,7 @@ actor SnapshotWriter {
     repeat {
       state = .writing
       snapshot.incarnation = await node.gossip.membership.me.incarnation
-      let members = await node.gossip.membership.members
+      let members = await node.gossip.members
       let peers = members.filter { $0.name != node.name && $0.state != .left }.map(\.profile.address)
       // If no peer is known now, as at startup or after a long network outage, keep the saved addresses for rejoining.
       if !peers.isEmpty { snapshot.peers = peers }

@@ -1,7 +1,7 @@
 import EventLoop
 import ExactText
 import Glibc
-import Supervisor
+import JobModel
 
 /// `admin.secret` in the data directory: the generated key of a node with no configured key (mode 0600).
 package enum AdminSecretFile {

@@ -1,6 +1,5 @@
 import ExactText
 import JSONRPC
-import Supervisor
 import SupervisorAPI
 import TLS
 

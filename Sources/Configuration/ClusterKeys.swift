@@ -1,4 +1,4 @@
-import Supervisor
+import JobModel
 
 /// The keys of `cluster.keys`, in order and without duplicates. A node encrypts with the first key and accepts traffic
 /// that was encrypted with any of them.

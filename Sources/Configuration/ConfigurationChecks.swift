@@ -1,5 +1,6 @@
+import Execution
 import Glibc
-import Supervisor
+import JobModel
 import Terminal
 
 /// Validation beyond single values: settings that contradict each other, or that this machine cannot satisfy.
@@ -38,15 +39,19 @@ enum ConfigurationChecks {
   }
 
   private static func checkOpenMethods(_ reading: ConfigurationSchema.Reading, _ findings: ConfigurationFindings) {
-    guard reading.auth.configuration.openMethods == .always else { return }
+    guard reading.auth.configuration.isOpenToAll else { return }
+    let (value, right) =
+      reading.auth.configuration.opensCoreReads
+      ? ("\"core_reads\"", "read all jobs and their results") : ("true", "stop and remove runners")
     if !reading.api.server.corsOrigins.isEmpty {
       findings.problem(
         "auth.open_methods",
-        "true cannot be combined with api.cors_origins, because any page from those origins could call without a key")
+        "\(value) cannot be combined with api.cors_origins, because any page from those origins could call "
+          + "without a key")
     }
     if !reading.api.listen.isLoopback {
       findings.warning(
-        "auth.open_methods", "anyone who reaches \(reading.api.listen) may stop and remove runners without a key")
+        "auth.open_methods", "anyone who reaches \(reading.api.listen) may \(right) without a key")
     }
   }
 

@@ -1,5 +1,5 @@
 import JSONRPC
-import Supervisor
+import JobModel
 import Terminal
 
 /// A flag of the command line that sets a key of the configuration.

@@ -1,10 +1,11 @@
+import Catalog
 import Cluster
 import EventLoop
 import Gossip
 import HTTPServer
+import JobModel
 import JobStoreSupport
 import Logging
-import Supervisor
 import SupervisorAPI
 
 /// Every key of the configuration: its name, its type and the option that it fills, in the order of `config show`.
@@ -133,7 +134,9 @@ struct ConfigurationSchema {
     section.fill(&auth.admin, "admin_secrets", .secrets("secrets"))
     section.fill(&auth.user, "user_secrets", .secrets("secrets"))
     section.fill(&auth.register, "register_secrets", .secrets("secrets"))
-    section.fill(&auth.configuration.openMethods, "open_methods", .openMethods)
+    var open = OpenMethodsValue(setting: auth.configuration.openMethods)
+    section.fill(&open, "open_methods", .openMethods)
+    (auth.configuration.openMethods, auth.configuration.opensCoreReads) = (open.setting, open.opensCoreReads)
     let calls = SettingKind.int(1...1_000_000)
     auth.configuration.maxCallsPerSecond = section.optional("max_calls_per_second", calls)
     auth.configuration.maxCallsPerSecondPerCaller = section.optional("max_calls_per_second_per_caller", calls)
@@ -247,6 +250,7 @@ struct ConfigurationSchema {
 
   private static func readRetention(_ section: inout SettingReader) -> Retention {
     var retention = Retention()
+    retention.interval = .seconds(TestDelays.capped(Int(retention.interval.components.seconds)))
     section.fill(&retention.days, "days", .days(0...36_500))
     section.fill(&retention.maximumJobs, "max_jobs", .int(1...(.max)))
     retention.maximumBytes = section.optional("max_bytes", .int(1...(1 << 50)))
@@ -294,23 +298,36 @@ extension SettingKind<NodeTerm> {
     parse: { node in node.asString.flatMap { NodeTerm($0) } })
 }
 
-extension SettingKind<OpenMethods.Setting> {
+/// The value of `auth.open_methods`.
+struct OpenMethodsValue: Hashable, Sendable {
+  let setting: OpenMethods.Setting
+  var opensCoreReads = false
+
+  fileprivate static let expected = "\"auto\", \"core_reads\", true or false"
+}
+
+extension SettingKind<OpenMethodsValue> {
   static let openMethods = SettingKind(
-    expected: "\"auto\", true or false",
+    expected: OpenMethodsValue.expected,
     read: { node, path, findings in
-      if let bool = node.asBool { return bool ? .always : .never }
+      if let bool = node.asBool { return OpenMethodsValue(setting: bool ? .always : .never) }
       switch node.asString {
-      case "auto": return .automatic
+      case "auto": return OpenMethodsValue(setting: .automatic)
+      case "core_reads": return OpenMethodsValue(setting: .never, opensCoreReads: true)
       case "loopback":
         findings.warning(
           path, "\"loopback\" is a deprecated name for \"auto\", which requires a key once one is configured",
           node.source)
-        return .automatic
+        return OpenMethodsValue(setting: .automatic)
       default:
-        findings.problem(path, "expected \"auto\", true or false, got \(node.shown)", node.source)
+        findings.problem(path, "expected \(OpenMethodsValue.expected), got \(node.shown)", node.source)
         return nil
       }
-    }, show: { $0 == .automatic ? .string("auto") : .bool($0 == .always) })
+    },
+    show: { value in
+      if value.opensCoreReads { return .string("core_reads") }
+      return value.setting == .automatic ? .string("auto") : .bool(value.setting == .always)
+    })
 }
 
 extension SettingKind<JobsConfiguration.ControlGroups> {

@@ -25,6 +25,32 @@ struct ConfigurationText {
     return try JSON.parse(String(String.UnicodeScalarView(reader.text)))
   }
 
+  /// Sets a top-level key of a valid configuration, and keeps the comments and the layout of the rest.
+  static func setting(_ key: String, to value: JSON, in source: String) throws(JSONParseError) -> String {
+    var (reader, result) = (ConfigurationText(source), Array(source.unicodeScalars))
+    // Each token, with the number of brackets that are open after it.
+    var tokens: [(text: String, range: Range<Int>, depth: Int)] = []
+    while reader.position < reader.text.count {
+      let start = reader.position
+      try reader.readToken()
+      if isSpace(reader.text[start]) { continue }
+      let range = start..<reader.position
+      tokens.append((String(String.UnicodeScalarView(reader.text[range])), range, reader.brackets.count))
+    }
+    guard tokens.count >= 2, tokens[0].text == "{" else { throw reader.error("expected a JSON object", at: 0) }
+    let found = tokens.indices.dropLast(2).first {
+      tokens[$0].depth == 1 && tokens[$0 + 1].text == ":" && (try? JSON.parse(tokens[$0].text)) == .string(key)
+    }
+    if let found, let last = tokens[(found + 2)...].first(where: { $0.depth == 1 }) {
+      result.replaceSubrange(
+        tokens[found + 2].range.lowerBound..<last.range.upperBound, with: value.text.unicodeScalars)
+    } else {
+      let member = "\n  \(JSON.string(key).text): \(value.text)\(tokens.count == 2 ? "\n" : ",")"
+      result.insert(contentsOf: member.unicodeScalars, at: tokens[0].range.upperBound)
+    }
+    return String(String.UnicodeScalarView(result))
+  }
+
   private init(_ text: String) {
     // A carriage return ends a line only in a file without line feeds.
     let hasLineFeeds = text.utf8.contains(UInt8(ascii: "\n"))

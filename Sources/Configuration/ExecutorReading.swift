@@ -1,5 +1,6 @@
+import Execution
 import JSONRPC
-import Supervisor
+import JobModel
 
 /// One entry of the section `executors` as parsed, before its `env` and `pass_env` variables are looked up.
 struct ExecutorReading {

@@ -1,5 +1,5 @@
 import JSONRPC
-import Supervisor
+import JobModel
 import Terminal
 
 extension SettingKind<[VariableName: SecretReference]> {

@@ -1,4 +1,3 @@
-import Supervisor
 import Synchronization
 
 // The keys that encrypt jobs' secrets: those of `secrets.keys`, or else of the file of that name in the data directory.

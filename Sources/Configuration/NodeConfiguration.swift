@@ -117,10 +117,15 @@ package struct AuthConfiguration: Sendable {
   package var registerSecrets: [Secret] = []
   /// Whether the API methods that have no `secret` parameter in `openrpc.json` may be called without a key.
   package var openMethods = OpenMethods.Setting.automatic
+  /// Whether the setting is `"core_reads"`, which is `never` except for the core API's reading methods.
+  package var opensCoreReads = false
   /// The rate limit per key at this node, `nil` for none. Admin keys are exempt.
   package var maxCallsPerSecond: Int?
   /// The rate limit per `caller_id` on calls that create jobs, `nil` for none.
   package var maxCallsPerSecondPerCaller: Int?
+
+  /// Whether anyone who reaches the API may call some methods without a key.
+  package var isOpenToAll: Bool { openMethods == .always || opensCoreReads }
 
   /// Whether a key of any scope is configured.
   package var hasKeys: Bool { !(adminSecrets.isEmpty && userSecrets.isEmpty && registerSecrets.isEmpty) }

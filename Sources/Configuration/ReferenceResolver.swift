@@ -1,6 +1,7 @@
+import Execution
 import Glibc
+import JobModel
 import PostgresJobStore
-import Supervisor
 
 /// Resolves what settings refer to (secrets, cluster keys and TLS files), and reports problems to `findings`.
 ///

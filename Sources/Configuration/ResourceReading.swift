@@ -1,5 +1,5 @@
 import JSONRPC
-import Supervisor
+import JobModel
 
 extension SettingKind<ResourceAmounts> {
   /// What each job of a runner needs.

@@ -1,4 +1,4 @@
-import Supervisor
+import Execution
 import Terminal
 
 extension SettingKind<SandboxSettings?> {

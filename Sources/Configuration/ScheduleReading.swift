@@ -1,5 +1,7 @@
+import Catalog
+import Execution
 import JSONRPC
-import Supervisor
+import JobModel
 import Terminal
 
 extension SettingKind<[Schedule]> {
@@ -16,7 +18,16 @@ extension SettingKind<[Schedule]> {
       var schedules: [Schedule] = []
       for (index, element) in elements.enumerated() {
         do throws(JSONRPCError) {
-          let schedule = try Schedule(configured: JSON(element.value), path: "\(path)[\(index)]")
+          var json = JSON(element.value)
+          if var fields = json.objectValue, var job = fields["job"]?.objectValue, let timeout = job["timeout"] {
+            if let seconds = timeout.stringValue.flatMap(TimeoutText.seconds) { job["timeout"] = .double(seconds) }
+            if job["timeout"]?.doubleValue == 0 {
+              findings.warning("\(path)[\(index)].job.timeout", TimeoutText.zeroNotice, node.source)
+            }
+            fields["job"] = .object(job)
+            json = .object(fields)
+          }
+          let schedule = try Schedule(configured: json, path: "\(path)[\(index)]")
           if schedules.contains(where: { $0.name == schedule.name }) {
             findings.problem("\(path)[\(index)].name", "duplicate schedule name \"\(schedule.name)\"", node.source)
           }

@@ -1,5 +1,5 @@
 import Glibc
-import Supervisor
+import JobModel
 
 /// A key or a password that cannot slip into output: every way of printing it gives `***`.
 package struct Secret: Hashable, Sendable, CustomStringConvertible, CustomDebugStringConvertible, CustomReflectable {

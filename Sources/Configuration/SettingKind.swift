@@ -1,5 +1,5 @@
 import JSONRPC
-import Supervisor
+import JobModel
 import Terminal
 
 /// The type of a setting: how to describe, parse and display its values. A kind validates one value in isolation;

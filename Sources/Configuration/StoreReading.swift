@@ -1,5 +1,5 @@
+import JobModel
 import PostgresJobStore
-import Supervisor
 
 /// The section `store`: exactly one of `sqlite` and `postgres`.
 struct StoreReading {

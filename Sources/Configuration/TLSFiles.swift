@@ -1,5 +1,5 @@
 import Glibc
-import Supervisor
+import JobModel
 import TLS
 
 /// The absolute paths of the `api.tls` files, which are read at startup and on reload (SIGHUP).

@@ -1,4 +1,5 @@
-import Supervisor
+import Catalog
+import JobModel
 import Webhooks
 
 /// A configured webhook, with its references still unresolved.

@@ -69,6 +69,21 @@ public class ByteStream: LoopHandle, @unchecked Sendable {
     }
   }
 
+  /// Delivers what has arrived, and the end if it follows, without waiting for the loop's next poll.
+  /// - Parameter limit: reading stops beyond this many bytes, in case the peer keeps writing.
+  func readNow(beyond limit: Int) {
+    var total = 0
+    while total <= limit, handler != nil, let descriptor = fileDescriptor {
+      let buffer = loop.nativeReadBuffer
+      let count = Glibc.read(descriptor, buffer.base, buffer.len)
+      if count < 0, errno == EINTR { continue }
+      if count < 0, errno == EAGAIN { return }
+      guard count > 0 else { return received(count == 0 ? Int(UV_EOF.rawValue) : -Int(errno), nil) }
+      received(count, buffer.base)
+      total += count
+    }
+  }
+
   /// Pauses delivery until `startReading`. The peer sees backpressure once the kernel's buffers are full.
   public func stopReading() {
     loop.preconditionCurrent()

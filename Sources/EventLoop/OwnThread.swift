@@ -16,8 +16,8 @@ enum OwnThread {
   /// Runs a body on a thread that nobody waits for (pthread_detach(3)).
   /// - Parameter name: shown by ps(1) and debuggers, up to 15 bytes.
   /// - Returns: the error of pthread_create(3), or 0.
-  static func start(_ name: StaticString, _ body: @escaping @Sendable () -> Void) -> Int32 {
-    create(stackBytes: 1 << 20, isDetached: true) {
+  static func start(_ name: StaticString, stackBytes: Int = 1 << 20, _ body: @escaping @Sendable () -> Void) -> Int32 {
+    create(stackBytes: stackBytes, isDetached: true) {
       // Leave signal handling to the loop's thread.
       var all = sigset_t()
       sigfillset(&all)

@@ -29,6 +29,15 @@ public final class PipeStream: ByteStream, @unchecked Sendable {
     opened()
   }
 
+  /// Passes all that the pipe holds to the handler of `startReading`, and the end if no writer is left. Do not call it
+  /// from a read handler, which shares the buffer.
+  package func readWhatIsLeft() {
+    loop.preconditionCurrent()
+    guard !isClosed, let descriptor = fileDescriptor else { return }
+    // 1032 is F_GETPIPE_SZ, which glibc hides without _GNU_SOURCE. The writer may have enlarged the pipe.
+    readNow(beyond: max(Int(fcntl(descriptor, 1032)), 65_536))
+  }
+
   /// Flushes the write queue and closes the stream, since a pipe cannot be half-closed.
   public override func shutdownWrite() async throws(UVError) {
     try await drained(to: 0)

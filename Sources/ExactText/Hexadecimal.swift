@@ -9,9 +9,17 @@ extension Sequence<UInt8> {
 extension [UInt8] {
   /// Decodes hexadecimal text of either case. Returns `nil` for an odd length or any character that is no digit.
   public init?(hexadecimal text: some StringProtocol) {
-    let digits = text.utf8.compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
-    guard digits.count == text.utf8.count, digits.count.isMultiple(of: 2) else { return nil }
-    self = stride(from: 0, to: digits.count, by: 2).map { UInt8(digits[$0] << 4 | digits[$0 + 1]) }
+    let digits = Array(text.utf8)
+    guard digits.count.isMultiple(of: 2) else { return nil }
+    func value(_ digit: UInt8) -> UInt8? {
+      if digit &- 0x30 < 10 { return digit - 0x30 }
+      return (digit | 0x20) &- 0x61 < 6 ? (digit | 0x20) - 0x57 : nil
+    }
+    self.init()
+    while count < digits.count / 2 {
+      guard let high = value(digits[2 * count]), let low = value(digits[2 * count + 1]) else { return nil }
+      append(high << 4 | low)
+    }
   }
 
   /// Returns bytes from the system's cryptographic random number generator.

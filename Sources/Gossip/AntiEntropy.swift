@@ -1,3 +1,5 @@
+import EventLoop
+
 /// Detects members whose state differs and starts a push-pull with them.
 ///
 /// Acknowledgements carry an eight-byte digest of the whole state, so each member compares itself with a peer whenever
@@ -10,21 +12,21 @@ struct AntiEntropy: Sendable {
   private var agreedAt: Duration?
   /// The earliest time at which a digest mismatch may start another push-pull.
   private var nextPushPull: Duration
-  /// The backoff between push-pulls that a digest mismatch starts. It doubles with each of them, up to
-  /// `pushPullInterval`, and is reset when digests match again.
-  private var delay: Duration
+  /// The backoff between push-pulls that a digest mismatch starts. It is reset when digests match again.
+  private var delay: RetryDelay
 
-  init(at now: Duration, settings: GossipSettings) { (nextPushPull, delay) = (now, settings.probeInterval) }
+  init(at now: Duration, settings: GossipSettings) {
+    (nextPushPull, delay) = (now, RetryDelay(from: settings.probeInterval, upTo: settings.pushPullInterval))
+  }
 
   /// Compares the digest in a peer's acknowledgement with the local one; starts a push-pull if they differ.
   mutating func compare(_ theirs: UInt64, with mine: UInt64, of peer: MemberName, _ context: inout ProtocolContext) {
     if mine == theirs {
       agreedAt = context.now
-      delay = context.settings.probeInterval
+      delay.reset()
     } else if context.now >= nextPushPull, let member = context.members[peer] {
       // Back off exponentially in case the push-pull does not help.
-      nextPushPull = context.now + delay
-      delay = min(delay * 2, context.settings.pushPullInterval)
+      nextPushPull = context.now + delay.next()
       context.emit(.pushPull(with: member.profile.address))
     }
   }

@@ -7,25 +7,12 @@ package struct ClusterFeature: Hashable, Sendable, CustomStringConvertible {
 
   private init(_ version: UInt8, _ description: String) { (self.version, self.description) = (version, description) }
 
-  // Release 0.2.0.
+  // Release 0.2.0. Every member has these, so they are refused only while a node joins.
   package static let apply = Self(6, "apply")
   package static let attachments = Self(6, "a job with arguments, files or secrets")
-  package static let attemptReports = Self(6, "an attempt's report")
-  package static let clusterExport = Self(6, "a cluster export")
   package static let clusterWorkers = Self(6, "workers \"cluster\"")
-  package static let extendedCron = Self(6, "extended cron syntax")
   package static let files = Self(6, "a file")
-  package static let interruptionCounts = Self(6, "a count of interruptions")
-  package static let largeRecords = Self(6, "a record of more than \(Record.maximumBodyBytes) bytes")
-  package static let logins = Self(6, "a dashboard login")
-  package static let maintenance = Self(6, "decommissioning")
-  package static let nameChecks = Self(6, "a check of ids and unique keys")
-  package static let pagedOutput = Self(6, "paged output")
-  package static let partialColumns = Self(6, "a query for part of a column")
-  package static let rateHandover = Self(6, "a handover of rate limits")
   package static let secrets = Self(6, "secret.set")
-  package static let serialSchedules = Self(6, "overlap \"queue\"")
-  package static let storeViews = Self(6, "a comparison of stores")
 
   // Release 0.3.0.
   package static let leaseHandover = Self(7, "a handover of running jobs")
@@ -44,6 +31,15 @@ package struct ClusterFeature: Hashable, Sendable, CustomStringConvertible {
   package static let storeSizes = Self(7, "a report of disk space")
   package static let templates = Self(7, "a template")
   package static let resources = Self(7, "a request for resources")
+
+  // Release 0.4.0.
+  package static let retryTimeout = Self(8, "a retry with a timeout")
+  package static let runnerDefaults = Self(8, "a default for new runners")
+  package static let runNotes = Self(8, "a note about a run")
+  package static let storeMove = Self(8, "a move of the store")
+  package static let serviceControls = Self(8, "a service's node, stop_target or healthy_after")
+  package static let workerRunners = Self(8, "worker_runners")
+  package static let fencedOrders = Self(8, "an end of job leases with the node lease")
 }
 
 extension MemberProfile {

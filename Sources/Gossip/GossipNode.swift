@@ -1,4 +1,5 @@
 import EventLoop
+import ExactText
 import Glibc
 
 /// The direction in which UDP packets are lost between this member and a peer that is known to be alive.
@@ -43,6 +44,7 @@ public actor GossipNode {
   /// The traffic since this node started.
   public private(set) var statistics = Statistics()
   private var swim: SWIM
+  private var sortedMembers: (revision: UInt64?, all: [Member]) = (nil, [])
   private var keyring: Keyring
   private var replays = ReplayFilter()
   private var socket: UDPSocket?
@@ -96,6 +98,24 @@ public actor GossipNode {
 
   /// A snapshot of the protocol state.
   public var membership: SWIM { swim }
+  /// All known members, sorted by name. Several periodic tasks ask, so the list is sorted once for each change.
+  package var members: [Member] {
+    if sortedMembers.revision != swim.membersRevision { sortedMembers = (swim.membersRevision, swim.members) }
+    return sortedMembers.all
+  }
+
+  /// Returns the records of one kind that are named after known members, without tombstones.
+  package func memberRecords(of kind: RecordKind) -> [MemberName: Record] {
+    let records = swim.records
+    guard records.liveCount(of: kind) > 0 else { return [:] }
+    var found: [MemberName: Record] = [:]
+    for name in members.lazy.map(\.name) {
+      let record = records[Record.Subject(kind: kind, name: ExactText(name.rawValue))]
+      if record?.isRemoved == false { found[name] = record }
+    }
+    return found
+  }
+
   /// Returns the local view of a member, or `nil` if it is unknown.
   public func member(_ name: MemberName) -> Member? { swim[name] }
   /// Returns the winning claim for a runner, which may be a removal.

@@ -17,6 +17,7 @@ extension SWIM {
 
   /// The members, possibly including this one, that report that no peer can call them.
   public var isolated: Set<MemberName> {
-    Set(members.map(\.name).filter { records[Self.isolationSubject(of: $0)]?.isRemoved == false })
+    guard records.liveCount(of: .isolatedMember) > 0 else { return [] }
+    return Set(members.map(\.name).filter { records[Self.isolationSubject(of: $0)]?.isRemoved == false })
   }
 }

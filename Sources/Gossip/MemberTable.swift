@@ -12,6 +12,8 @@ struct MemberTable: Sendable {
   private(set) var gone: [MemberName] = []
   /// A hash of each member's name, incarnation, profile and state. It treats suspected members as alive.
   private(set) var digest: UInt64 = 0
+  /// Grows with every change of a member.
+  private(set) var revision: UInt64 = 0
 
   init(me: Member) {
     name = me.name
@@ -95,6 +97,7 @@ struct MemberTable: Sendable {
   mutating func copyMembers(from other: MemberTable, using generator: inout SeededGenerator) {
     entries = other.entries
     digest = other.digest
+    revision += 1
     order = other.order
     if other.name != name {
       order.remove(name)
@@ -107,10 +110,12 @@ struct MemberTable: Sendable {
     if let known = entries[member.name] { digest &-= Self.hash(known) }
     digest &+= Self.hash(member)
     entries[member.name] = member
+    revision += 1
   }
 
   private mutating func remove(_ name: MemberName) {
     if let known = entries.removeValue(forKey: name) { digest &-= Self.hash(known) }
+    revision += 1
   }
 
   private static func hash(_ member: Member) -> UInt64 {

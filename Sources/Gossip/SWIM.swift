@@ -18,7 +18,7 @@ import ExactText
 public struct SWIM: Sendable {
   /// Versions of the protocol, lowest and highest, that this program speaks. They share their encodings;
   /// `ClusterFeature` lists what each adds.
-  public static let supportedProtocols: ClosedRange<UInt8> = 5...7
+  public static let supportedProtocols: ClosedRange<UInt8> = 6...8
   /// The valid range of `maximumPacketBytes`. The minimum holds a probe with one update and one claim.
   public static let packetBytes = 1300...1400
 
@@ -73,6 +73,7 @@ public struct SWIM: Sendable {
   public var me: Member { context.me }
   /// All known members, including this one, sorted by name.
   public var members: [Member] { context.members.all }
+  var membersRevision: UInt64 { context.members.revision }
   /// The local view of a member; `nil` if it is unknown or forgotten.
   public subscript(name: MemberName) -> Member? {
     // Inlined, or each forwarded call would copy the whole state.
@@ -234,12 +235,13 @@ public struct SWIM: Sendable {
 
   // MARK: Local changes
 
-  /// Publishes a changed local profile, such as a drain or a new address, under a new incarnation.
+  /// Publishes a changed local profile, such as a drain or a new address, under a new incarnation. A member that has
+  /// left keeps its last one.
   /// - Precondition: the profile's strings are within their length limits.
   public mutating func update(_ profile: MemberProfile, at time: Duration) -> [Directive] {
     precondition(profile.isValid)
     proceed(to: time)
-    guard profile != me.profile else { return [] }
+    guard profile != me.profile, !hasLeft else { return [] }
     raiseIncarnation(above: me.incarnation, profile: profile)
     context.emit(.changed(me))
     return context.takeDirectives()
@@ -330,6 +332,8 @@ public struct SWIM: Sendable {
     // Refute a wrong profile too: within one incarnation, peers keep whichever profile they received first.
     let isWrong = update.state != me.state && !(hasLeft && update.state == .failed) || update.profile != me.profile
     guard update.incarnation >= me.incarnation, isWrong || update.incarnation > me.incarnation else { return }
+    // `left` overrides every other state, and a higher incarnation would outlive the record that has a member forgotten.
+    if hasLeft, update.incarnation == me.incarnation { return context.publish(me: me) }
     if update.state == .suspect || update.state == .failed {
       context.health.add(1)
       context.verdicts.refuted()

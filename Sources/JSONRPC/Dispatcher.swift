@@ -22,6 +22,8 @@ public struct Dispatcher<Context: Sendable>: Sendable {
   /// loop do other work.
   private var batchConcurrency: Int { 16 }
   private let observer: Observer?
+  /// Lets other clients be served. A batch calls it every few milliseconds, since its calls may never suspend.
+  package var pause: (@Sendable () async -> Void)?
 
   /// Creates a dispatcher for a fixed set of methods.
   /// - Parameters:
@@ -96,7 +98,12 @@ public struct Dispatcher<Context: Sendable>: Sendable {
     let batchBudget = BatchBudget(bytes: maximumResponseBytes)
     await withTaskGroup(of: [UInt8]?.self) { group in
       var running = 0
+      var sliceStart = ContinuousClock.now
       while true {
+        if let pause, started < requests.count, sliceStart.duration(to: .now) > .milliseconds(5) {
+          await pause()
+          sliceStart = .now
+        }
         while started < requests.count, running < batchConcurrency, !Task.isCancelled {
           // One call may always run, even if `capacity` is exhausted.
           guard running == 0 || capacity.take(Cost.perCall) else { break }
@@ -172,7 +179,9 @@ public struct Dispatcher<Context: Sendable>: Sendable {
       return .refused(requestID.map { Answer(JSONRPCError.methodNotFound(name).answer(to: $0)) })
     }
     do throws(JSONRPCError) {
-      return .call(Call(id: requestID, name: name, method: method, params: try method.params(from: params)))
+      var params = try method.params(from: params)
+      params.method = method.name
+      return .call(Call(id: requestID, name: name, method: method, params: params))
     } catch {
       observer?(name, error.code, .zero)
       return .refused(requestID.map { Answer(error.answer(to: $0)) })

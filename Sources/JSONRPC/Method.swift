@@ -22,6 +22,8 @@ public struct Method<Context: Sendable>: Sendable {
     case streams(Opener)
   }
 
+  /// The name that its calls find in `Params.method`.
+  package var name = ""
   /// The names of its parameters, in order, as `openrpc.json` has them.
   public let parameters: [String]
   /// Whether the method's only parameter is an object that is itself named `params`. A client may then pass that

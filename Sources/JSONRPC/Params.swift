@@ -7,6 +7,8 @@ public struct Params: Sendable {
   public let path: String
   /// The raw, unvalidated fields.
   public let object: JSONObject
+  /// The method that was called (`Method.name`); empty in nested objects.
+  package var method = ""
 
   /// Wraps an object found at `path` in the request.
   public init(_ object: JSONObject, path: String = "") {

@@ -1,3 +1,4 @@
+import EventLoop
 import ExactText
 import Glibc
 
@@ -89,32 +90,52 @@ package struct FileScan: Sendable {
     try add(copy.status, as: "stdin") { copy }
   }
 
-  /// Adds a file or directory of a workspace, or else those that match `path` as a pattern. Returns whether any exists.
+  /// Adds files or directories of a workspace, or else those that match their paths as patterns.
   ///
   /// What cannot be sent is named in `problems`. A directory or pattern that exceeds the limits is left out whole, which
   /// leaves room for the other artifacts.
-  package mutating func add(artifact path: String, in root: Root) -> Bool {
-    var status = stat()
-    let isMissing =
-      fstatat(root.directory.descriptor, path, &status, AT_SYMLINK_NOFOLLOW) != 0
-      && (errno == ENOENT || errno == ENOTDIR)
-    if isMissing, !PathPattern.hasWildcards(path) { return false }
+  /// - Parameter searchTime: the CPU time after which the search for patterns fails.
+  /// - Returns: the paths for which nothing exists.
+  /// - Throws: only once `cancellation` is requested.
+  package mutating func add(
+    artifacts paths: [String], in root: Root, searchTime: Duration?, until cancellation: SideThreads.Cancellation
+  ) throws(CancellationError) -> [String] {
     skipsProblems = true
-    let before = self
-    do throws(FileError) {
-      var matches = [path]
-      if isMissing {
-        let search = try PatternSearch(path, in: root)
-        problems += search.problems.map(\.description)
-        matches = search.outermost
-      }
-      for match in matches { try walk(match, in: root, as: match, ancestors: []) }
-      return !matches.isEmpty
-    } catch {
-      self = before
-      problems.append("\(error); left out \"\(path)\"")
+    let isAbsent = paths.map { root.directory.type(of: $0) == nil && (errno == ENOENT || errno == ENOTDIR) }
+    let patterns = paths.indices.filter { isAbsent[$0] && PathPattern.hasWildcards(paths[$0]) }
+    let start = Self.threadTime
+    let scope = PatternSearch.Scope(root: root, limits: limits) {
+      if cancellation.isRequested { return FileError("the search was cancelled") }
+      guard let searchTime, Self.threadTime - start > searchTime else { return nil }
+      return FileError("the search for the patterns exceeds the job's timeout")
     }
-    return true
+    let search = PatternSearch(patterns.map { paths[$0] }, in: scope)
+    problems += search.problems.map(\.description)
+    var missing: [String] = []
+    for (index, path) in paths.enumerated() {
+      let before = self
+      do throws(FileError) {
+        var matches = isAbsent[index] ? [] : [ExactText(path)]
+        if let pattern = patterns.firstIndex(of: index) { matches = try search.matches(of: pattern) }
+        if matches.isEmpty { missing.append(path) }
+        let added = matches.filter { identities[$0] == nil && identities[ExactText("\($0.rawValue)/")] == nil }
+        for match in added.sorted() where !cancellation.isRequested {
+          try walk(match.rawValue, in: root, as: match.rawValue, ancestors: [])
+        }
+      } catch {
+        self = before
+        problems.append("\(error); left out \"\(path)\"")
+      }
+      if cancellation.isRequested { throw CancellationError() }
+    }
+    return missing
+  }
+
+  /// Unlike the time of day, it does not grow while the machine is busy with other work.
+  private static var threadTime: Duration {
+    var time = timespec()
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
+    return .seconds(time.tv_sec) + .nanoseconds(time.tv_nsec)
   }
 
   /// The entries with their times, and with those links that lead to the same file after the transfer.

@@ -1,3 +1,4 @@
+import EventLoop
 import ExactText
 import JSON
 
@@ -70,15 +71,19 @@ package struct FileTree: Sendable {
   }
 
   /// Throws unless each file, link and link target matches one of these paths or patterns, or is inside a match.
-  package func check(declared paths: [String]) throws(FileError) {
-    let declared = Set(paths.map { ExactText($0) })
-    let patterns = paths.filter(PathPattern.hasWildcards).map { PathPattern($0) }
-    let targets = links.compactMap { RelativePath.target(ofLink: $0.key.rawValue, $0.value) }
-    for path in files.map(\.path) + links.keys.map(\.rawValue) + targets
-    where declared.isDisjoint(with: RelativePath.lineage(path)) {
-      let names = RelativePath.components(path)
-      if patterns.contains(where: { $0.matches(names, orParent: true) }) { continue }
-      throw FileError("\"\(path)\" is not among the job's declared artifacts")
+  ///
+  /// Many patterns over many files take long, so it runs on another thread and can be cancelled.
+  package func check(declared paths: [String]) async throws {
+    try await SideThreads.files.runCancellable { cancellation in
+      let declared = Set(paths.map { ExactText($0) })
+      let patterns = PatternTree(paths.filter(PathPattern.hasWildcards))
+      let targets = links.compactMap { RelativePath.target(ofLink: $0.key.rawValue, $0.value) }
+      for path in files.map(\.path) + links.keys.map(\.rawValue) + targets
+      where declared.isDisjoint(with: RelativePath.lineage(path)) {
+        if patterns.covers(RelativePath.components(path), unless: { cancellation.isRequested }) { continue }
+        if cancellation.isRequested { throw CancellationError() }
+        throw FileError("\"\(path)\" is not among the job's declared artifacts")
+      }
     }
   }
 

@@ -20,26 +20,25 @@ extension FileScan {
   private static let maximumRounds = 5
 
   /// Reads and hashes the files that were added since the last call.
-  package mutating func nameChunks(on loop: EventLoop) async throws {
-    try files.checkDistinct()
+  package mutating func nameChunks() async throws {
+    try await SideThreads.files.run { [files] in try files.checkDistinct() }
     for index in files.indices where files[index].chunks.isEmpty {
       files[index].chunks = stride(from: 0, to: files[index].size, by: Chunk.bytes).map { _ in "" }
     }
     let scan = self
     for batch in files.places.filter(\.name.isEmpty).batches {
-      let names = try await loop.blocking { try batch.map { Chunk.name(of: try scan.read($0)) } }
+      try Task.checkCancellation()
+      let names = try await SideThreads.files.run { try batch.map { Chunk.name(of: try scan.read($0)) } }
       for (place, name) in zip(batch, names) { files[place.file].chunks[place.offset / Chunk.bytes] = name }
     }
   }
 
   /// Sends the chunks that `target` lacks, and returns the id of the file set.
-  package func upload(to target: any UploadTarget, on loop: EventLoop, progress: FileProgress = { _, _ in })
-    async throws -> String
-  {
+  package func upload(to target: any UploadTarget, progress: FileProgress = { _, _ in }) async throws -> String {
     var named = self
-    try await named.nameChunks(on: loop)
+    try await named.nameChunks()
     let entries = named.files
-    let tree = tree(of: entries)
+    let tree = await SideThreads.files.run { self.tree(of: entries) }
     for _ in 0..<Self.maximumRounds {
       switch try await target.commit(tree) {
       case .stored(let id): return id
@@ -48,7 +47,7 @@ extension FileScan {
         let total = places.reduce(0) { $0 + $1.size }
         var done = 0
         for batch in places.batches {
-          try await target.put(try await loop.blocking { try batch.map { try read($0) } })
+          try await target.put(try await SideThreads.files.run { try batch.map { try read($0) } })
           done += batch.reduce(0) { $0 + $1.size }
           progress(done, total)
         }

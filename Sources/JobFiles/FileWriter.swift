@@ -21,11 +21,10 @@ package final class FileWriter: @unchecked Sendable {
   /// Writes nothing if something is in the way of any file. A file that already has the right content is not in the way.
   /// - Parameter fetch: returns the contents of chunks.
   package func write(
-    _ tree: FileTree, on loop: EventLoop, progress: FileProgress = { _, _ in },
-    fetch: ([String]) async throws -> [[UInt8]]
+    _ tree: FileTree, progress: FileProgress = { _, _ in }, fetch: ([String]) async throws -> [[UInt8]]
   ) async throws {
     times = tree.times
-    let (files, links, directories) = try await loop.blocking { [self] in
+    let (files, links, directories) = try await SideThreads.files.run { [self] in
       let (all, links) = try plan(tree)
       let directories = newDirectories(in: tree)
       let files = overwrites ? all : all.filter { (try? isPresent($0)) != true }
@@ -46,14 +45,14 @@ package final class FileWriter: @unchecked Sendable {
       guard chunks.map(\.count) == batch.map(\.size) else {
         throw FileError("\"\(files[batch[0].file].path)\" arrived incomplete")
       }
-      try await loop.blocking { [self] in
+      try await SideThreads.files.run { [self] in
         for (place, data) in zip(batch, chunks) { try append(data, to: files[place.file], at: place.offset) }
       }
       done += batch.reduce(0) { $0 + $1.size }
       progress(done, total)
     }
     if links.isEmpty, directories.isEmpty { return }
-    try await loop.blocking { [self] in
+    try await SideThreads.files.run { [self] in
       for (path, text) in links { try makeLink(FileEntry(path: path.rawValue), text) }
       // Last, since each new entry changes the time of its directory.
       for (path, time) in directories {
@@ -82,7 +81,7 @@ package final class FileWriter: @unchecked Sendable {
       let (entry, name) = (FileEntry(path: path.rawValue), RelativePath.components(path.rawValue).last!)
       try RelativePath.check(entry.path)
       guard let parent = try directory(of: entry, creates: false) else { continue }
-      let type = Self.type(of: name, in: parent)
+      let type = parent.type(of: name)
       if type == S_IFDIR || type == S_IFREG && !overwrites {
         (tree.links[path], missing[path]) = (nil, nil)
       } else if OpenFile.linkText(name, in: parent)?.isExactly(text) == true {
@@ -98,7 +97,9 @@ package final class FileWriter: @unchecked Sendable {
   private func newDirectories(in tree: FileTree) -> [ExactText: Int64] {
     var times = tree.times.filter { tree.links[$0.key] == nil && !tree.isInsideLink($0.key.rawValue) }
     for file in tree.files where file.kind != .directory { times[ExactText(file.path)] = nil }
-    return times.filter { Self.type(of: $0.key.rawValue, in: root) == nil }
+    return times.filter {
+      (try? directory(of: FileEntry(path: $0.key.rawValue, kind: .directory), creates: false)) == nil
+    }
   }
 
   private func makeLink(_ entry: FileEntry, _ text: String) throws(FileError) {
@@ -134,17 +135,23 @@ package final class FileWriter: @unchecked Sendable {
   private func checkWay(of file: FileEntry) throws(FileError) {
     try RelativePath.check(file.path)
     guard let parent = try directory(of: file, creates: false), file.kind != .directory,
-      let type = Self.type(of: RelativePath.components(file.path).last!, in: parent)
+      let type = parent.type(of: RelativePath.components(file.path).last!)
     else { return }
     if type == S_IFDIR { throw FileError("\"\(file.path)\" is a directory") }
     if !overwrites { throw FileError("\"\(file.path)\" already exists") }
   }
 
-  /// Opens a file's parent, or a directory itself; `nil` if it does not exist.
+  /// Opens a file's parent, or a directory itself; `nil` if it does not exist. With `overwrites`, a link on the way
+  /// counts as missing, and a directory replaces it.
   private func directory(of file: FileEntry, creates: Bool) throws(FileError) -> OpenFile? {
     var current = root
     for name in RelativePath.components(file.path).dropLast(file.kind == .directory ? 0 : 1) {
-      let type = Self.type(of: name, in: current)
+      var type = current.type(of: name)
+      if type == S_IFLNK, overwrites {
+        guard creates else { return nil }
+        guard unlinkat(current.descriptor, name, 0) == 0 else { throw .system("replace the link in", file.path) }
+        type = nil
+      }
       if type == nil {
         guard creates else { return nil }
         guard mkdirat(current.descriptor, name, 0o777) == 0 || errno == EEXIST else {
@@ -207,8 +214,4 @@ package final class FileWriter: @unchecked Sendable {
     }
   }
 
-  private static func type(of name: String, in directory: OpenFile) -> mode_t? {
-    var status = stat()
-    return fstatat(directory.descriptor, name, &status, AT_SYMLINK_NOFOLLOW) == 0 ? status.st_mode & S_IFMT : nil
-  }
 }

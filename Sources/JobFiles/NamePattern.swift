@@ -16,6 +16,39 @@ struct NamePattern: Sendable {
     }
   }
 
+  /// Up to eight bytes with which every match ends or begins. Of many patterns, only those with one of a name's keys
+  /// need to be tried.
+  enum Key: Hashable, Sendable {
+    case suffix(UInt64)
+    case prefix(UInt64)
+    case any
+
+    /// One number for each length. No byte of a name is zero, so the numbers differ.
+    fileprivate static func packed(_ bytes: some Sequence<UInt8>) -> [UInt64] {
+      var number: UInt64 = 0
+      return bytes.prefix(8).map { byte in
+        number = number << 8 | UInt64(byte)
+        return number
+      }
+    }
+  }
+
+  /// A file name, prepared for many patterns.
+  struct Name {
+    let text: String
+    let keys: [Key]
+    fileprivate let scalars: [Unicode.Scalar]
+
+    init(_ text: String) {
+      self.text = text
+      scalars = Array(text.unicodeScalars)
+      let (suffixes, prefixes) = (Key.packed(text.utf8.reversed()), Key.packed(text.utf8))
+      keys = suffixes.map { Key.suffix($0) } + prefixes.map { Key.prefix($0) } + [Key.any]
+    }
+
+    var isHidden: Bool { scalars.first == "." }
+  }
+
   let text: String
   private var tokens: [Token] = []
 
@@ -33,6 +66,22 @@ struct NamePattern: Sendable {
       default: tokens.append(.literal(scalar))
       }
     }
+  }
+
+  /// The key of the longer literal end.
+  var key: Key {
+    func literal(_ tokens: [Token]) -> [[UInt8]] {
+      var scalars: [[UInt8]] = []
+      for token in tokens {
+        guard case .literal(let scalar) = token else { break }
+        scalars.append(Array(String(scalar).utf8))
+      }
+      return scalars
+    }
+    let prefix = Array(literal(tokens).joined())
+    let suffix = Array(literal(tokens.reversed()).reversed().joined())
+    if prefix.count > suffix.count { return Key.packed(prefix).last.map { Key.prefix($0) } ?? .any }
+    return Key.packed(suffix.reversed()).last.map { Key.suffix($0) } ?? .any
   }
 
   /// Reads what follows a `[`. A `]` in the first place is a member.
@@ -56,8 +105,13 @@ struct NamePattern: Sendable {
 
   /// - Parameter includingHidden: whether a wildcard matches a leading dot.
   func matches(_ name: String, includingHidden: Bool = false) -> Bool {
-    if name.utf8.elementsEqual(text.utf8) { return true }
-    let scalars = Array(name.unicodeScalars)
+    name.utf8.elementsEqual(text.utf8) || matches(scalars: Array(name.unicodeScalars), includingHidden: includingHidden)
+  }
+
+  /// Whether the name matches this text as a pattern, and not merely by being the same text.
+  func matches(_ name: Name) -> Bool { matches(scalars: name.scalars, includingHidden: false) }
+
+  private func matches(scalars: [Unicode.Scalar], includingHidden: Bool) -> Bool {
     if !includingHidden, scalars.first == ".", text.unicodeScalars.first != "." { return false }
     var (token, position) = (0, 0)
     // Only the latest star ever needs to take more, so no pattern takes exponential time.

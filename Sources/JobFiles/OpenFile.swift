@@ -32,6 +32,12 @@ package final class OpenFile: Sendable {
     return fstatat(directory?.descriptor ?? AT_FDCWD, path, &status, 0) == 0 && status.st_mode & S_IFMT == S_IFDIR
   }
 
+  /// The `S_IFMT` bits of an entry of this directory, without following it; `nil` if it does not exist.
+  func type(of name: String) -> mode_t? {
+    var status = stat()
+    return fstatat(descriptor, name, &status, AT_SYMLINK_NOFOLLOW) == 0 ? status.st_mode & S_IFMT : nil
+  }
+
   /// Opens a directory, creating it and its parents if necessary.
   package static func makingDirectory(_ path: String) throws(FileError) -> OpenFile {
     let names = RelativePath.components(path)

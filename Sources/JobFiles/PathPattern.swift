@@ -15,8 +15,7 @@ package struct PathPattern: Sendable {
 
   static func names(_ path: String) -> [String] { RelativePath.components(path).filter { !$0.isEmpty && $0 != "." } }
 
-  /// - Parameter orParent: whether a match of a directory above the path counts.
-  func matches(_ names: [String], orParent: Bool = false, includingHidden: Bool = false) -> Bool {
+  func matches(_ names: [String], includingHidden: Bool = false) -> Bool {
     // The parts that the next name may match.
     var positions: Set<Int> = [0]
     for name in names {
@@ -29,7 +28,7 @@ package struct PathPattern: Sendable {
         if parts[index].matches(name, includingHidden: includingHidden) { next.insert(index + 1) }
       }
       positions = next
-      if next.isEmpty || orParent && next.contains(parts.count) { break }
+      if next.isEmpty { break }
     }
     return positions.contains(parts.count)
   }

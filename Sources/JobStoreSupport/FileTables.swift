@@ -103,6 +103,20 @@ extension FileTables {
     try await firstSet(where: "id > $1 AND NOT (\(sql.isUnused))", id)
   }
 
+  /// Whether a job has files with times or links, or is yet to collect artifacts by a pattern.
+  package func usesMetadataOrPatterns() async throws(JobStoreError) -> Bool {
+    let sets = "SELECT id FROM @file_sets AS t WHERE id LIKE '%.%' AND NOT (\(sql.isUnused))"
+    // SQLite has an index on the first form of the status, and PostgreSQL on the second. The column begins with "[".
+    let jobs = sql.jobTables.map {
+      """
+      SELECT id FROM @\($0) WHERE status < 3 AND status + 0 < 3
+        AND (artifacts LIKE '%*%' OR artifacts LIKE '%?%' OR artifacts LIKE '_%[%')
+      """
+    }
+    for query in [sets] + jobs where try await !texts(FileStatement("\(query) LIMIT 1")).isEmpty { return true }
+    return false
+  }
+
   package func retain(_ id: String, of runner: RunnerName) async throws(JobStoreError) -> Bool {
     func statement(_ start: String) -> FileStatement {
       FileStatement("\(start) WHERE id = $1 AND runner = $2", .text(id), .text(runner.rawValue))

@@ -14,9 +14,17 @@ package struct SizeDialect: Sendable {
   /// A condition and an order that list the finished jobs, oldest first.
   let finished: String
   let order: String
+  /// A condition for the unfinished jobs that an index serves.
+  let unfinished: String
+  /// Returns an expression for the value of one of a job's variables, which is NULL if the job lacks it.
+  let variable: @Sendable (_ name: String) -> String
 
-  package init(length: String, output: String, finished: String, order: String) {
+  package init(
+    length: String, output: String, finished: String, order: String, unfinished: String,
+    variable: @escaping @Sendable (String) -> String
+  ) {
     (self.length, self.output, self.finished, self.order) = (length, output, finished, order)
+    (self.unfinished, self.variable) = (unfinished, variable)
   }
 }
 
@@ -52,13 +60,5 @@ extension SizeQueries {
       (id: JobID(trusted: $0.text(0)!), bytes: Int($0.int(1)!), total: Int($0.int(2)!))
     }
     return LiveData(bytes: rows.first?.total ?? 0, oldest: rows.map { (id: $0.id, bytes: $0.bytes) })
-  }
-
-  package func dependencies(among ids: [JobID]) async throws(JobStoreError) -> [JobID] {
-    let wanted = Set(ids)
-    let query = FileStatement(
-      "SELECT DISTINCT options FROM @jobs WHERE status IN (0, 1, 2) AND options LIKE '%after=%'")
-    let lists = try await select(query) { JobOptions(text: $0.text(0)!).after.filter { wanted.contains($0) } }
-    return Array(Set(lists.joined()))
   }
 }

@@ -1,5 +1,4 @@
 import Configuration
-import ExactText
 import Logging
 import Supervisor
 import SupervisorAPI
@@ -7,14 +6,9 @@ import Synchronization
 
 /// Keeps the record of who did what: in the log, and with `log.audit_file` in a file of its own as well.
 ///
-/// Per-job calls (`frequentMethods`) go only to the file. Refused keys always go to the file, but are rate-limited in
+/// Per-job calls go only to the file. Refused keys always go to the file, but are rate-limited in
 /// the log so that an unauthenticated client cannot fill a disk through it.
 final class AuditLog: Sendable {
-  /// Methods that may be called thousands of times a second, too often to log.
-  private static let frequentMethods = [
-    "jobs.create", "job.start", "job.run", "work.fetch", "work.finish", "work.release",
-  ]
-
   private let logger: Logger
   private let file: AuditFile?
   private let refusals = Mutex(RefusalWindow())
@@ -29,7 +23,7 @@ final class AuditLog: Sendable {
   func trail(hasOnlyLocalKey: Bool) -> AuditTrail {
     let keepsFrequent = file != nil
     return AuditTrail(
-      hasOnlyLocalKey: hasOnlyLocalKey, keeps: { keepsFrequent || !Self.frequentMethods.containsExactly($0) },
+      hasOnlyLocalKey: hasOnlyLocalKey, keeps: { keepsFrequent || !AuditTrail.isFrequent($0) },
       record: { self.record($0) })
   }
 
@@ -66,7 +60,7 @@ final class AuditLog: Sendable {
       guard let omitted = refusals.withLock({ $0.admit(at: .now) }) else { return }
       if omitted > 0 { fields["not_logged_before"] = "\(omitted)" }
       logger.notice("\(message)", metadata: fields)
-    } else if !Self.frequentMethods.containsExactly(entry.method) {
+    } else if !AuditTrail.isFrequent(entry.method) {
       logger.info("\(message)", metadata: fields)
     }
   }

@@ -14,9 +14,9 @@ extension Node {
     let http = await server.statistics
     let lag = lag.map { [Metrics.Family("hero_loop_lag_seconds", "How late the event loop ran its timers.", $0.times)] }
     let membership = await cluster?.families(registry) ?? []
-    var leading = membership + [scheduleFamily(registry.schedules), problemFamily(registry.ownProblems)]
+    var leading = membership + [scheduleFamily(registry.schedules), problemFamily(registry.problemChecks.ownProblems)]
     leading += await registry.serviceFamilies()
-    let storage = await store.families() + registry.space().families
+    let storage = await store.families() + registry.survey.space().families
     return await leading + storage + auditFamilies() + tlsFamilies(http.handshakes)
       + (lag ?? []) + (webhooks?.families ?? [])
       + ProcessMetrics.families(started: started) + [
@@ -158,8 +158,8 @@ extension NodeCluster {
     let status = await registry.clusterStatus()
     let gossip = await cluster.statistics
     let faults = await cluster.pathFaults
-    let isLast = await registry.isLastMember()
-    let replaced = await registry.replacedMembers().count
+    let isLast = await registry.membership.isLastMember()
+    let replaced = await registry.membership.replacedMembers().count
     let verdicts = await cluster.verdicts
     return linkCertificateFamilies + [
       .init(

@@ -1,3 +1,4 @@
+import Alerts
 import Cluster
 import Configuration
 import EventLoop
@@ -41,16 +42,28 @@ package actor Node {
   private(set) var groups: ControlGroups?
   /// Why the node must stop although no signal asked it to (`mustStop`); `nil` otherwise.
   private var failure: CommandFailure?
+  private let checkRestart: @Sendable () throws(CommandFailure) -> Void
+  private var moves: MoveService?
+  /// Whether a move of the store is committed, so that the node has to stop and start again.
+  private var restartsForMove = false
 
   /// Runs a node until SIGTERM or SIGINT, then shuts it down. Blocks the calling thread.
-  package static func run(_ configuration: NodeConfiguration) throws {
+  /// - Parameter reload: loads the configuration as a restart would.
+  package static func run(
+    _ configuration: NodeConfiguration, reload: @escaping @Sendable () throws(CommandFailure) -> Void
+  ) throws {
     let logger = Logger(label: "node")
+    let program = Reexecution()
     do throws(FileBytes.Failure) { try DataDirectory.prepare(configuration.dataDirectory) } catch {
       throw CommandFailure.usage(
         "cannot use the data directory \(error.path): \(error.reason)",
         hints: ["choose another with --data-dir or HERO_DATA_DIR"])
     }
     try DecommissionMark(in: configuration.dataDirectory).refuseStart()
+    if let note = try MoveNote.read(in: configuration.dataDirectory) {
+      try MoveCompletion.run(note, configuration, logger: logger)
+      throw program.execute()
+    }
     let processors = configuration.jobs.options.resources.completed().amounts.wholeCPUs
     let slots =
       configuration.jobs.options.slots ?? configuration.runners.reduce(processors) { $0 + $1.concurrency }
@@ -68,7 +81,10 @@ package actor Node {
     var configuration = configuration
     configuration.api.server.maxConnections = files.connections
     let loop = try EventLoop()
-    let node = Node(configuration, loop: loop, logger: logger)
+    let node = Node(configuration, loop: loop, logger: logger) { () throws(CommandFailure) in
+      try program.check()
+      try reload()
+    }
     let (result, leaked) = loop.runToCompletion {
       let result = await Result.of { try await node.runUntilStopped() }
       await node.audit?.close()
@@ -79,10 +95,17 @@ package actor Node {
       logger.warning("parts of the node were still active after it had stopped", metadata: ["handles": "\(leaked)"])
       assertionFailure("handles are open at the end of a node: \(leaked)")
     }
-    try result.get()
+    if try result.get() == .restart { throw program.execute() }
   }
 
-  private init(_ configuration: NodeConfiguration, loop: EventLoop, logger: Logger) {
+  /// What follows a shutdown.
+  private enum Sequel { case exit, restart }
+
+  private init(
+    _ configuration: NodeConfiguration, loop: EventLoop, logger: Logger,
+    checkRestart: @escaping @Sendable () throws(CommandFailure) -> Void
+  ) {
+    self.checkRestart = checkRestart
     self.configuration = configuration
     self.loop = loop
     self.logger = logger
@@ -91,7 +114,7 @@ package actor Node {
     stopWaiters = Waiters(on: loop)
   }
 
-  private func runUntilStopped() async throws {
+  private func runUntilStopped() async throws -> Sequel {
     let executors = try configuration.makeExecutors(logger)
     let createdKeys = KeyDirectory()
     let auth = try configuration.makeAuthenticator(executors, createdKeys: createdKeys, on: loop, logger: logger)
@@ -109,18 +132,23 @@ package actor Node {
       try await records.use(store)
       try secrets.start()
       try await records.publishLabels(of: configuration.nodeName, configuration.cluster)
-      auth.openMethods.log(to: logger)
+      auth.logOpenMethods(to: logger)
       let system = cluster?.makeSystem()
       let registry = try await startRegistry(store, records, processes, executors, system)
       let disk = if case .sqlite(let path) = configuration.store { path } else { configuration.dataDirectory }
-      await registry.watchSpace(at: disk, maximumBytes: configuration.retention.maximumBytes)
+      await registry.survey.watchSpace(at: disk, maximumBytes: configuration.retention.maximumBytes)
       exports = ExportService(configuration, registry, embedded: store.embedded, on: loop, logger: logger)
       await exports?.start()
+      moves = MoveService(
+        configuration, registry, embedded: store.embedded, on: loop, logger: logger, checkRestart: checkRestart,
+        onCommit: { [weak self] in await self?.stopForMove() })
+      await moves?.start()
       if registry.overrides.isHeld { logger.warning("\(RestoreHold.notice)") }
       try await serve(registry, store, records, processes, auth, system)
     } catch {
       startError = error
     }
+    await moves?.stop()
     await exports?.stop()
     await processes.close()
     groups?.remove()
@@ -129,6 +157,7 @@ package actor Node {
     if let startError { throw startError }
     logger.info("node stopped")
     if let failure { throw failure }
+    return restartsForMove && stopRequests == 0 ? .restart : .exit
   }
 
   /// Serves clients and peers until the node has to stop. Shuts `registry` down, also when it throws.
@@ -142,7 +171,9 @@ package actor Node {
         [weak self] in await self?.dashboardURL
       }
       webhooks = try await setup.start(store, registry)
-      await registry.prepareDecommissioning(webhooks: webhooks) { [weak self] in try await self?.stopForGood() }
+      await registry.operations.prepareDecommissioning(webhooks: webhooks) { [weak self] in
+        try await self?.stopForGood()
+      }
       // The guard must precede the first job. It comes no earlier, because loading it keeps a processor busy.
       do throws(UVError) { try await processes.start() } catch {
         throw CommandFailure.failed("cannot start the guard process: \(error)")
@@ -166,14 +197,15 @@ package actor Node {
       }
       let scheduler = Scheduler(registry, records.schedules, records.keeper, logger: logger)
       let alerts = AlertMonitor(
-        webhooks, registry, records, cluster: await cluster?.node, node: configuration.nodeName,
+        webhooks, registry, AlertRecords(records.keeper, records.schedules, records.alerts),
+        cluster: await cluster?.node, node: configuration.nodeName,
         dashboard: dashboardURL, on: loop, logger: logger)
       if failure == nil {
         await alerts?.start()
         await webhooks?.deliverForOtherNodes()
         await ConfiguredSchedules(registry, records.keeper, logger: logger).apply(configuration.schedules)
         await scheduler.start()
-        await registry.startServices(
+        await registry.services.startServices(
           logs: ServiceLogs(directory: "\(configuration.dataDirectory)/services", loop: loop), records: records.keeper,
           workerAccess: NodeWorkerAccess(
             configuration, server: server, address: address, keys: auth.workerKeys, on: loop, logger: logger))
@@ -182,13 +214,13 @@ package actor Node {
         await store.nodeBecameReady()
       }
       let renewing = Task(executorPreference: loop) { await self.keepRenewing(renewal) }
-      let absences = Task(executorPreference: loop) { await registry.watchAbsences() }
+      let absences = Task(executorPreference: loop) { await registry.membership.watchAbsences() }
       let checking = Task(executorPreference: loop) {
-        while (try? await self.loop.sleep(for: .seconds(1))) != nil {
-          await registry.checkProblems(besides: await self.findProblems(store, registry, records))
+        await self.loop.repeating(every: .seconds(1)) {
+          await registry.problemChecks.checkProblems(besides: await self.findProblems(store, registry, records))
         }
       }
-      await stopWaiters.wait(while: { stopRequests == 0 && failure == nil })
+      await stopWaiters.wait(while: { stopRequests == 0 && failure == nil && !restartsForMove })
       for task in [renewing, absences, checking] {
         task.cancel()
         await task.value
@@ -246,14 +278,16 @@ package actor Node {
     )
     service.secrets = secrets.vault
     service.webhookTester = webhooks
+    service.storeMover = moves
     service.joinSource = NodeJoinSource(configuration, on: loop)
     let methods = service.methods
     let metrics = Metrics(registry: registry, methods: Array(methods.keys)) { [weak self] in
       await auth.families + (self?.families(store, registry) ?? [])
     }
-    let dispatcher = Dispatcher(
+    var dispatcher = Dispatcher(
       methods: methods, maximumBatch: api.maxBatch, maximumResponseBytes: api.maxResponseBytes,
       observer: { metrics.count(method: $0, code: $1, time: $2) })
+    dispatcher.pause = { [loop] in await loop.yieldToIO() }
     // HTTP and WebSocket share one thread of the pool for parsing, so that others stay free for the store.
     let parsing = SerialWork(on: loop)
     let endpoint = HTTPEndpoint(
@@ -268,6 +302,7 @@ package actor Node {
         let notices = [
           await registry.gate.summary, await store.clockNotice(), await registry.remark,
           await self?.certificateNotice(), registry.overrides.isHeld ? RestoreHold.notice : nil,
+          registry.moves.isPaused ? ClusterMove.notice : nil,
         ].compactMap(\.self)
         return notices.isEmpty ? nil : notices.joined(separator: "; ")
       })
@@ -433,6 +468,11 @@ package actor Node {
     if stopRequests == 0 { requestStop() }
   }
 
+  private func stopForMove() {
+    restartsForMove = true
+    stopWaiters.resumeAll()
+  }
+
   /// Shuts the node down with a failure, because it cannot remain a member of its cluster.
   private func mustStop(_ reason: String) {
     guard failure == nil else { return }
@@ -444,7 +484,9 @@ package actor Node {
   private func stop(_ server: HTTPServer, _ registry: RunnerRegistry) async {
     // `failure` means that this node's name is taken or its store is not its peers'. Close the cluster layer first, so
     // that it neither announces a leave under that name nor transfers runners.
-    if failure != nil { await cluster?.node?.close() }
+    // In a move of the store, all peers stop too, and each copies the jobs that it has.
+    let isMoving = await moves?.isBound == true
+    if failure != nil || isMoving { await cluster?.node?.close() }
     let timeout = configuration.jobs.shutdownGrace
     logger.info("node stopping, waiting for running jobs", metadata: ["drain_seconds": "\(timeout / .seconds(1))"])
     await registry.shutDown(within: timeout)

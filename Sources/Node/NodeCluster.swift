@@ -33,10 +33,7 @@ actor NodeCluster {
 
   /// Creates the actor system, whose remote calls fail until `join` has opened the cluster's port.
   nonisolated func makeSystem() -> ClusterSystem {
-    ClusterSystem(
-      node: name.member, loop: loop, errors: SupervisorError.self,
-      functions: NodeSupervisor.frequentFunctions
-    ) {
+    ClusterSystem(node: name.member, loop: loop, errors: SupervisorError.self) {
       [weak self] (peer, message, limit) async throws(ClusterError) in
       guard let cluster = await self?.node else { throw .unreachable(peer, reason: "this node has not joined yet") }
       return try await cluster.send(message, to: peer, within: limit)

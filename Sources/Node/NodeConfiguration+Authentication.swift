@@ -33,11 +33,13 @@ extension NodeConfiguration {
     return Authenticator(
       keys: keys.flatMap { scope, secrets in secrets.map { (scope: scope, secret: $0.reveal()) } },
       created: createdKeys, guesses: GuessDelay(on: loop), openMethods: try openMethods(executors),
-      callsPerSecond: auth.maxCallsPerSecond, callsPerSecondPerCaller: auth.maxCallsPerSecondPerCaller, logger: logger)
+      opensCoreReads: auth.opensCoreReads, callsPerSecond: auth.maxCallsPerSecond,
+      callsPerSecondPerCaller: auth.maxCallsPerSecondPerCaller, logger: logger)
   }
 
   /// Decides who may call the open methods: those for which the API contract (`openrpc.json`) requires no key.
   private func openMethods(_ executors: Executors) throws -> OpenMethods {
+    if auth.opensCoreReads { return .closed(reason: "auth.open_methods is \"core_reads\"") }
     var openings = openings
     openings.listeners = [try api.listen.socketAddress]
     openings.executorsOfOtherUsers = executors.ofOtherUsers.map(\.rawValue)
@@ -47,10 +49,14 @@ extension NodeConfiguration {
   }
 }
 
-extension OpenMethods {
+extension Authenticator {
   /// Logs at each start whether the API is open, so that an operator can see it.
-  func log(to logger: Logger) {
-    switch self {
+  func logOpenMethods(to logger: Logger) {
+    if opensCoreReads {
+      return logger.warning(
+        "anyone who can reach the API can read jobs and runners without a key: auth.open_methods is \"core_reads\"")
+    }
+    switch openMethods {
     case .toAll:
       logger.warning(
         "anyone who can reach the API can read jobs and stop runners without a key: auth.open_methods is true")

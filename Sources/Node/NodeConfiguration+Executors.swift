@@ -32,6 +32,11 @@ extension NodeConfiguration {
       if Isolation.ofConfinement == .confinedRoot {
         logger.warning("confinement does not contain jobs that run as root")
       }
+      if let path = executors.privatePathInEtc {
+        logger.warning(
+          "a private file is below /etc, so running services lose access to files that are replaced there, such as /etc/hosts; move it to the data directory",
+          metadata: ["path": "\(path)"])
+      }
     }
     let exempt = executors.names(isolatedAs: .unconfined)
     if jobs.confines, !exempt.isEmpty {

@@ -1,3 +1,4 @@
+import Alerts
 import Cluster
 import Configuration
 import EventLoop
@@ -19,6 +20,7 @@ struct NodeRecords {
   let labels = LabelDirectory()
   let alerts = AlertDirectory()
   let setAside: SetAsideFile
+  let unreadable: UnreadableRecords
   private let logger: Logger
 
   /// Reads the file `records`. The node must have locked its data directory before.
@@ -29,18 +31,20 @@ struct NodeRecords {
   ) throws(CommandFailure) {
     self.logger = logger
     setAside = SetAsideFile(configuration, on: loop, logger: logger)
+    unreadable = UnreadableRecords(templates: runnerOverrides.templates, vault: secrets, logger: logger)
     do throws(RecordsUnreadable) {
       keeper = try RecordKeeper(
         path: "\(configuration.dataDirectory)/records", author: configuration.nodeName.member,
         rules: SupervisorAPI.recordRules, on: loop, logger: logger,
         onForget: { createdKeys.forget($0) },
-        onChange: { [runnerOverrides, schedules, labels, alerts] in
+        onChange: { [runnerOverrides, schedules, labels, alerts, unreadable] in
           createdKeys.learn($0)
           secrets.learn($0)
           runnerOverrides.learn($0)
           schedules.learn($0, templates: runnerOverrides.templates)
           labels.learn($0)
           alerts.learn($0)
+          unreadable.check($0)
         })
     } catch {
       throw .failed(
@@ -51,6 +55,7 @@ struct NodeRecords {
         ])
     }
     runnerOverrides.finishLoading()
+    schedules.runNotes.write(to: keeper)
   }
 
   /// Loads the records of a shared store, and keeps later changes there.
@@ -61,9 +66,6 @@ struct NodeRecords {
       throw .failed("cannot read the keys, schedules and runner settings from the database: \(error.reason)")
     }
   }
-
-  /// Whether a stored webhook exists. This node may still be unable to use it, as during an update or with wrong keys.
-  func hasWebhook(_ name: String) async -> Bool { await keeper.record(.webhook, name)?.isRemoved == false }
 
   /// Publishes a node's labels, for runner placement to match against.
   func publishLabels(of node: NodeName, _ cluster: ClusterConfiguration) async throws(CommandFailure) {

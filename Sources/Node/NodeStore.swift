@@ -35,6 +35,7 @@ enum NodeStore: Sendable {
       options.freshURL = postgres.freshURL
       options.requiresWritableSchema = true
       options.waitsForDatabase = true
+      options.opensReadersOnDemand = true
       options.keepsReserve = true
       options.retention = configuration.retention
       do {
@@ -114,6 +115,13 @@ enum NodeStore: Sendable {
           .counter("hero_store_notifications_total", "Notifications sent to other nodes.", counts.notifications),
         ]
     }
+  }
+
+  /// All nodes use one subject, so that a shortage is one problem.
+  func connectionProblems() async -> [Problem] {
+    guard case .postgres(let store, _) = self, let usage = await store.connectionShortage() else { return [] }
+    let cause = "\(usage.used) of the server's \(usage.available) connections are in use"
+    return [Problem(.connectionsLow, subject: "database", cause: cause, remedy: ConnectionUsage.remedy)]
   }
 
   /// Accepts the current wall-clock time as correct, at an operator's request.

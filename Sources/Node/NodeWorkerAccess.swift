@@ -46,7 +46,7 @@ actor NodeWorkerAccess: WorkerAccess {
     route = tls == nil && address.isLoopback ? direct : nil
   }
 
-  func issue(service: String, runner: RunnerName) async -> WorkerCredentials {
+  func issue(service: String, runners: [RunnerName]) async -> WorkerCredentials {
     if route == nil {
       do { route = try await listen() } catch {
         logger.error("cannot listen on loopback for worker services", metadata: ["reason": "\(error)"])
@@ -54,7 +54,7 @@ actor NodeWorkerAccess: WorkerAccess {
     }
     let chosen = route ?? direct
     return WorkerCredentials(
-      endpoint: chosen.endpoint, key: keys.issue(service: service, runner: runner), files: chosen.files)
+      endpoint: chosen.endpoint, key: keys.issue(service: service, runners: runners), files: chosen.files)
   }
 
   nonisolated func revoke(_ credentials: WorkerCredentials) { keys.revoke(credentials.key) }

@@ -4,7 +4,7 @@ import SupervisorAPI
 extension RunnerRegistry {
   /// The metrics of this node's copies; empty without services.
   func serviceFamilies() async -> [Metrics.Family] {
-    let (copies, dropped) = await localServices()
+    let (copies, dropped) = await services.localServices()
     if dropped.isEmpty { return [] }
     func labels(_ copy: CopyReport) -> Metrics.Labels {
       [("service", copy.service.rawValue), ("node", copy.node.rawValue), ("replica", String(copy.replica))]

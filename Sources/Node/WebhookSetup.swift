@@ -31,7 +31,8 @@ struct WebhookSetup: Sendable {
       let stored = vault.webhooks.filter { !names.contains($0.hook.name) }.map {
         Webhook($0.hook, revision: $0.revision)
       }
-      return (configured + stored).map { hook -> Webhook in
+      let unreadable = vault.unreadableWebhooks.filter { !names.contains($0) }.map { Webhook(unreadable: $0) }
+      return (configured + stored + unreadable).map { hook -> Webhook in
         var hook = hook
         hook.isHeld = { overrides.isHeld }
         hook.dashboard = dashboard

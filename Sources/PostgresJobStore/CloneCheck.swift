@@ -14,9 +14,10 @@ struct CloneCheck {
   /// Returns once every such lease has run out, and throws if one is renewed.
   func run() async throws {
     var seen: [Int64: (beat: Int64, end: ContinuousClock.Instant)] = [:]
+    var seesSessions = true
     while true {
       let asked = ContinuousClock.now
-      guard let result = try await read() else { return }
+      guard let result = try await read(seesSessions: &seesSessions) else { return }
       var isHeld = false
       for row in result.rows {
         let (session, beat) = (row.int(0)!, row.int(1)!)
@@ -41,18 +42,24 @@ struct CloneCheck {
     }
   }
 
+  /// - Parameter seesSessions: whether the role may read `pg_stat_activity`. If not, every node counts as connected.
   /// - Returns: `nil` for an empty database, or one with the first schema.
-  private func read() async throws(PostgresError) -> QueryResult? {
+  private func read(seesSessions: inout Bool) async throws(PostgresError) -> QueryResult? {
+    let sessions = """
+      SELECT count(*) FROM pg_stat_activity AS a WHERE a.datname = current_database()
+        AND a.application_name = left('hero-supervisor ' || n.name, 63) AND a.pid <> pg_backend_pid()
+      """
     let query = Statement(
       sql: """
-        SELECT session, beat, length, name, address, (
-          SELECT count(*) FROM pg_stat_activity AS a WHERE a.datname = current_database()
-            AND a.application_name = left('hero-supervisor ' || n.name, 63) AND a.pid <> pg_backend_pid())
+        SELECT session, beat, length, name, address, (\(seesSessions ? sessions : "SELECT 1::bigint"))
         FROM hero_nodes AS n WHERE instance = $1 AND NOT is_over AND (session >> 32) <> $2
         """, parameters: [.text(instance), .int(site.prefix)])
     switch await connection.run([query]) {
     case .success(let results): return results[0]
     case .failure(let error) where error.isMissingTableOrColumn: return nil
+    case .failure(let error) where seesSessions && error.state == SQLState.insufficientPrivilege:
+      seesSessions = false
+      return try await read(seesSessions: &seesSessions)
     case .failure(let error): throw error
     }
   }

@@ -54,6 +54,9 @@ final class ConnectionPool {
   private let connecting: Waiters
   /// Wakes `watchSlowReads`, which sleeps while no read is in flight.
   private let readStarted: Waiters
+  private var demand = ReaderDemand()
+  /// Includes the reads that still wait for a connection.
+  private var activeReads = 0
 
   init(_ context: StoreContext, schema: Schema.State) {
     self.context = context
@@ -88,10 +91,16 @@ final class ConnectionPool {
   /// Connects the control connection and the readers, and waits up to 10 seconds for them. The writer is started later,
   /// because it cannot be set up until this node has a lease.
   func start() async {
+    if context.options.opensReadersOnDemand {
+      for reader in readers { reader.park() }
+      context.spawnBackground { await self.parkIdleReaders() }
+    }
     for connector in followers { connector.start() }
     context.spawnBackground { await self.watchForDeadSessions() }
     context.spawnBackground { await self.watchSlowReads() }
-    await attemptEnded.waitUnlessCancelled(while: { followers.contains { $0.connection == nil } }, atMost: .seconds(10))
+    await attemptEnded.waitUnlessCancelled(while: { followers.contains(where: \.isMissing) }, atMost: .seconds(10))
+    guard context.options.waitsForDatabase else { return }
+    await attemptEnded.waitUnlessCancelled(while: { control.outage?.isOutOfConnections == true })
   }
 
   func waitForWriter(atMost time: Duration) async {
@@ -127,7 +136,10 @@ final class ConnectionPool {
     // A connection may have died unnoticed, and reads are safe to retry. Give up after the server rejects three
     // attempts.
     var refusals = 0
+    activeReads += 1
+    defer { activeReads -= 1 }
     while refusals < 3, ContinuousClock.now < deadline {
+      if context.options.opensReadersOnDemand { await wakeReaderIfNeeded(isLong: limit > Self.timeout) }
       guard let connector = await ready(readers, or: writer, until: deadline) else { break }
       connector.activeCalls += 1
       defer { connector.activeCalls -= 1 }
@@ -145,7 +157,7 @@ final class ConnectionPool {
         if case .refused = error, !error.isOutage, !error.isConflict { throw .database(error) }
       }
     }
-    throw .database(outage ?? readers.first?.outage)
+    throw .database(outage ?? readers.first { !$0.isParked }?.outage ?? writer.outage ?? control.outage)
   }
 
   /// Begins a read transaction on a connection of its own, which lasts until `disconnect`.
@@ -194,6 +206,33 @@ final class ConnectionPool {
     .unavailable(
       "the database's schema is version \(schema.version), but this node supports \(Schema.migrations.count); upgrade it",
       retryAfterMilliseconds: 60_000)
+  }
+
+  // MARK: Readers on demand
+
+  /// Short, infrequent reads share the writer's connection, so that polls keep no reader open.
+  private func wakeReaderIfNeeded(isLong: Bool) async {
+    if !demand.countRead(at: .now), !isLong {
+      if readers.contains(where: { $0.connection != nil }) { return }
+      // A commit usually ends sooner than a connection opens.
+      for _ in 0..<10 where writer.connection?.busySince != nil { try? await context.loop.sleep(for: .milliseconds(2)) }
+      if let connection = writer.connection, connection.busySince == nil { return }
+    }
+    // After an outage, every node needs its writer and its control connection first.
+    guard writer.outage == nil || control.outage == nil else { return }
+    demand.note(at: .now)
+    if readers.allSatisfy({ $0.isParked || $0.load > 0 }) { readers.first(where: \.isParked)?.wake() }
+    readStarted.resumeAll()
+    _ = await ready(readers, until: .now + .seconds(1))
+  }
+
+  private func parkIdleReaders() async {
+    while await readStarted.waitUnlessCancelled(while: { readers.allSatisfy(\.isParked) }),
+      (try? await context.loop.sleep(for: ReaderDemand.linger.lowerBound)) != nil
+    {
+      guard activeReads == 0, demand.hasEnded(at: .now) else { continue }
+      for reader in readers where reader.load == 0 { reader.park() }
+    }
   }
 
   // MARK: Connecting
@@ -290,7 +329,7 @@ final class ConnectionPool {
     statistics.connections += 1
     followWriter()
     for connector in all { connector.retryNow() }
-    if all.allSatisfy({ $0.connection != nil }) { reasonsLogged = [] }
+    if !all.contains(where: \.isMissing) { reasonsLogged = [] }
     attemptEnded.resumeAll()
     onEvent(.connected)
   }
@@ -299,7 +338,7 @@ final class ConnectionPool {
   private func failed(_ error: PostgresError) {
     attemptEnded.resumeAll()
     guard reasonsLogged.count < 20, reasonsLogged.insert("\(error)").inserted else { return }
-    context.logger.error("cannot connect to the database, retrying", metadata: ["reason": "\(error)"])
+    context.logger.error("cannot connect to the database, retrying", metadata: error.connectFailure)
   }
 
   private func writerConnected() {
@@ -316,7 +355,7 @@ final class ConnectionPool {
   private func writerFailed(_ error: PostgresError) {
     if !writerWasDown {
       reasonsLogged.insert("\(error)")
-      context.logger.error("the database is not available", metadata: ["reason": "\(error)"])
+      context.logger.error("the database is not available", metadata: error.connectFailure)
     }
     writerWasDown = true
     freeConnection(error)
@@ -389,21 +428,27 @@ final class ConnectionPool {
   /// Periodically fails unresponsive connections whose server session is gone or idle, since they will never respond.
   ///
   /// A connection that waits for a lock or a standby is kept, because its session would go on running at the server
-  /// without a client. If the database does not report the session's process ID, there is nothing to look up, and the
+  /// without a client. If the database does not report the session's process ID, or the role may not look it up, the
   /// connection is failed after 60 seconds without a response.
   private func watchForDeadSessions() async {
-    while (try? await context.loop.sleep(for: .seconds(5))) != nil {
+    var seesSessions = true
+    await context.loop.repeating(every: .seconds(5)) {
       for connector in [writer!] + readers {
         guard let connection = connector.connection, let since = connection.busySince,
           since.duration(to: .now) > .seconds(10)
         else { continue }
-        if let backendPID = connection.server?.session {
+        if seesSessions, let backendPID = connection.server?.session {
           let query = Statement(
             sql: "SELECT 1 FROM pg_stat_activity WHERE pid = $1 AND state IS DISTINCT FROM 'idle'",
             parameters: [.int(backendPID)])
-          guard let idle = followers.compactMap(\.connection).first(where: { $0.busySince == nil }),
-            case .success(let results) = await idle.run([query], within: .seconds(3)), results[0].count == 0
-          else { continue }
+          guard let idle = followers.compactMap(\.connection).first(where: { $0.busySince == nil }) else { continue }
+          let outcome = await idle.run([query], within: .seconds(3))
+          if case .failure(let error) = outcome, error.state == SQLState.insufficientPrivilege {
+            seesSessions = false
+            context.logger.warning(
+              "dead connections take a minute to detect; grant the role SELECT on pg_stat_activity")
+          }
+          guard case .success(let results) = outcome, results[0].count == 0 else { continue }
         } else if since.duration(to: .now) < .seconds(60) {
           continue
         }

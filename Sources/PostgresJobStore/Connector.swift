@@ -15,6 +15,7 @@ final class Connector: @unchecked Sendable {
   private var current: PostgresConnection?
   /// The connection, while there is one that has not ended.
   var connection: PostgresConnection? { current?.end == nil ? current : nil }
+  var isMissing: Bool { connection == nil && !isParked }
   /// The number of calls in flight, maintained by the callers.
   var activeCalls = 0
   /// How long the current call has been in flight.
@@ -33,6 +34,8 @@ final class Connector: @unchecked Sendable {
   private var lastEndReason: PostgresError?
   private var skipsBackoff = false
   private var isClosed = false
+  /// Whether the connector stays disconnected until `wake`.
+  private(set) var isParked = false
 
   /// - Parameters:
   ///   - setUp: prepares a new connection, and throws if it is unusable.
@@ -56,26 +59,27 @@ final class Connector: @unchecked Sendable {
   func start() { task = Task(executorPreference: loop) { await self.run() } }
 
   private func run() async {
-    var pause = Duration.milliseconds(20)
+    var pause = RetryDelay(from: .milliseconds(20), upTo: .seconds(1))
     while !isClosed {
+      await changes.wait(while: { isParked && !isClosed })
+      guard !isClosed else { return }
       do throws(PostgresError) {
         let fresh = try await open()
         defer { fresh.close() }
         guard !isClosed else { return }
         try await setUp(fresh)
         if let error = fresh.end { throw error }
-        guard !isClosed else { return }
+        guard !isClosed, !isParked else { continue }
         let start = ContinuousClock.now
         let end = await use(fresh)
         // Back off if the connection ended right after it opened.
-        guard start.duration(to: .now) > .milliseconds(500) else { throw end }
-        pause = .milliseconds(20)
+        guard end == Self.parked || start.duration(to: .now) > .milliseconds(500) else { throw end }
+        pause.reset()
       } catch {
         guard !isClosed else { return }
         outage = error
         onFailure(error)
-        await backOff(pause)
-        pause = min(pause * 2, .seconds(1))
+        await backOff(pause.next())
       }
     }
   }
@@ -113,6 +117,21 @@ final class Connector: @unchecked Sendable {
     let onEnd = used.onEnd
     used.close()
     onEnd?(error)
+  }
+
+  private static var parked: PostgresError { .notConnected("not connected") }
+
+  /// Closes the connection until `wake`.
+  func park() {
+    isParked = true
+    if let current { replace(current, because: Self.parked) }
+    outage = Self.parked
+  }
+
+  func wake() {
+    guard isParked else { return }
+    (isParked, outage) = (false, nil)
+    retryNow()
   }
 
   /// Closes the connection and stops reconnecting. Call `close` afterwards.

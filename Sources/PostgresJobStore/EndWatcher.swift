@@ -46,7 +46,7 @@ final class EndWatcher {
   }
 
   func pollPeriodically() async {
-    while (try? await context.loop.sleep(for: context.options.pollInterval)) != nil { await checkAll() }
+    await context.loop.repeating(every: context.options.pollInterval) { await checkAll() }
   }
 
   /// Waits until a job has ended, and returns its final record.

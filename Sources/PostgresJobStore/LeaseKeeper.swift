@@ -99,10 +99,11 @@ final class LeaseKeeper {
   }
 
   private func renewPeriodically() async {
-    let pause = context.options.lease / 3
+    // The time since the last renewal is missing from the outage that the lease survives.
+    let pause = min(context.options.lease / 3, PeerLease.longestRenewalInterval)
     let pauseAfterFailure = min(context.options.lease / 15, .seconds(1))
     var next = pause
-    while (try? await context.loop.sleep(for: next)) != nil { next = await renew() ? pause : pauseAfterFailure }
+    await context.loop.repeating(every: next) { next = await renew() ? pause : pauseAfterFailure }
   }
 
   /// The control connection, or any other that is free.

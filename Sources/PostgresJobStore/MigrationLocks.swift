@@ -24,7 +24,7 @@ struct MigrationLocks {
   private let connection: PostgresConnection
   private let logger: Logger
   private var wait = shortWait
-  private var pause = Duration.milliseconds(500)
+  private var pause = RetryDelay(from: .milliseconds(500), upTo: .seconds(4))
   private var nextWarning = ContinuousClock.now
 
   init(_ connection: PostgresConnection, logger: Logger) {
@@ -45,10 +45,9 @@ struct MigrationLocks {
       let names = rows.isEmpty ? "unknown" : rows.map(Self.name).joined(separator: "; ")
       logger.warning("the schema migration waits for another transaction to end", metadata: ["blocked_by": "\(names)"])
     }
-    guard (try? await connection.loop.sleep(for: pause)) != nil else {
+    guard (try? await connection.loop.sleep(for: pause.next())) != nil else {
       throw .notConnected("the migration was cancelled")
     }
-    pause = min(pause * 2, .seconds(4))
   }
 
   private static func name(_ holder: QueryResult.Row) -> String {

@@ -5,11 +5,16 @@ final class PeerLeaseMonitor {
   private let context: StoreContext
   private let pool: ConnectionPool
   private var leaseWatch = LeaseWatch()
+  /// How many other processes had a lease at the last read.
+  private(set) var count = 0
 
   init(_ context: StoreContext, pool: ConnectionPool) {
     self.context = context
     self.pool = pool
   }
+
+  /// Marks a lease that was ended after its holder had reported that it killed its jobs. No renewal writes this value.
+  static let surrenderedBeat = -2
 
   func controlConnected() { leaseWatch.connected(at: .now) }
 
@@ -24,6 +29,7 @@ final class PeerLeaseMonitor {
     }
     // Discard rows that were read on a connection that has since ended.
     guard pool.control.connection === connection else { throw .database(.notConnected("not connected")) }
+    count = rows.count
     return leaseWatch.saw(rows, now: .now)
   }
 
@@ -34,13 +40,16 @@ final class PeerLeaseMonitor {
     // where an active lease still has the beat that was read here long ago.
     guard let connection = pool.control.connection else { throw .database(pool.control.outage) }
     let leases = leases.filter { $0.asRead.map { $0.connection == leaseWatch.connection } ?? true }
-    // A beat of -1 ends the lease unconditionally.
+    // As a parameter, a beat of -1 ends the lease unconditionally.
     let end = Statement(
       sql: """
-        UPDATE hero_nodes AS n SET is_over = true FROM unnest($1::bigint[], $2::bigint[]) AS x(session, beat)
+        UPDATE hero_nodes AS n SET is_over = true, beat = CASE WHEN x.is_surrendered THEN \(Self.surrenderedBeat) ELSE n.beat END
+        FROM unnest($1::bigint[], $2::bigint[], $3::boolean[]) AS x(session, beat, is_surrendered)
         WHERE n.session = x.session AND NOT n.is_over AND (x.beat < 0 OR n.beat = x.beat) RETURNING n.session
         """,
-      parameters: [.ints(leases.map(\.session)), .ints(leases.map { $0.asRead?.beat ?? -1 })])
+      parameters: [
+        .ints(leases.map(\.session)), .ints(leases.map { $0.asRead?.beat ?? -1 }), .bools(leases.map(\.isSurrendered)),
+      ])
     let ended = Set(try await run([.begin, .localCommit, end, .commit], on: connection)[2].rows.map { $0.int(0)! })
     return leases.filter { ended.contains($0.session) }
   }

@@ -1,4 +1,5 @@
 import JobModel
+import Logging
 
 /// Why a request to PostgreSQL failed.
 enum PostgresError: Error, Hashable, Sendable, CustomStringConvertible {
@@ -68,6 +69,11 @@ enum PostgresError: Error, Hashable, Sendable, CustomStringConvertible {
     guard case .notConnected(let reason) = self else { return state == SQLState.tooManyConnections }
     return ["too many connections", "too many clients", "connection slots are reserved"].contains(
       where: reason.contains)
+  }
+
+  /// The log fields for a failure to connect.
+  var connectFailure: Logger.Metadata {
+    isOutOfConnections ? ["reason": "\(self)", "remedy": "\(ConnectionUsage.remedy)"] : ["reason": "\(self)"]
   }
 
   var isUnanswered: Bool { if case .unanswered = self { true } else { false } }

@@ -103,7 +103,7 @@ extension PostgresJobStore {
           // Repeat the warning.
           (deadline, last) = (.now + patience, nil)
         }
-        if last != error { logger.warning("waiting for the database", metadata: ["reason": "\(error)"]) }
+        if last != error { logger.warning("waiting for the database", metadata: error.connectFailure) }
         last = error
         try? await loop.sleep(for: .milliseconds(200))
       }

@@ -180,9 +180,11 @@ extension PostgresJobStore {
       AND EXISTS (SELECT 1 FROM hero_runners r WHERE r.name = j.runner AND r.session = $1)
       """
     let node = Parameter.text(options.node.rawValue)
-    func event(_ kind: JobEvent.Kind) -> Parameter {
-      var event = JobEvent(kind, at: .now, node: options.node, reason: "its node stopped while it ran")
-      event.add(EndDetails(.lost))
+    func event(_ kind: JobEvent.Kind, _ cause: EndCause = .lost, reason: String = "its node stopped while it ran")
+      -> Parameter
+    {
+      var event = JobEvent(kind, at: .now, node: options.node, reason: reason)
+      event.add(EndDetails(cause))
       return .text(event.text(at: SQL.timeMark, attempt: SQL.attemptMark))
     }
     // A job's own `max_attempts` overrides its runner's.
@@ -198,18 +200,29 @@ extension PostgresJobStore {
       j.id, j.runner, j.caller_id, j.updated_at AS at, substring(j.history from 'cause\\t[a-z]+\\n[^\\n]*\\n$') AS events,
         j.options
       """
-    let statements = [
-      Self.lockRunners(names),
+    func requeue(where condition: String, interruptions: Int, _ event: Parameter) -> Statement {
       Statement(
         sql: """
           WITH changed AS (
             UPDATE hero_jobs AS j SET status = 1, started_at = NULL, pid = NULL, start_ticks = NULL, boot_id = NULL,
-              session = NULL, node = NULL, updated_at = \(SQL.now), step = $2, history = \(history)
+              session = NULL, node = NULL, updated_at = \(SQL.now), step = $2, history = \(history),
+              interruptions = j.interruptions + \(interruptions)
             FROM unnest($3::text[], $4::bigint[]) AS x(runner, attempts)
-            WHERE j.runner = x.runner AND x.attempts > 0 AND j.attempt - j.interruptions < \(maximum("x.attempts")) AND \(isLost)
+            WHERE j.runner = x.runner AND x.attempts > 0 AND \(condition) AND \(isLost)
             RETURNING \(logged)
           ), logged AS (\(SQL.logEvents(by: "$8"))) SELECT id FROM changed
-          """, parameters: [.int(session), token, names, attempts, ids, starts, event(.requeued), node]),
+          """, parameters: [.int(session), token, names, attempts, ids, starts, event, node])
+    }
+    // The rule of `AttemptReport.verdict` for a fence that the job's node has reported.
+    let isFenced = """
+      \(maximum("x.attempts")) > 1 AND j.interruptions < \(AttemptVerdict.freeInterruptions) AND EXISTS (
+        SELECT 1 FROM hero_nodes n WHERE n.session = j.session AND n.beat = \(PeerLeaseMonitor.surrenderedBeat))
+      """
+    let fence = event(.requeued, .interrupted, reason: "its node lost its lease on the database")
+    let statements = [
+      Self.lockRunners(names),
+      requeue(where: isFenced, interruptions: 1, fence),
+      requeue(where: "j.attempt - j.interruptions < \(maximum("x.attempts"))", interruptions: 0, event(.requeued)),
       Statement(
         sql: """
           WITH changed AS (
@@ -235,7 +248,7 @@ extension PostgresJobStore {
     }
     let results = try await committer.write(statements, onDoubt: { isInDoubt = true })
     for runner in runners { backlogs.rewind(runner.name, at: nil) }
-    let failed = results[2].rows.map { JobID(trusted: $0.text(0)!) }
+    let failed = results[3].rows.map { JobID(trusted: $0.text(0)!) }
     guard !failed.isEmpty else { return }
     await ends.check(failed)
     notifier.announce(ended: failed)

@@ -4,7 +4,13 @@ import JobStoreSupport
 extension PostgresJobStore: SizeQueries {
   package static let sizeDialect = SizeDialect(
     length: "pg_column_size", output: "coalesce(pg_column_size(j.stdout), 0) + pg_column_size(j.stderr)",
-    finished: "status IN (3, 4, 5)", order: "completed_at, seq")
+    finished: "status IN (3, 4, 5)", order: "completed_at, seq", unfinished: "status + 0 IN (0, 1, 2)",
+    variable: {
+      """
+      CASE WHEN position('\($0)'::bytea IN environment) > 0
+      THEN substring(encode(environment, 'escape') FROM '"\($0)":"([^"]*)"') END
+      """
+    })
 
   package func space() -> StoreSpace {
     StoreSpace(bytes: sizes.recent(commits: logSignal.count), isFull: committer.isDiskFull)

@@ -46,6 +46,8 @@ public actor PostgresJobStore: SharedJobStore {
     package var isReadOnly = false
     /// Whether to set space aside for recovering from a full disk (`VacuumReserve`).
     package var keepsReserve = false
+    /// Whether the connections for reads are open only while there is demand for them.
+    package var opensReadersOnDemand = false
     /// The DNS cache that all connections share.
     let addresses = HostAddresses()
 
@@ -98,6 +100,7 @@ public actor PostgresJobStore: SharedJobStore {
   let retention: RetentionSweeper
   let sizes: TableSizes
   let reserve: VacuumReserve
+  private let gauge: ConnectionGauge
   private var observer: (@Sendable (SharedStoreEvent) -> Void)?
 
   init(_ options: Options, schema: Schema.State, loop: EventLoop, logger: Logger) {
@@ -111,7 +114,7 @@ public actor PostgresJobStore: SharedJobStore {
     committer = Committer(context, pool: pool, stalls: stalls, logSignal: logSignal)
     lease = LeaseKeeper(context, pool: pool, time: time)
     peers = PeerLeaseMonitor(context, pool: pool)
-    notifier = Notifier(context, pool: pool)
+    notifier = Notifier(context, pool: pool, peers: peers)
     records = RecordReader(context, pool: pool)
     ends = EndWatcher(context, pool: pool, records: records)
     backlogs = BacklogReader(context, pool: pool)
@@ -121,6 +124,7 @@ public actor PostgresJobStore: SharedJobStore {
     retention = RetentionSweeper(context, pool: pool)
     reserve = VacuumReserve(context, pool: pool)
     sizes = TableSizes(context, pool: pool)
+    gauge = ConnectionGauge(context, pool: pool)
   }
 
   /// Wires the parts, starts the background tasks and connects.
@@ -133,6 +137,7 @@ public actor PostgresJobStore: SharedJobStore {
     stalls.onRecovery = { [unowned self] in observer?(.recovered) }
     stalls.onFullDisk = { [unowned self] in reserve.noteFullDisk() }
     retention.onDeletion = { [unowned self] in reserve.noteDeletion() }
+    retention.needed = { [unowned self] in try await dependencies(among: $0) }
     committer.onArrivals = { [unowned self] in arrivals.saw($0) }
     committer.onApplied = { [unowned self] in applied($0, $1) }
     lease.onEvent = { [unowned self] in observer?($0) }
@@ -237,6 +242,9 @@ public actor PostgresJobStore: SharedJobStore {
       leaseRemaining: lease.remaining, connectionsMade: pool.statistics.connections, schema: pool.schema.version,
       knownSchema: Schema.migrations.count)
   }
+
+  /// Returns the server's connections if nearly all have been in use lately. It does not wait for the database.
+  package func connectionShortage() -> ConnectionUsage? { gauge.shortage() }
 
   /// Returns why the store does not accept writes, or `nil` if it does.
   public func unavailability() async -> String? {

@@ -7,6 +7,8 @@ import Logging
 /// In SQL, `status` is a `JobStatus.number`: 3, 4 and 5 are completed, failed and timeout.
 final class RetentionSweeper {
   var onDeletion: () -> Void = {}
+  /// Returns those of the jobs that unfinished work needs.
+  var needed: (_ ids: [JobID]) async throws -> [JobID] = { $0 }
 
   private let context: StoreContext
   private let pool: ConnectionPool
@@ -19,24 +21,24 @@ final class RetentionSweeper {
   }
 
   private static var batchSize: Int { 500 }
+  /// How many jobs share one call of `needed`.
+  private static var roundSize: Int { 10_000 }
 
   func sweepPeriodically() async {
     // Add jitter, so that nodes that start together do not all scan at once.
-    var pause = context.options.retention.interval * Double.random(in: 0.05...0.15)
-    while (try? await context.loop.sleep(for: pause)) != nil {
-      pause = context.options.retention.interval
-      await sweep()
-    }
+    let interval = context.options.retention.interval
+    await context.loop.repeating(every: interval, first: interval * Double.random(in: 0.05...0.15)) { await sweep() }
   }
 
   /// Deletes finished jobs that are too old, by the database's clock, or too many.
   func sweep() async {
     guard pool.schema.isWritable, !pool.isClosed else { return }
     let before = expiredJobs
-    if context.options.retention.days > 0 {
-      await delete(before: "now() - $1 * INTERVAL '1 second'", .double(context.options.retention.days * 86_400))
-    }
-    do throws(JobStoreError) {
+    do {
+      if context.options.retention.days > 0 {
+        let seconds = context.options.retention.days * 86_400
+        try await delete(before: "now() - $1 * INTERVAL '1 second'", .double(seconds))
+      }
       // Find when the oldest job within the count limit ended. All jobs of one transaction have the same time, so a
       // few more than the limit may stay.
       let last = Statement(
@@ -45,10 +47,12 @@ final class RetentionSweeper {
           LIMIT 1 OFFSET $1
           """, parameters: [.int(Int64(clamping: context.options.retention.maximumJobs - 1))])
       if let time = try await pool.read([last], within: .seconds(120))[0].first?.time(0) {
-        await delete(before: "$1::timestamptz", .time(time))
+        try await delete(before: "$1::timestamptz", .time(time))
       }
     } catch {
-      context.logger.debug("cannot look for old jobs, trying again later", metadata: ["reason": "\(error)"])
+      if !Task.isCancelled, !pool.isClosed {
+        context.logger.warning("cannot delete old jobs", metadata: ["reason": "\(error)"])
+      }
     }
     await truncateLog()
     let count = expiredJobs - before
@@ -58,20 +62,36 @@ final class RetentionSweeper {
     }
   }
 
-  /// Deletes the jobs that ended before an instant, in batches.
+  /// Deletes the jobs that ended before an instant, in batches, except those that unfinished work needs.
   /// - Parameter instant: an SQL expression in which `$1` is `parameter`.
-  private func delete(before instant: String, _ parameter: Parameter) async {
-    let delete = Statement(
-      sql: """
-        DELETE FROM hero_jobs WHERE id IN (
-          SELECT id FROM hero_jobs WHERE status IN (3, 4, 5) AND completed_at < \(instant) ORDER BY completed_at
-          LIMIT \(Self.batchSize) FOR UPDATE SKIP LOCKED)
-        """, parameters: [parameter])
-    while !Task.isCancelled, let connection = pool.writer.connection,
-      case .success(let results) = await connection.run([delete])
-    {
-      expiredJobs += results[0].affected
-      if results[0].affected < Self.batchSize { return }
+  private func delete(before instant: String, _ parameter: Parameter) async throws {
+    let oldest = """
+      SELECT id FROM hero_jobs WHERE status IN (3, 4, 5) AND completed_at < \(instant) ORDER BY completed_at
+      LIMIT \(Self.roundSize) OFFSET $2
+      """
+    // A job may have been retried since it was selected.
+    let deletion = """
+      DELETE FROM hero_jobs WHERE id IN (
+        SELECT id FROM hero_jobs AS j WHERE id = ANY($2) AND \(SQL.status) >= 3 AND completed_at < \(instant)
+        FOR UPDATE SKIP LOCKED)
+      """
+    var spared = 0
+    while !Task.isCancelled {
+      let query = Statement(sql: oldest, parameters: [parameter, .int(Int64(spared))])
+      let ids = try await pool.read([query], within: .seconds(120))[0].rows.map { JobID(trusted: $0.text(0)!) }
+      if ids.isEmpty { return }
+      let kept = Set(try await needed(ids))
+      let (unneeded, before) = (kept.isEmpty ? ids : ids.filter { !kept.contains($0) }, expiredJobs)
+      for first in stride(from: 0, to: unneeded.count, by: Self.batchSize) {
+        let batch = Parameter.texts(unneeded[first...].prefix(Self.batchSize).map(\.rawValue))
+        guard !Task.isCancelled, let connection = pool.writer.connection,
+          case .success(let results) = await connection.run([Statement(sql: deletion, parameters: [parameter, batch])])
+        else { return }
+        expiredJobs += results[0].affected
+      }
+      spared += kept.count
+      // If nothing was deleted, another node is at work on the same jobs.
+      if ids.count < Self.roundSize || (expiredJobs == before && kept.isEmpty) { return }
     }
   }
 

@@ -3,14 +3,18 @@ import Logging
 
 /// Keeps the sequences ahead of the rows that were numbered from them. Logical replication copies only the rows.
 enum Sequences {
+  /// A `RestoredLog` keeps the positions of another store, and no node extends it.
+  private static let isOwnLog = "node NOT LIKE '\(RestoredLog.prefix)%'"
+
   /// The highest position in any node's log, found with one index lookup per node.
   private static let lastEvent = """
-    GREATEST((SELECT max(seq) FROM hero_log_pruned), (SELECT max(position) FROM hero_webhooks), (
+    GREATEST((SELECT max(seq) FROM hero_log_pruned WHERE \(isOwnLog)), (
+      SELECT max(position) FROM hero_webhooks WHERE \(isOwnLog)), (
       WITH RECURSIVE ends AS (
         (SELECT node, seq FROM hero_log ORDER BY node DESC, seq DESC LIMIT 1)
         UNION ALL SELECT l.node, l.seq FROM ends, LATERAL (
           SELECT node, seq FROM hero_log WHERE node < ends.node ORDER BY node DESC, seq DESC LIMIT 1) AS l)
-      SELECT max(seq) FROM ends))
+      SELECT max(seq) FROM ends WHERE \(isOwnLog)))
     """
 
   /// The highest block (`SQL.base`) among the runners, the ends of their queues, and the newest job of each status.

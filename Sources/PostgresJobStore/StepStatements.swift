@@ -204,21 +204,26 @@ struct StepStatements {
   }
 
   /// Enqueues finished jobs at the back of the queue and clears the last attempt's result and output.
+  /// An `x.timeout` above 0 changes the job as `Job.retried` does.
   private var retry: Statement {
     Statement(
       name: "retry",
       sql: """
         UPDATE hero_jobs AS j SET status = 1, updated_at = \(at), step = x.step, queue_order = \(SQL.base) + x.place,
           started_at = NULL, completed_at = NULL, result = NULL, stdout = NULL, stderr = NULL, stdout_dropped = NULL,
-          stderr_dropped = NULL, lease = NULL, unmet = NULL, history = \(history("j.attempt"))
-        FROM unnest($2::text[], $3::bigint[], $4::timestamptz[], $5::bigint[], $6::text[])
-          AS x(id, step, at, place, events)
+          stderr_dropped = NULL, lease = NULL, unmet = NULL, history = \(history("j.attempt")),
+          timeout = CASE WHEN x.timeout > 0 THEN x.timeout ELSE j.timeout END,
+          options = CASE WHEN x.timeout = 0 OR j.options ~ '(^| )submitted_timeout=' THEN j.options
+            ELSE concat_ws(' ', j.options, 'submitted_timeout=' || CAST(j.timeout AS TEXT)) END
+        FROM unnest($2::text[], $3::bigint[], $4::timestamptz[], $5::bigint[], $6::text[], $7::float8[])
+          AS x(id, step, at, place, events, timeout)
         WHERE \(Self.jobOfStep) AND \(SQL.status) IN (3, 4, 5) AND \(mayQueue("j.runner")) RETURNING \(JobColumns.all)
         """,
       parameters: [
         .int(writer.session), Self.ids(retries.map(\.step)), Self.tokens(retries.map(\.step)),
         Self.times(retries.map(\.at)),
         .ints(retries.map { Int64($0.place) }), events(retries.map(\.step)),
+        .doubles(retries.map { $0.step.ending?.nextTimeout ?? 0 }),
       ])
   }
 

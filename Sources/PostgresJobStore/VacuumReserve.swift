@@ -28,7 +28,7 @@ final class VacuumReserve {
 
   /// Vacuums after deletions from a full disk, and otherwise restores the reserve.
   func maintainPeriodically() async {
-    repeat { await maintain() } while (try? await context.loop.sleep(for: .seconds(1))) != nil
+    await context.loop.repeating(every: .seconds(1), first: .zero) { await maintain() }
   }
 
   private func maintain() async {

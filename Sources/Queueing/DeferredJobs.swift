@@ -1,6 +1,6 @@
 import JobModel
 
-/// The jobs of a backlog that wait for a start time or for other jobs.
+/// The jobs of a backlog that wait for a start time, for other jobs or for their run.
 struct DeferredJobs: Sendable {
   typealias Ticket = Backlog.Ticket
 
@@ -12,9 +12,12 @@ struct DeferredJobs: Sendable {
   /// How many jobs of each runner are in `dependent`.
   private(set) var dependentCounts: [RunnerName: Int] = [:]
 
-  var count: Int { delayed.count + dependent.count }
+  /// Jobs that would be ready, but whose run may not proceed.
+  var withheld: [JobID: Ticket] = [:]
 
-  func contains(_ id: JobID) -> Bool { delayed[id] != nil || dependent[id] != nil }
+  var count: Int { delayed.count + dependent.count + withheld.count }
+
+  func contains(_ id: JobID) -> Bool { delayed[id] != nil || dependent[id] != nil || withheld[id] != nil }
 
   /// Sets a job aside if it is delayed or has dependencies, and returns whether it did.
   mutating func setAside(_ ticket: Ticket) -> Bool {
@@ -73,6 +76,6 @@ struct DeferredJobs: Sendable {
 
   /// Removes a job and returns whether it was present.
   mutating func remove(_ id: JobID) -> Bool {
-    delayed.removeValue(forKey: id) != nil || removeDependent(id) != nil
+    delayed.removeValue(forKey: id) != nil || removeDependent(id) != nil || withheld.removeValue(forKey: id) != nil
   }
 }

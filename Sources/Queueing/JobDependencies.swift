@@ -100,6 +100,9 @@ package actor JobDependencies {
   /// One for each runner, so that the jobs of one runner cannot delay those of others.
   private var accounts: [RunnerName: Account] = [:]
   private var watches: [JobID: Watch] = [:]
+  /// Since when no lookup has found each watched dependency that one has reported as missing.
+  private var missingSince: [JobID: ContinuousClock.Instant] = [:]
+  private let foundMissing: ChangeSignal
   package nonisolated let lookups: JobLookups
   /// The handlers of `observeEnds`, by group.
   private var endObservers: [ObjectIdentifier: @Sendable (JobID, Bool) -> Void] = [:]
@@ -114,6 +117,7 @@ package actor JobDependencies {
 
   package init(loop: EventLoop) {
     self.loop = loop
+    foundMissing = ChangeSignal(on: loop)
     lookups = JobLookups(loop: loop)
   }
 
@@ -125,6 +129,40 @@ package actor JobDependencies {
 
   /// Returns the first of these watched dependencies that does not exist.
   package func firstMissing(of ids: [JobID]) -> JobID? { ids.first { watches[$0]?.isMissing == true } }
+
+  /// Returns the watched jobs that wait for a job which has not existed for some time.
+  package func waitsForMissingJobs(longerThan time: Duration) -> [(missing: JobID, dependent: JobDependent)] {
+    let latest = ContinuousClock.now - time
+    return missingSince.filter { $0.value <= latest }.keys.flatMap { id in
+      dependents(of: id, limit: .max).map { (missing: id, dependent: $0) }
+    }
+  }
+
+  /// Waits until a watched dependency is missing, or the task is cancelled.
+  package func waitForMissingJob() async {
+    if missingSince.isEmpty { await foundMissing.wait(after: foundMissing.count) }
+  }
+
+  /// Lets a dependent count a missing job as failed. It cannot wait for that job's retry.
+  package func giveUp(_ id: JobID, for dependent: JobID) {
+    guard let job = waiting[dependent], job.unmet.contains(id) else { return }
+    if job.policy == .run {
+      meet(id, for: dependent, isSuccess: false)
+      if watches[id]?.dependents.isEmpty == true { removeWatch(id) }
+    } else {
+      forget(dependent)
+      job.handler(.failed(dependent, dependency: id))
+    }
+  }
+
+  /// Ends the pauses after the lookups that could not reach a node, because one has returned or was forgotten.
+  package func repeatFailedLookups() {
+    for (id, watch) in watches where !watch.unreached.isEmpty {
+      guard case .paused = watch.state else { continue }
+      watches[id]!.state = .paused(until: .now)
+      for runner in watch.runners { scheduleLookup(id, for: runner) }
+    }
+  }
 
   /// Returns the nodes that may have a watched dependency, and could not be reached.
   package func unreachedNodes(for id: JobID) -> [NodeName] { watches[id]?.unreached ?? [] }
@@ -216,6 +254,7 @@ package actor JobDependencies {
 
   private func removeWatch(_ id: JobID) {
     guard let state = watches.removeValue(forKey: id)?.state else { return }
+    missingSince[id] = nil
     leave(state)
     guard watches.isEmpty else { return }
     for account in accounts.values { account.pacer.close() }
@@ -276,6 +315,8 @@ package actor JobDependencies {
     }
     guard !Task.isCancelled else { return }
     watches[id]?.isMissing = isMissing
+    if status != nil { missingSince[id] = nil } else if isMissing { missingSince[id] = missingSince[id] ?? .now }
+    if isMissing { foundMissing.signal() }
     if status != nil { watches[id]?.unreached = [] }
     watches[id]?.hasEnded = status?.isFinal == true
     if let status, status.isFinal {

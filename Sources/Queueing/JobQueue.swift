@@ -59,7 +59,7 @@ public actor JobQueue {
   package init(
     name: QueueName, settings: JobSettings, store: any JobStore, dependencies: JobDependencies, ends: JobEndRecorder,
     rates: RateLedger?,
-    loop: EventLoop, logger: Logger
+    loop: EventLoop, logger: Logger, isWithheld: @escaping @Sendable (JobID) -> Bool = { _ in false }
   ) {
     self.name = name
     self.store = store
@@ -67,7 +67,8 @@ public actor JobQueue {
     self.rates = rates
     self.loop = loop
     rateAlarm = Alarm(on: loop)
-    let backlog = Backlog(aging: settings.priorityAging, window: Self.page, perCaller: settings.maxRunningPerCaller)
+    var backlog = Backlog(aging: settings.priorityAging, window: Self.page, perCaller: settings.maxRunningPerCaller)
+    backlog.waiting.isWithheld = isWithheld
     live = LiveBacklog(backlog, of: name, loop: loop, logger: logger)
     deadlines = DeadlineWatcher(live, store: store, dependencies: dependencies, ends: ends)
     pager = BacklogPager(live, store: store, deadlines: deadlines)
@@ -169,6 +170,12 @@ public actor JobQueue {
     guard !ids.isEmpty else { return }
     for id in ids { setDecliners([], of: id) }
     backlog.waiting.ready.sortByBars()
+    pump()
+  }
+
+  /// Starts the jobs that are no longer withheld.
+  package func readmitWithheld() {
+    backlog.waiting.readmitWithheld()
     pump()
   }
 

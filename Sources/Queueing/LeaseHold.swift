@@ -12,7 +12,9 @@ package struct LeaseHold: Hashable, Sendable {
   /// short, so its outcome does not count then.
   private var isWorkerStopping: Bool
   /// When the job's timeout takes effect; `nil` if it has none.
-  private let deadline: ContinuousClock.Instant?
+  private var deadline: ContinuousClock.Instant?
+  /// Whether the holder had no owner to renew with for an unknown time, and has not been in touch since.
+  package private(set) var awaitsContact: Bool
   /// Whether the worker still had the job after `deadline`. One that was silent since before then counts as lost.
   package private(set) var hasTimedOut = false
 
@@ -23,6 +25,7 @@ package struct LeaseHold: Hashable, Sendable {
   /// - Parameter isResumed: whether an earlier owner has answered renewals, perhaps with a stop.
   package init(_ lease: JobLease, at now: ContinuousClock.Instant, timeLeft: Duration? = nil, isResumed: Bool = false) {
     isWorkerStopping = isResumed && lease.holder == nil
+    awaitsContact = isResumed
     deadline = timeLeft.map { now + $0 }
     self.lease = lease
     end = now + .seconds(lease.seconds)
@@ -47,7 +50,21 @@ package struct LeaseHold: Hashable, Sendable {
     return true
   }
 
+  /// Grants a full period after the owner was paused, since the holder could neither renew nor report meanwhile.
+  package mutating func resume(at now: ContinuousClock.Instant) {
+    guard ending == nil else { return }
+    end = now + .seconds(lease.seconds)
+    awaitsContact = true
+    postponeTimeout(at: now)
+  }
+
+  /// Leaves the worker a full period to report, because the job may have ended in time while no report could be stored.
+  package mutating func postponeTimeout(at now: ContinuousClock.Instant) {
+    deadline = deadline.map { max($0, now + .seconds(lease.seconds)) }
+  }
+
   private mutating func noteContact(at now: ContinuousClock.Instant) {
+    awaitsContact = false
     if let deadline, now > deadline { hasTimedOut = true }
   }
 
@@ -61,7 +78,9 @@ package struct LeaseHold: Hashable, Sendable {
   package mutating func stop(_ reason: String) { stopReason = stopReason ?? reason }
 
   /// Ends the lease on the owner's initiative.
-  package mutating func end(by ending: AttemptEnd) { self.ending = self.ending ?? ending }
+  package mutating func end(by ending: AttemptEnd) {
+    if self.ending == nil { (self.ending, awaitsContact) = (ending, false) }
+  }
 
   /// Marks the lease as expired if its time has run out.
   package mutating func elapse(at now: ContinuousClock.Instant) {
@@ -87,6 +106,7 @@ package struct LeaseHold: Hashable, Sendable {
     case .finished(let outcome) where outcome.isSuccess: nil
     case .finished, .aborted: report.summary ?? "\(lease.role) \(lease.worker) reported a failure"
     case .released, .interrupted: stopReason ?? report.summary ?? "released"
+    case .fenced: report.summary ?? "its \(lease.role) \(lease.worker) could not renew the job's lease"
     case .expired, .detached: stopReason ?? "its \(lease.role) was lost"
     }
   }

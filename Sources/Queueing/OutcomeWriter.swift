@@ -37,10 +37,8 @@ actor OutcomeWriter {
     dependencies.assumeIsolated { $0.add(ticket, group: ObjectIdentifier(self), handler) }
   }
 
-  /// Whether an outcome of one of these jobs has yet to be stored.
-  func isPending(_ ids: [JobID]) -> Bool {
-    ids.reversed().contains { live.backlog.waiting.dependent($0).map(outcomes.isPending) ?? false }
-  }
+  /// Whether an outcome of this job has yet to be stored.
+  func isPending(_ id: JobID) -> Bool { live.backlog.waiting.dependent(id).map(outcomes.isPending) ?? false }
 
   /// How many outcomes are written at a time. Each write holds its job in memory, with a payload of up to 10 MiB.
   private static var outcomesPerBatch: Int { 16 }

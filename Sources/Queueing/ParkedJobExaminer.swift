@@ -96,15 +96,18 @@ actor ParkedJobExaminer {
         submit(outcome)
       }
     }
-    while !live.isClosed, hasPendingOutcome(ids) {
-      await parkedWork.wait(after: parkedWork.count)
+    // Each end of a job wakes this task, so it must not check all visitors each time.
+    while !live.isClosed, ids.contains(where: hasPendingOutcome) {
+      for id in ids {
+        while !live.isClosed, hasPendingOutcome(id) { await parkedWork.wait(after: parkedWork.count) }
+      }
     }
     endExamination(of: runner)
   }
 
   private func submit(_ outcome: JobDependencies.Outcome) { outcomes.assumeIsolated { $0.handle(outcome) } }
 
-  private func hasPendingOutcome(_ ids: [JobID]) -> Bool { outcomes.assumeIsolated { $0.isPending(ids) } }
+  private func hasPendingOutcome(_ id: JobID) -> Bool { outcomes.assumeIsolated { $0.isPending(id) } }
 
   private func endExamination(of runner: RunnerName) {
     // A visitor that was withdrawn and queued again meanwhile may be watched.

@@ -1,4 +1,5 @@
 import DequeModule
+import EventLoop
 import JobModel
 
 /// Decides what to read and examine for a runner that has more blocked jobs than are watched in memory. The others are
@@ -67,7 +68,7 @@ struct ParkedJobs: Sendable {
   /// The position after which the present sweep continues; `nil` between sweeps.
   private var sweep: Int64?
   private var lastSweepRead: ContinuousClock.Instant?
-  private var sweepPause = Self.shortestPause
+  private var sweepPause = RetryDelay(from: Self.shortestPause, upTo: Self.longestPause)
   private var phase = Phase.examination
   private var reading: Reading?
   /// How many jobs are read at a time.
@@ -107,7 +108,7 @@ struct ParkedJobs: Sendable {
   /// Takes a job that was queued and cannot be watched.
   /// - Returns: whether it becomes a visitor; if not, it is parked, and a sweep examines it.
   mutating func add(_ ticket: Ticket) -> Bool {
-    sweepPause = Self.shortestPause
+    sweepPause.reset()
     lastPosition = max(lastPosition, ticket.position)
     guard waiting.count < batch else {
       park(ticket)
@@ -127,7 +128,7 @@ struct ParkedJobs: Sendable {
   /// - Parameter position: that of the last one.
   mutating func restart(upTo position: Int64) {
     lastPosition = max(lastPosition, position)
-    sweepPause = Self.shortestPause
+    sweepPause.reset()
     lowerHorizon(to: .min)
   }
 
@@ -139,7 +140,7 @@ struct ParkedJobs: Sendable {
   /// Records that a job has ended. If too many ends are pending, it is left to a sweep.
   mutating func noteEnded(_ id: JobID, isSuccess: Bool) {
     guard ends.count < maximumEnds else {
-      sweepPause = Self.shortestPause
+      sweepPause.reset()
       return
     }
     if ends.updateValue(End(isSuccess: isSuccess, limit: lastPosition), forKey: id) == nil { order.append(id) }
@@ -163,15 +164,17 @@ struct ParkedJobs: Sendable {
   /// - Returns: `nil` if no job is parked or visiting any more.
   mutating func nextStep(room: Int, at now: ContinuousClock.Instant) -> Step? {
     guard horizon < .max || !waiting.isEmpty else { return nil }
-    let sweepTime = lastSweepRead.map { $0 + (sweep == nil ? sweepPause : Self.sweepInterval) } ?? now
+    let sweepTime = lastSweepRead.map { $0 + (sweep == nil ? sweepPause.current : Self.sweepInterval) } ?? now
     for _ in Phase.allCases {
       phase = Phase(rawValue: phase.rawValue + 1) ?? .wake
       switch phase {
       case .wake where !ends.isEmpty:
         latestEnds = [:]
         while latestEnds.count < batch, let id = order.popFirst() { latestEnds[id] = ends.removeValue(forKey: id) }
+        // The dependents up to the horizon are in memory already.
+        let positions = latestEnds.mapValues { max($0.position, horizon) }
         // With a limit of 1, a single dependent would look like the first of many.
-        return beginReading(.dependents(latestEnds.mapValues(\.position)), limit: max(batch / latestEnds.count, 2))
+        return beginReading(.dependents(positions), limit: max(batch / latestEnds.count, 2))
       case .refill where horizon < .max && room >= batch && !isReleasing:
         return beginReading(.after(horizon), limit: batch)
       case .sweep where horizon < .max && sweepTime <= now:
@@ -193,8 +196,8 @@ struct ParkedJobs: Sendable {
 
   /// Abandons a failed read, so that it is repeated.
   mutating func cancelReading() {
-    guard case .dependents(let positions) = reading.take()?.query else { return }
-    for (id, position) in positions.sorted(by: <) { resume(id, after: position) }
+    guard case .dependents = reading.take()?.query else { return }
+    for (id, position) in latestEnds.mapValues(\.position).sorted(by: <) { resume(id, after: position) }
   }
 
   /// Completes a read.
@@ -210,7 +213,7 @@ struct ParkedJobs: Sendable {
       return (current, [])
     case .sweep:
       sweep = end(of: found)
-      if sweep == nil { sweepPause = min(sweepPause * 2, Self.longestPause) }
+      if sweep == nil { sweepPause.next() }
     case .examination: preconditionFailure("a read has ended during an examination")
     case .wake:
       let rest = Dictionary(grouping: found, by: { $0.dependencies[0] }).compactMapValues(end)

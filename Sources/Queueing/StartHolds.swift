@@ -1,4 +1,5 @@
 import DequeModule
+import EventLoop
 import JobModel
 
 /// Tracks which queues are on hold because the machine or the store cannot start jobs, and when each retries. It is a
@@ -38,9 +39,7 @@ package struct StartHolds: Sendable {
     var trying: Set<QueueName> = []
     /// How many may try at a time.
     var maximumTrials = 1
-    let firstPause: Duration
-    let longestPause: Duration
-    var pause: Duration
+    var pause: RetryDelay
     var due: ContinuousClock.Instant
     var lastFailure: ContinuousClock.Instant
 
@@ -81,7 +80,7 @@ package struct StartHolds: Sendable {
       waitLists[
         cause,
         default: WaitList(
-          firstPause: first, longestPause: pause ?? Self.longestPause, pause: first, due: now + first, lastFailure: now)
+          pause: RetryDelay(from: first, upTo: pause ?? Self.longestPause), due: now + first, lastFailure: now)
       ].waiting.append(queue)
       return hold.map { endTrial(queue, $0.cause) } ?? []
     }
@@ -91,8 +90,8 @@ package struct StartHolds: Sendable {
     list.maximumTrials = 1
     list.lastFailure = now
     if list.trying.isEmpty {
-      list.pause = min(list.pause * 2, list.longestPause)
-      list.due = now + list.pause
+      list.pause.next()
+      list.due = now + list.pause.current
     }
     waitLists[cause] = list
     return []
@@ -103,7 +102,7 @@ package struct StartHolds: Sendable {
     guard isTrying(queue), let hold = holds.removeValue(forKey: queue) else { return [] }
     // A cap of 1,024 concurrent trials is enough to clear the longest wait list in a few rounds.
     waitLists[hold.cause]!.maximumTrials = min(waitLists[hold.cause]!.maximumTrials * 2, 1024)
-    waitLists[hold.cause]!.pause = waitLists[hold.cause]!.firstPause
+    waitLists[hold.cause]!.pause.reset()
     return [.open(queue)] + endTrial(queue, hold.cause)
   }
 

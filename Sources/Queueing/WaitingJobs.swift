@@ -12,6 +12,8 @@ struct WaitingJobs: Sendable {
   private var eviction: Eviction
   /// For each runner with blocked jobs that are not watched.
   private var parked: [RunnerName: ParkedJobs] = [:]
+  /// Whether a job must let others pass, until `readmitWithheld`.
+  var isWithheld: @Sendable (JobID) -> Bool = { _ in false }
 
   init(aging: Int, window: Int, perCaller: Int?) {
     ready = ReadyJobs(aging: aging, perCaller: perCaller)
@@ -133,11 +135,22 @@ struct WaitingJobs: Sendable {
   )
     -> Ticket?
   {
-    guard let ticket = ready.takeFirst(upTo: limit, in: window, for: taker, at: now, where: isAllowed) else {
-      return nil
+    while let ticket = ready.takeFirst(upTo: limit, in: window, for: taker, at: now, where: isAllowed) {
+      noteRemoved(ticket.id)
+      guard isWithheld(ticket.id) else { return ticket }
+      ready.refundStart(ticket)
+      ready.releaseLimits(of: ticket.id)
+      deferred.withheld[ticket.id] = ticket
     }
-    noteRemoved(ticket.id)
-    return ticket
+    return nil
+  }
+
+  /// Brings back the jobs for which `isWithheld` no longer holds.
+  mutating func readmitWithheld() {
+    for ticket in deferred.withheld.values where !isWithheld(ticket.id) {
+      deferred.withheld[ticket.id] = nil
+      insert(ticket)
+    }
   }
 
   /// Returns the jobs with dependencies inserted since the last call. Call `admit` for each once they are met.
@@ -265,6 +278,7 @@ struct WaitingJobs: Sendable {
     guard deadline.isStartDeadline else { return deferred.delayed[ticket.id] == ticket }
     let position =
       ready.position(of: ticket.id) ?? (deferred.delayed[ticket.id] ?? deferred.dependent[ticket.id])?.position
+      ?? deferred.withheld[ticket.id]?.position
     return position == ticket.position
   }
 

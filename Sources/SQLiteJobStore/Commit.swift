@@ -37,7 +37,10 @@ struct PendingStep: QueuedStep {
     case (.admit(let incoming), nil): return incoming.record
     case (.create, .some), (.admit, .some): throw .conflict(id)
     case (_, nil): throw .notFound(id)
-    case (.transition(let step), .some(let record)): return try step.apply(to: record)
+    case (.transition(let step), .some(let record)):
+      var next = try step.apply(to: record)
+      if let seconds = ending?.nextTimeout { next.fields.job = record.job.retried(timeoutSeconds: seconds) }
+      return next
     case (.delete, .some(let record)):
       if record.status == .running { throw .wrongState(id, .running) }
       return nil
@@ -79,6 +82,8 @@ struct JobChange: Sendable {
   var isTransferred = false
   /// Whether a finished job is retried, so that its last attempt's output must move to the table `pieces`.
   var movesOutput = false
+  /// Whether a retry has changed the job's timeout.
+  var changesTimeout = false
 
   /// Records a step's events. Call it after applying the step to `record`.
   fileprivate mutating func addEvents(of step: PendingStep, at node: NodeName) {
@@ -94,6 +99,7 @@ struct JobChange: Sendable {
         JobEvent(.moved, at: .now, node: node, attempt: incoming.record.attempt, reason: "from \(incoming.giver)"))
     case .transition(let transition):
       if case .retry = transition { movesOutput = true }
+      if step.ending?.nextTimeout != nil { changesTimeout = true }
       if var event = JobEvent(transition, attempt: record?.attempt ?? 0, at: node, by: step.who) {
         event.add(step.ending)
         events.append(event)
@@ -239,6 +245,10 @@ struct Commit: Sendable {
       let history = change.transferredHistory + newRowLines
       if change.exists && !change.replaces {
         try statements.update.run(JobRow.updateValues(record, history: history, at: time))
+        if change.changesTimeout {
+          let values: [BoundValue] = [.real(record.job.timeoutSeconds), .text(record.job.options?.text)]
+          try database.run("UPDATE jobs SET timeout = ?, options = ? WHERE id = ?", values + id)
+        }
       } else {
         try statements.insert.run(JobRow.insertValues(record, history: history, at: time))
         if database.changedRows == 0 { return false }

@@ -6,7 +6,14 @@ import Logging
 /// Deletes finished jobs and logged events oldest first, in small batches so that no commit waits long. SQLite reuses
 /// the freed pages. Belongs to one actor on the loop.
 final class RetentionSweeper {
+  /// Returns those of the jobs that unfinished work needs.
+  typealias NeedCheck = (_ ids: [JobID]) async throws -> [JobID]
+
   private static let batchSize = 200
+  /// How many jobs share one `NeedCheck`.
+  private static let roundSize = 10_000
+  /// The bounds of `passInterval`.
+  private static let passIntervals = 1000...100_000
 
   private let policy: Retention
   private let connections: Connections
@@ -19,7 +26,9 @@ final class RetentionSweeper {
   /// Whether another pass is needed. A request that arrives during a pass may be too late for that pass.
   private var isDue = false
   /// The number of jobs that have finished since the last pass began.
-  private(set) var finishedSincePass = 0
+  private var finishedSincePass = 0
+  /// After how many finished jobs a pass is due. It grows with the cost of a `NeedCheck`, which reads the whole backlog.
+  private var passInterval = RetentionSweeper.passIntervals.lowerBound
   /// The number of jobs deleted since the store was opened.
   private(set) var expiredJobs = 0
 
@@ -37,6 +46,8 @@ final class RetentionSweeper {
 
   func noteFinishedJob() { finishedSincePass += 1 }
 
+  var isDueByCount: Bool { finishedSincePass >= passInterval }
+
   /// Requests a pass, and returns whether the caller must call `run`. Passes never overlap.
   func request() -> Bool {
     isDue = true
@@ -46,13 +57,18 @@ final class RetentionSweeper {
   }
 
   /// Runs passes until no other is due.
-  func run() async {
+  func run(sparing needed: NeedCheck) async {
     while isDue, !connections.isClosed {
       isDue = false
       finishedSincePass = 0
       await clock.save()
       let before = expiredJobs
-      while await deleteBatch() {}
+      do { try await deleteExpired(sparing: needed) } catch {
+        passInterval = Self.passIntervals.upperBound
+        if !(error is CancellationError), !connections.isClosed {
+          logger.warning("cannot delete old jobs", metadata: ["reason": "\(error.storeReason)"])
+        }
+      }
       await truncateLog()
       let count = expiredJobs - before
       if count > 0 { logger.info("deleted finished jobs under the retention policy", metadata: ["jobs": "\(count)"]) }
@@ -61,18 +77,30 @@ final class RetentionSweeper {
     connections.progress.resumeAll()
   }
 
-  /// Deletes one batch of expired jobs, and returns whether more may remain.
-  private func deleteBatch() async -> Bool {
-    let count = (try? await finished.value().count) ?? 0
-    guard !connections.isClosed else { return false }
-    let excess = max(0, count - policy.maximumJobs)
-    let cutoff = policy.days > 0 ? clock.read().time - Int64(policy.days * 86_400_000) : Int64.min
-    do {
-      let expired = try await connections.reading { try Self.expired(excess: excess, before: cutoff, in: $0) }
-      return try await delete(expired) > 0 && expired.count == Self.batchSize
-    } catch {
-      logger.warning("cannot delete old jobs", metadata: ["reason": "\(error.storeReason)"])
-      return false
+  /// Spared jobs stay in addition to the count limit, so that they do not displace the newest results.
+  private func deleteExpired(sparing needed: NeedCheck) async throws {
+    var spared = 0
+    passInterval = Self.passIntervals.lowerBound
+    while !connections.isClosed {
+      let count = (try? await finished.value().count) ?? 0
+      guard !connections.isClosed else { return }
+      let excess = max(0, count - spared - policy.maximumJobs)
+      let cutoff = policy.days > 0 ? clock.read().time - Int64(policy.days * 86_400_000) : Int64.min
+      let expired = try await connections.reading { [spared] in
+        try Self.expired(excess: excess, before: cutoff, skipping: spared, in: $0)
+      }
+      if expired.isEmpty { return }
+      let start = ContinuousClock.now
+      let kept = Set(try await needed(expired.map(\.id)))
+      let affordable = Int(start.duration(to: .now) / .microseconds(200))
+      passInterval = min(max(affordable, Self.passIntervals.lowerBound), Self.passIntervals.upperBound)
+      let unneeded = kept.isEmpty ? expired : expired.filter { !kept.contains($0.id) }
+      var deleted = 0
+      for first in stride(from: 0, to: unneeded.count, by: Self.batchSize) where !connections.isClosed {
+        deleted += try await delete(Array(unneeded[first...].prefix(Self.batchSize)))
+      }
+      spared += kept.count
+      if deleted + kept.count == 0 || expired.count < Self.roundSize { return }
     }
   }
 
@@ -99,11 +127,18 @@ final class RetentionSweeper {
     return deleted.count
   }
 
-  /// Returns up to `batchSize` finished jobs to delete: the oldest `excess` ones, by which their number exceeds the
-  /// limit, and any that ended before `cutoff`, a `StoreClock` time.
-  private static func expired(excess: Int, before cutoff: Int64, in database: Database) throws -> [FinishedJob] {
-    let jobs = try finishedJobs("ORDER BY ended, completed_at, seq LIMIT \(batchSize)", [], in: database)
-    return jobs.enumerated().filter { $0.offset < excess || $0.element.ended < cutoff }.map(\.element)
+  /// Returns up to `roundSize` finished jobs after the oldest `spared`: the next `excess` ones, by which their number
+  /// exceeds the limit, and any that ended before `cutoff`, a `StoreClock` time.
+  private static func expired(excess: Int, before cutoff: Int64, skipping spared: Int, in database: Database) throws
+    -> [FinishedJob]
+  {
+    func oldest(_ count: Int, before end: Int64, skipping offset: Int) throws -> [FinishedJob] {
+      try finishedJobs(
+        "AND ended < ? ORDER BY ended, completed_at, seq LIMIT ? OFFSET ?",
+        [.integer(end), .integer(Int64(count)), .integer(Int64(offset))], in: database)
+    }
+    let surplus = try oldest(min(excess, roundSize), before: .max, skipping: spared)
+    return try surplus + oldest(roundSize - surplus.count, before: cutoff, skipping: spared + surplus.count)
   }
 
   private static func finishedJobs(_ clauses: String, _ values: [BoundValue], in database: Database) throws

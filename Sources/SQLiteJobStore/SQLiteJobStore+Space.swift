@@ -5,7 +5,10 @@ import JobStoreSupport
 extension SQLiteJobStore: SizeQueries {
   package static let sizeDialect = SizeDialect(
     length: "length", output: "(SELECT coalesce(length(stdout), 0) + length(stderr) FROM outputs WHERE seq = j.seq)",
-    finished: "status >= 3", order: "ended, completed_at, seq")
+    finished: "status >= 3", order: "ended, completed_at, seq", unfinished: "status IN (0, 1, 2)",
+    variable: {
+      "CASE WHEN instr(environment, CAST('\($0)' AS BLOB)) > 0 THEN CAST(environment AS TEXT) ->> '\($0)' END"
+    })
 
   package func space() -> StoreSpace { reserve?.reading.space ?? StoreSpace() }
 
@@ -35,7 +38,7 @@ extension SQLiteJobStore {
 
   /// Notices what other programs do to the disk, until the task is cancelled.
   func watch(_ reserve: DiskReserve) async {
-    while (try? await loop.sleep(for: .milliseconds(space().isFull ? 250 : 1000))) != nil {
+    await loop.repeating(every: .milliseconds(space().isFull ? 250 : 1000)) {
       try? await connections.writing { reserve.refill($0) }
     }
   }

@@ -67,6 +67,7 @@ public actor SQLiteJobStore: JobStore {
   /// Calls `requestSweep` periodically, even while the store is idle.
   private var retentionTask: Task<Void, Never>?
   private var reserveTask: Task<Void, Never>?
+  private var peers: (any PeerStores)?
   /// Whether essential steps stay queued after a failed commit.
   private var retriesWrites = true
   /// Why an essential step was given up. No step may follow it, since callers act on an end once it is accepted.
@@ -113,7 +114,7 @@ public actor SQLiteJobStore: JobStore {
     if options.sweepsWhenOpened { requestSweep() }
     if let reserve { reserveTask = Task(executorPreference: loop) { await self.watch(reserve) } }
     retentionTask = Task(executorPreference: loop) { [self] in
-      while (try? await loop.sleep(for: options.retention.interval)) != nil {
+      await loop.repeating(every: options.retention.interval) {
         // Lets the WAL shrink while no job is written: after a checkpoint, the pass's first write restarts it.
         try? await connections.writing { try $0.run("PRAGMA wal_checkpoint(PASSIVE)") }
         await requestSweep()
@@ -132,6 +133,7 @@ public actor SQLiteJobStore: JobStore {
     await connections.progress.wait(while: {
       isCommitting || isCommitScheduled || sweeper.isRunning || connections.uses > 0
     })
+    peers = nil
     retry?.cancel()
     await retry?.value
     // Try once more to write the steps that an outage held back.
@@ -162,7 +164,14 @@ public actor SQLiteJobStore: JobStore {
     if sweeper.request() { Task(executorPreference: loop) { await self.sweep() } }
   }
 
-  private func sweep() async { await sweeper.run() }
+  private func sweep() async {
+    await sweeper.run { ids in
+      let elsewhere = try await peers?.dependencies(among: ids) ?? []
+      return try await elsewhere + dependencies(among: ids)
+    }
+  }
+
+  package func spareJobs(neededBy peers: any PeerStores) { if !isClosed { self.peers = peers } }
 
   /// The size of an unconfirmed wall-clock jump in milliseconds, negative if backwards; `nil` if there is none.
   public var unconfirmedClockJump: Int64? { clock.read().jump?.milliseconds }
@@ -368,7 +377,7 @@ public actor SQLiteJobStore: JobStore {
     }
     steps.end()
     if commit.hasEvents { logSignal.signal() }
-    if sweeper.finishedSincePass >= 1000 { requestSweep() }
+    if sweeper.isDueByCount { requestSweep() }
   }
 
   // MARK: Outage

@@ -9,6 +9,7 @@ final class ClusterSnapshot: ExportSource {
   let identity: StoreIdentity
   private(set) var records: [Record] = []
   private(set) var runners: [RegisteredRunner] = []
+  private(set) var hasNewerFiles = false
   private let registry: RunnerRegistry
   private let loop: EventLoop
   private var id: UInt64 = 0
@@ -32,7 +33,7 @@ final class ClusterSnapshot: ExportSource {
   /// Takes the snapshots. Call `close` afterwards, also if this fails.
   func take() async throws(SupervisorError) {
     for milliseconds in [500, 1000, 2000, 4000] {
-      (id, nodes) = (.random(in: 0...(.max)), try await registry.exportingNodes())
+      (id, nodes) = (.random(in: 0...(.max)), try await registry.exports.exportingNodes())
       // Opening comes first, so that a node that does not respond holds up nobody's writes.
       try await confirm(.open)
       try await confirm(.suspend, milliseconds)
@@ -49,7 +50,8 @@ final class ClusterSnapshot: ExportSource {
   private func describe() async throws(SupervisorError) -> Bool {
     let outlines: [SnapshotOutline] = try await askAll(.describe)
     guard outlines.allSatisfy({ Set($0.members).isSubset(of: nodes) }) else { return false }
-    try await confirm(.settle, WirePair(nodes, outlines.flatMap(\.moved)))
+    let newerFiles: [Bool] = try await askAll(.settle, WirePair(nodes, outlines.flatMap(\.moved)))
+    hasNewerFiles = newerFiles.contains(true)
     var map = RecordMap(rules: SupervisorAPI.recordRules)
     for record in outlines.flatMap(\.records) { _ = map.merge(record, date: 0) }
     records = map.all
@@ -90,14 +92,14 @@ final class ClusterSnapshot: ExportSource {
       return
     }
     let call = ExportCall(.jobs, of: id, WirePair(position, StoreSnapshot.pageBytes / streams.count))
-    let page: WholeJobPage = try await registry.perform(call, at: streams[index].node)
+    let page: WholeJobPage = try await registry.exports.perform(call, at: streams[index].node)
     streams[index].jobs = page.jobs[...]
     streams[index].next = page.next
   }
 
   func nextFiles() async throws(SupervisorError) -> ExportedFiles? {
     while let node = nodesWithFiles.first {
-      let line: [ExportedFiles] = try await registry.perform(ExportCall(.files, of: id), at: node)
+      let line: [ExportedFiles] = try await registry.exports.perform(ExportCall(.files, of: id), at: node)
       if let files = line.first { return files }
       nodesWithFiles.removeFirst()
     }
@@ -105,12 +107,13 @@ final class ClusterSnapshot: ExportSource {
   }
 
   func output(of job: WholeJob, from place: PiecePlace) async throws(SupervisorError) -> OutputPage {
-    try await registry.perform(ExportCall(.output, of: id, WirePair(job.record.job.id, place)), at: outputNodes[job]!)
+    try await registry.exports.perform(
+      ExportCall(.output, of: id, WirePair(job.record.job.id, place)), at: outputNodes[job]!)
   }
 
   func nextWebhooks() async throws(SupervisorError) -> [PendingWebhook] {
     while let node = nodesWithWebhooks.first {
-      let messages: [PendingWebhook] = try await registry.perform(ExportCall(.webhooks, of: id), at: node)
+      let messages: [PendingWebhook] = try await registry.exports.perform(ExportCall(.webhooks, of: id), at: node)
       if !messages.isEmpty { return messages }
       nodesWithWebhooks.removeFirst()
     }
@@ -144,7 +147,7 @@ final class ClusterSnapshot: ExportSource {
     let call = ExportCall(step, of: id, argument)
     let results = await nodes.concurrentMap(on: loop) { [registry] node in
       await Result.of { () async throws(SupervisorError) -> Value in
-        try await registry.perform(call, at: node, within: ClusterSystem.defaultLimit)
+        try await registry.exports.perform(call, at: node, within: ClusterSystem.defaultLimit)
       }
     }
     return try results.map { result throws(SupervisorError) in try result.get() }

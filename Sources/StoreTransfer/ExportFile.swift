@@ -93,6 +93,10 @@ package struct ExportFile {
     return (header, last)
   }
 
+  func empty() throws(CommandFailure) {
+    guard ftruncate(descriptor, 0) == 0, lseek(descriptor, 0, SEEK_SET) == 0 else { throw failure("truncate", errno) }
+  }
+
   package func write(_ bytes: [UInt8]) throws(CommandFailure) {
     guard path != nil else { return StandardStreams.out(bytes) }
     var written = 0

@@ -38,8 +38,10 @@ struct ExportHeader: Hashable {
   static let format = "hero-supervisor-export"
   /// Readers ignore the members and job options that they do not know, so raise this whenever one is added.
   /// Version 2 adds records, webhook messages, histories and the output of earlier attempts.
-  /// Version 3 adds templates and their runs, services, stored webhooks, resources and `late_after_seconds`.
-  static let version: Int64 = 3
+  /// Version 3 adds templates and their runs, services, stored webhooks, resources, `late_after_seconds`, the times and
+  /// links of files, and patterns of artifacts.
+  /// Version 4 adds a service's `worker_runners`, `node`, `stop_target` and `healthy_after`.
+  static let version: Int64 = 4
   /// The version of an export that has none of the later additions.
   static let baseVersion: Int64 = 2
 
@@ -115,16 +117,25 @@ extension ExportLine {
 }
 
 extension ExportHeader {
-  /// The lowest version whose readers understand these records.
-  static func lowestVersion(for records: [Record]) -> Int64 {
-    records.contains { isAddition($0) } ? version : baseVersion
+  /// The lowest version whose readers understand all that a source holds.
+  static func lowestVersion(for source: any ExportSource) -> Int64 {
+    if source.records.contains(where: needsVersion4) { return 4 }
+    return source.hasNewerFiles || source.records.contains(where: needsVersion3) ? 3 : baseVersion
   }
 
-  private static func isAddition(_ record: Record) -> Bool {
+  private static func needsVersion4(_ record: Record) -> Bool {
+    if record.kind == .runnerDefaults { return !record.isRemoved }
+    guard record.kind == .service else { return record.subject == .protocolFloor(ClusterFeature.workerRunners.version) }
+    return Service(record)?.features.isEmpty == false
+  }
+
+  private static func needsVersion3(_ record: Record) -> Bool {
     // The runs of a deleted template may remain.
     if record.isRemoved { return record.kind == .template }
     switch record.kind {
     case .template, .service, .webhook: return true
+    // An older node would give a key the rights that it has lost.
+    case .runnerTenure: return Tenure(record).start > 0
     case .runnerSettings: return RunnerOverrides(text: String(decoding: record.body, as: UTF8.self)).resources != nil
     case .schedule:
       let schedule = Schedule(name: ScheduleName(trusted: record.name.rawValue), body: record.body)

@@ -42,7 +42,7 @@ package actor ExportService {
 
   /// Begins to answer the registry's export calls.
   package func start() async {
-    await registry.provideExports { [weak self] call async throws(SupervisorError) in
+    await registry.exports.provideExports { [weak self] call async throws(SupervisorError) in
       guard let self else { throw .stopping }
       return try await self.handle(call)
     }
@@ -116,11 +116,14 @@ package actor ExportService {
       let snapshot = try existing(snapshots[id])
       try await mappingStoreErrors(await snapshot.load())
       return SnapshotOutline(
-        members: try await registry.exportingNodes(), records: snapshot.records, runners: snapshot.runners,
+        members: try await registry.exports.exportingNodes(), records: snapshot.records, runners: snapshot.runners,
         moved: snapshot.moved)
     case .settle:
       let transfers: WirePair<[NodeName], [TransferID]> = try call.value()
-      try existing(snapshots[id]).settle(among: transfers.first, moved: Set(transfers.second))
+      let snapshot = try existing(snapshots[id])
+      snapshot.settle(among: transfers.first, moved: Set(transfers.second))
+      // Version 0.3.0 ignores this result, and always returns `true`, which is the safe answer.
+      return snapshot.hasNewerFiles
     case .jobs:
       let page: WirePair<ExportPosition, Int> = try call.value()
       return try await existing(snapshots[id]).jobs(from: page.first, maximumBytes: page.second)

@@ -1,5 +1,6 @@
 import Configuration
 import Gossip
+import JobStoreSupport
 import PostgresJobStore
 import SQLiteJobStore
 import Supervisor
@@ -13,6 +14,7 @@ final class StoreSnapshot: ExportSource {
   let store: MovableStore
   private(set) var records: [Record]
   private(set) var runners: [RegisteredRunner] = []
+  private(set) var hasNewerFiles = false
   /// The transfers in which this node has given up a job, which the receiver may not have admitted yet.
   private(set) var moved: [TransferID] = []
   private var staged: [TransferID: WholeJob] = [:]
@@ -54,9 +56,11 @@ final class StoreSnapshot: ExportSource {
       moved = transfers.moved.map(\.transfer)
       for job in transfers.incoming { givers[job.transfer] = job.giver }
       staged = try await store.stagedJobs()
+      hasNewerFiles = try await store.usesMetadataOrPatterns()
     case .postgres(let store):
       records = try await store.allRecords()
       logs = try await store.webhookCheckpoints().map { ($0.webhook, $0.node, $0.position) }
+      hasNewerFiles = try await store.usesMetadataOrPatterns()
     }
     records = records.filter { $0.kind.reach == .export }
   }
@@ -65,6 +69,9 @@ final class StoreSnapshot: ExportSource {
   func settle(among nodes: [NodeName], moved: Set<TransferID>) {
     for (transfer, giver) in givers where nodes.contains(giver) && !moved.contains(transfer) { staged[transfer] = nil }
   }
+
+  /// The number of staged jobs that the pages of a part include.
+  func stagedCount(in part: ExportPart) -> Int { staged.values.count { part.statuses.contains($0.record.status) } }
 
   func jobs(from position: ExportPosition) async throws(SupervisorError) -> WholeJobPage {
     try await jobs(from: position, maximumBytes: Self.pageBytes)

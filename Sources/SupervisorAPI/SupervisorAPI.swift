@@ -22,7 +22,10 @@ public struct SupervisorAPI: Sendable {
   /// The secrets of jobs; empty and without a key unless the node sets it.
   package var secrets: SecretVault
   package var webhookTester: (any WebhookTester)?
-  var catalog: CatalogWriters { CatalogWriters(host: registry, records: RecordWriter(records), vault: secrets) }
+  package var storeMover: (any StoreMover)?
+  var catalog: CatalogWriters {
+    CatalogWriters(host: registry, records: RecordWriter(records), vault: secrets, keys: authenticator.created)
+  }
 
   /// Creates the API of one node.
   /// - Parameters:
@@ -73,12 +76,14 @@ public struct SupervisorAPI: Sendable {
       feedMethods,
       queryMethods, overviewMethods, clusterMethods, maintenanceMethods, keyMethods, secretMethods, backupMethods,
       joinMethods, fileMethods, webhookMethods, serviceMethods, templateMethods,
-      workMethods, applyMethods, discover,
+      workMethods, applyMethods, moveMethods, discover,
     ]
     // This traps if two methods have the same name.
     return Dictionary(
       uniqueKeysWithValues: groups.joined().map { name, method in
-        (name, audit?.auditing(method, named: name, authenticator) ?? method)
+        var method = method
+        method.name = name
+        return (name, audit?.auditing(method, authenticator) ?? method)
       })
   }
 }

@@ -45,7 +45,7 @@ actor NodeTransport {
   nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   private let endpoints: [Endpoint]
-  private let secret: String?
+  private let secret, traceparent: String?
   private let limits: SupervisorClient.Limits
   /// The TLS context. If none was given, the default one is created on first use.
   private var tls: TLSContext?
@@ -58,12 +58,14 @@ actor NodeTransport {
   private let onNotice: @Sendable (ClientNotice) -> Void
 
   init(
-    endpoints: [Endpoint], secret: String?, tls: TLSContext?, loop: EventLoop, limits: SupervisorClient.Limits,
+    endpoints: [Endpoint], secret: String?, traceparent: String? = nil, tls: TLSContext?, loop: EventLoop,
+    limits: SupervisorClient.Limits,
     onNotice: @escaping @Sendable (ClientNotice) -> Void
   ) {
     precondition(!endpoints.isEmpty, "the list of endpoints is empty")
     self.endpoints = endpoints
     self.secret = secret
+    self.traceparent = traceparent
     self.tls = tls
     self.loop = loop
     self.limits = limits
@@ -371,6 +373,7 @@ actor NodeTransport {
       head += "Content-Type: application/json\r\nContent-Length: \(request.body.count)\r\n"
     }
     if let secret { head += "Authorization: Bearer \(secret)\r\n" }
+    if let traceparent { head += "traceparent: \(traceparent)\r\n" }
     head += "Accept: application/json\r\n\r\n"
     return Array(head.utf8) + request.body
   }

@@ -10,8 +10,11 @@ extension SupervisorClient {
     "secret_env": "secrets",
   ]
 
-  /// Throws unless the cluster supports all fields of the jobs that a call creates.
+  /// Throws unless the cluster supports all fields of a retry, or of the jobs that a call creates.
   func confirmSupport(for method: String, _ params: JSON) async throws(ClientError) {
+    if method == "job.retry" || method == "jobs.retry", params.callFields["timeout"]?.isNull == false {
+      return try await requireRetryTimeout(secret: params.callFields["secret"])
+    }
     guard method == "jobs.create" || method == "job.run" || method == "jobs.submit" else { return }
     let fields = params.callFields
     for job in fields["jobs"]?.arrayValue ?? [fields["job"] ?? .null] {
@@ -38,9 +41,16 @@ extension SupervisorClient {
     return support["file_metadata"] == .bool(true)
   }
 
-  private func require(_ feature: String, for field: String, secret: JSON?) async throws(ClientError) -> JSON {
-    func isSupported() -> Bool { support["features"]?.strings?.contains(feature) ?? false }
-    if isSupported() { return support }
+  private func requireRetryTimeout(secret: JSON?) async throws(ClientError) {
+    if support["retry_timeout"] == .bool(true) { return }
+    try await fetchSupport(secret: secret)
+    if support["retry_timeout"] == .bool(true) { return }
+    throw .rpc(
+      code: ErrorCode.wrongState,
+      message: "A node is too old for a retry with a timeout; upgrade every member to 0.4.0 or later", data: .none)
+  }
+
+  private func fetchSupport(secret: JSON?) async throws(ClientError) {
     var params = JSONObject()
     params["secret"] = secret
     do throws(ClientError) {
@@ -48,6 +58,12 @@ extension SupervisorClient {
     } catch {
       guard case .rpc(ErrorCode.methodNotFound, _, _) = error else { throw error }
     }
+  }
+
+  private func require(_ feature: String, for field: String, secret: JSON?) async throws(ClientError) -> JSON {
+    func isSupported() -> Bool { support["features"]?.strings?.contains(feature) ?? false }
+    if isSupported() { return support }
+    try await fetchSupport(secret: secret)
     if isSupported() { return support }
     throw .rpc(
       code: ErrorCode.wrongState,

@@ -31,7 +31,7 @@ extension SupervisorClient {
     each paths: [String], beside shared: [String], excluding patterns: [String], runner: String, progress: FileProgress
   ) async throws -> [String] {
     var common = try await scan(excluding: patterns) { try $0.add(inputs: shared, relativeTo: ".") }
-    try await common.nameChunks(on: loop)
+    try await common.nameChunks()
     let target = FileCalls(self, about: "runner", runner)
     var ids: [String] = []
     while ids.count < paths.count {
@@ -44,7 +44,7 @@ extension SupervisorClient {
             try own.add(inputs: [path], relativeTo: ".")
             return own
           }
-          let id = try await own.upload(to: target, on: loop)
+          let id = try await own.upload(to: target)
           return .success(id)
         } catch let error as FileError {
           return .failure(FileError("cannot upload \(path): \(error)"))
@@ -77,11 +77,11 @@ extension SupervisorClient {
     let calls = FileCalls(self, about: "job_id", job)
     let listing = try await calls.call("job.artifacts")
     var tree = try FileTree(json: listing)
-    try tree.check(declared: declared?.map(RelativePath.normalized) ?? listing["declared"]?.strings ?? [])
+    try await tree.check(declared: declared?.map(RelativePath.normalized) ?? listing["declared"]?.strings ?? [])
     if tree.files.isEmpty { return [] }
     if let name { tree = tree.moved(into: name) }
     let root = try await loop.blocking { try OpenFile.makingDirectory(directory) }
-    try await FileWriter(in: root, overwrites: overwrite).write(tree, on: loop, progress: progress) { names in
+    try await FileWriter(in: root, overwrites: overwrite).write(tree, progress: progress) { names in
       let chunks = try await calls.chunks(["chunks": JSON(strings: names)])
       guard chunks.map(Chunk.name) == names else { throw FileError("an artifact does not match its checksum") }
       return chunks
@@ -94,7 +94,7 @@ extension SupervisorClient {
     _ find: @escaping @Sendable (inout FileScan) throws -> Void
   ) async throws -> String {
     try await scan(excluding: patterns, find).upload(
-      to: FileCalls(self, about: "runner", runner), on: loop, progress: progress)
+      to: FileCalls(self, about: "runner", runner), progress: progress)
   }
 
   private func scan(excluding patterns: [String], _ find: @escaping @Sendable (inout FileScan) throws -> Void)

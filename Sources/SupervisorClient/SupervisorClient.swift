@@ -53,18 +53,21 @@ public actor SupervisorClient {
   ///     Control characters in it (the newline at the end of a file) are left out: no key has them.
   ///   - tls: the trusted CAs and client certificate for `https://` endpoints; `nil` trusts the system's CAs.
   ///   - loop: a running loop, whose thread does the work.
+  ///   - traceparent: the W3C trace context that submitted jobs continue. An invalid one is ignored, as that standard asks.
   ///   - onNotice: called on the loop when a node is silent or lost and the client keeps trying.
   /// - Precondition: `endpoints` is not empty.
   public init(
     endpoints: [Endpoint], secret: String? = nil, tls: TLSContext? = nil, loop: EventLoop, limits: Limits = Limits(),
-    onNotice: @escaping @Sendable (ClientNotice) -> Void = { _ in }
+    traceparent: String? = nil, onNotice: @escaping @Sendable (ClientNotice) -> Void = { _ in }
   ) {
     self.loop = loop
     self.limits = limits
     self.onNotice = onNotice
     let secret = secret.map { String(decoding: $0.utf8.filter { $0 >= 32 && $0 != 127 }, as: UTF8.self) }
+    let trace = traceparent.flatMap { $0.utf8.count <= 512 && $0.utf8.allSatisfy({ $0 > 32 && $0 < 127 }) ? $0 : nil }
     transport = NodeTransport(
-      endpoints: endpoints, secret: secret, tls: tls, loop: loop, limits: limits, onNotice: onNotice)
+      endpoints: endpoints, secret: secret, traceparent: trace, tls: tls, loop: loop, limits: limits, onNotice: onNotice
+    )
   }
 
   /// A call's result, with the members whose data it lacks.
@@ -79,7 +82,7 @@ public actor SupervisorClient {
   /// Calls a method and returns its result.
   ///
   /// If connecting or the TLS handshake fails, the client tries the next endpoint at once. Only idempotent methods
-  /// (`SafeCalls`) also fail over when the connection is lost in flight, the node cannot reach the owner or is
+  /// (`MethodSets`) also fail over when the connection is lost in flight, the node cannot reach the owner or is
   /// unavailable (JSON-RPC -32005, -32009, HTTP 503), or a proxy fails (502, 504). They also go to the next endpoint
   /// after `Limits.hedgeDelay` of silence; the first response wins. Each endpoint is tried once.
   ///
@@ -106,7 +109,7 @@ public actor SupervisorClient {
     return try await plainAnswer(to: method, params, timeout: timeout)
   }
 
-  /// Calls a method with the failover that `SafeCalls` allows, without following a job.
+  /// Calls a method with the failover that `MethodSets` allows, without following a job.
   /// - Parameter change: adjusts the request before it is sent.
   func plainAnswer(
     to method: String, _ params: JSON, timeout: Duration?, _ change: (inout NodeTransport.Request) -> Void = { _ in }
@@ -168,10 +171,10 @@ public actor SupervisorClient {
   }
 
   private func request(_ body: JSON, _ methods: [String], _ timeout: Duration?) -> NodeTransport.Request {
-    let isSafe = methods.allSatisfy(SafeCalls.isIdempotent)
+    let isSafe = methods.allSatisfy(MethodSets.repeatable.contains)
     // A timeout leaves the outcome of a non-idempotent call unknown, so allow it more time.
     let idleTimeout =
-      methods.contains(where: SafeCalls.waits) ? nil : isSafe ? limits.idleTimeout : limits.idleTimeout * 2
+      !methods.allSatisfy(MethodSets.prompt.contains) ? nil : isSafe ? limits.idleTimeout : limits.idleTimeout * 2
     return NodeTransport.Request(body: body.serialized(), timeout: timeout, idleTimeout: idleTimeout, isSafe: isSafe)
   }
 

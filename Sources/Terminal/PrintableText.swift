@@ -57,14 +57,16 @@ extension String {
 /// A string in quotes, on one line, cut after 80 characters.
 package func quoted(_ string: String) -> String {
   var result = "\""
-  for scalar in string.prefix(80).unicodeScalars {
+  // A character can have any number of scalars.
+  let shown = String(String.UnicodeScalarView(string.unicodeScalars.prefix(800))).prefix(80)
+  for scalar in shown.unicodeScalars {
     switch scalar {
     case "\"", "\\": result += "\\\(scalar)"
     case _ where scalar.isUnprintable: result += scalar.escaped
     default: result.unicodeScalars.append(scalar)
     }
   }
-  return result + (string.count > 80 ? "…\"" : "\"")
+  return result + (string.utf8.count > shown.utf8.count ? "…\"" : "\"")
 }
 
 /// Returns the strerror(3) text with a lowercase first letter, for use after a colon.

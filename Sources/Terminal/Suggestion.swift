@@ -1,12 +1,35 @@
 /// The candidate that a mistyped word most likely stands for, if any is near: at most a third of its letters wrong.
 package func suggestion(for word: String, among candidates: [String]) -> String? {
-  let word = word.lowercased()
-  let nearest = candidates.map { ($0, editDistance(word, $0.lowercased())) }.min { $0.1 < $1.1 }
-  guard let (candidate, distance) = nearest, distance <= max(1, max(word.count, candidate.count) / 3) else {
-    return nil
+  guard word.utf8.count <= maximumWordBytes else { return nil }
+  let word = Array(word.lowercased().unicodeScalars)
+  var pairs: [(index: Int, allowed: Int, a: [Unicode.Scalar], b: [Unicode.Scalar])] = []
+  for (index, text) in candidates.enumerated() where text.utf8.count <= maximumWordBytes {
+    let candidate = Array(text.lowercased().unicodeScalars)
+    let allowed = max(1, max(word.count, candidate.count) / 3)
+    guard abs(word.count - candidate.count) <= allowed else { continue }
+    // A common beginning and end add nothing to the distance.
+    var (start, end) = (0, 0)
+    let shorter = min(word.count, candidate.count)
+    while start < shorter, word[start] == candidate[start] { start += 1 }
+    while start + end < shorter, word[word.count - 1 - end] == candidate[candidate.count - 1 - end] { end += 1 }
+    let (a, b) = (Array(word[start..<word.count - end]), Array(candidate[start..<candidate.count - end]))
+    pairs.append((index, allowed, a, b))
   }
-  return candidate
+  // After a typo little is left to compare, so the likely candidates come before the budget runs out.
+  var budget = maximumComparisons
+  var best: (distance: Int, index: Int)?
+  for pair in pairs.sorted(by: { $0.a.count * $0.b.count < $1.a.count * $1.b.count }) {
+    budget -= pair.a.count * pair.b.count
+    if budget < 0 { break }
+    let found = (distance: editDistance(scalars: pair.a, pair.b), index: pair.index)
+    if found.distance <= pair.allowed, best.map({ found < $0 }) ?? true { best = found }
+  }
+  return best.map { candidates[$0.index] }
 }
+
+// The word and the candidates may come from a request.
+private let maximumWordBytes = 256
+private let maximumComparisons = 100_000
 
 /// Returns the hint `did you mean "…"?` if one of the candidates is close to `word`.
 package func didYouMean(_ word: String, among candidates: [String]) -> String? {
@@ -15,8 +38,10 @@ package func didYouMean(_ word: String, among candidates: [String]) -> String? {
 
 /// How many letters must be inserted, removed, replaced or swapped with their neighbour (optimal string alignment).
 package func editDistance(_ a: String, _ b: String) -> Int {
-  let a = Array(a)
-  let b = Array(b)
+  editDistance(scalars: Array(a.unicodeScalars), Array(b.unicodeScalars))
+}
+
+private func editDistance(scalars a: [Unicode.Scalar], _ b: [Unicode.Scalar]) -> Int {
   var beforePrevious: [Int] = []
   var previous = Array(0...b.count)
   for i in 0..<a.count {

@@ -1,6 +1,14 @@
 import Supervisor
 
 extension Webhook {
+  /// Stands for a stored webhook whose record cannot be read, so that its messages wait.
+  package init(unreadable name: String) {
+    self.init(name: name, url: "unknown://")
+    revision = 0
+    obstacle = "this node cannot read the webhook's definition"
+    filter.kinds = [.completed, .failed, .timeout]
+  }
+
   /// - Parameter revision: differs after each change.
   package init(_ stored: StoredWebhook, revision: Int) {
     self.init(name: stored.name, url: stored.url ?? stored.server)

@@ -15,7 +15,9 @@ public actor Webhooks {
 
   private nonisolated let loop: EventLoop
   public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
-  private let path: String
+  private let file: CheckpointFile
+  /// Whether the file may have a damaged copy. Only then is the disk read.
+  private var mayHaveDamagedCopy = true
   private let logger: Logger
   private var senders: [(sender: WebhookSender, task: Task<Void, Never>)] = []
   /// The checkpoints by webhook name: the log position up to which no delivery is pending.
@@ -32,7 +34,7 @@ public actor Webhooks {
   /// Creates the service, which is idle until `start`.
   /// - Parameter path: the checkpoint file.
   public init(path: String, on loop: EventLoop, logger: Logger) {
-    self.path = path
+    file = CheckpointFile(path: path)
     self.loop = loop
     self.logger = logger
     stepEnded = Waiters(on: loop)
@@ -40,9 +42,9 @@ public actor Webhooks {
 
   /// Keeps the checkpoints in a shared store, and moves those of the file there. Call it before `start`.
   package func use(_ store: any ClusterStore, for hooks: [Webhook], node: NodeName) async throws(JobStoreError) {
-    let file = Self.read(path)
+    let saved = readFile().checkpoints
     var known: [String: Int64] = [:]
-    for hook in hooks { known[hook.name] = file[hook.name]?.integerValue }
+    for hook in hooks { known[hook.name] = saved[hook.name]?.integerValue }
     for checkpoint in try await store.claimWebhooks(hooks.map(\.name), known: known) {
       checkpoints[checkpoint.webhook] = .int(checkpoint.position)
     }
@@ -56,7 +58,7 @@ public actor Webhooks {
   /// its cluster's store.
   package func deliverForOtherNodes() async {
     guard let shared else { return }
-    unlink(path)
+    unlink(file.path)
     await shared.adopted.start()
   }
 
@@ -69,9 +71,14 @@ public actor Webhooks {
     }
     log = (store, node)
     // The checkpoint of a webhook that is no longer configured is dropped, so it starts afresh if added again.
-    let savedCheckpoints = shared == nil ? Self.read(path) : checkpoints
+    let (savedCheckpoints, isDamaged) = shared == nil ? readFile() : (checkpoints, false)
     for hook in Self.checked(hooks) {
       var start = savedCheckpoints[hook.name]?.integerValue
+      if start == nil, isDamaged {
+        // Any event may be undelivered. Receivers recognize a repeated message by its id.
+        let oldest = try? await store.log(of: node, from: .since(Timestamp(milliseconds: 0)), limit: 1).events.first
+        start = oldest.map { $0.position - 1 } ?? 0
+      }
       // Start at the end of the log if there is no checkpoint, or if the checkpoint lies beyond the end.
       if let page = try? await store.log(of: node, from: .end, limit: 1), start ?? .max > page.last {
         if start != nil {
@@ -86,7 +93,7 @@ public actor Webhooks {
     await shared?.adopted.use(self.hooks)
     // Save before any job can end. If the node crashed while a new webhook had no checkpoint on disk, the webhook would
     // start at the end of the log again and skip the jobs that had ended meanwhile.
-    if !hooks.isEmpty || !savedCheckpoints.isEmpty { await save() }
+    if !hooks.isEmpty || !savedCheckpoints.isEmpty || isDamaged { await save() }
   }
 
   private func startSender(_ hook: Webhook) {
@@ -247,6 +254,21 @@ public actor Webhooks {
 
   // MARK: Checkpoints
 
+  private func readFile() -> (checkpoints: JSONObject, isDamaged: Bool) {
+    let (checkpoints, damage) = file.read()
+    guard let damage else { return (checkpoints, false) }
+    file.keepDamaged()
+    logger.error("cannot read the webhook checkpoints", metadata: ["path": "\(file.path)", "reason": "\(damage)"])
+    return (checkpoints, true)
+  }
+
+  /// The path of a checkpoint file that could not be read, as long as it exists.
+  package func damagedFile() async -> String? {
+    guard mayHaveDamagedCopy else { return nil }
+    mayHaveDamagedCopy = (try? await loop.blocking { [file] () throws -> Bool in file.hasDamagedCopy }) ?? true
+    return mayHaveDamagedCopy ? file.damagedPath : nil
+  }
+
   private func setCheckpoint(_ position: Int64, of name: String) {
     guard checkpoints[name] != .int(position) else { return }
     checkpoints[name] = .int(position)
@@ -280,7 +302,7 @@ public actor Webhooks {
             checkpoints[name]?.integerValue.map { WebhookCheckpoint(webhook: name, node: node, position: $0) }
           })
       } else {
-        let (bytes, path) = (JSON.object(checkpoints).serialized(), path)
+        let (bytes, path) = (JSON.object(checkpoints).serialized(), file.path)
         try await loop.blocking { try DurableFile.write(bytes, to: path) }
       }
       isSaveFailing = false
@@ -295,15 +317,6 @@ public actor Webhooks {
   /// Decodes a NUL-terminated C string from a buffer.
   static func text(_ buffer: [CChar]) -> String {
     String(decoding: buffer.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
-  }
-
-  private static func read(_ path: String) -> JSONObject {
-    // The mode "e" sets close-on-exec, so that jobs do not inherit the descriptor.
-    guard let file = fopen(path, "re") else { return [:] }
-    defer { fclose(file) }
-    var bytes = [UInt8](repeating: 0, count: 1 << 16)
-    let count = fread(&bytes, 1, bytes.count, file)
-    return (try? JSON.parse(Array(bytes[..<count])))?.objectValue ?? [:]
   }
 }
 

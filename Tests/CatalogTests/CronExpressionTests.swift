@@ -2,7 +2,6 @@ import Foundation
 import Testing
 
 @testable import Catalog
-@testable import Supervisor
 
 struct CronExpressionTests {
   /// Each line: an expression, a time, and the next one by croniter 8.0 (`second_at_beginning=True`). HERO_CRON_TABLE names

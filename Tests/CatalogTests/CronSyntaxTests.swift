@@ -3,7 +3,6 @@ import Testing
 
 @testable import Catalog
 @testable import JobModel
-@testable import Supervisor
 
 struct CronSyntaxTests {
   /// scripts/cron-zone-table writes the fixture.
@@ -28,13 +27,11 @@ struct CronSyntaxTests {
     let cron = try CronExpression("0 3 \(days)")
     let next = try #require(cron.next(after: 1_798_761_600))
     #expect(Timestamp(milliseconds: next * 1000) == Timestamp(rfc3339: "2027-\(date)T03:00:00Z"))
-    #expect(cron.isExtended)
   }
 
   @Test func `what the previous release can read is stored in its syntax`() throws {
     #expect(try CronExpression(" @daily ").text == "@daily")
     #expect(try CronExpression("0 3 * * *\r\n").text == "0 3 * * *")
-    for text in ["@weekly", "0 3 * may,jul wed"] { #expect(try !CronExpression(text).isExtended) }
   }
 
   @Test(arguments: ["0W * *", "W * *", "1-5W * *", "L-31 * *", "30W 2 *", "* * L", "* * 1#6", "* * 8L", "* * frid"])

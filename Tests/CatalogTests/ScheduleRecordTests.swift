@@ -1,9 +1,9 @@
 import Cluster
 import JobFixtures
+import JobModel
 import Testing
 
 @testable import Catalog
-@testable import Supervisor
 
 struct ScheduleRecordTests {
   @Test func `a schedule stored by the previous release overlaps until a policy is chosen`() throws {

@@ -3,6 +3,7 @@ import Gossip
 import Testing
 
 @testable import Cluster
+@testable import Wire
 
 /// A peer that does not read, or does so slowly, neither fills the memory nor keeps others waiting.
 @Suite(.timeLimit(.minutes(5))) struct BackpressureTests {

@@ -4,6 +4,7 @@ import Synchronization
 import Testing
 
 @testable import Cluster
+@testable import Wire
 
 @Suite(.timeLimit(.minutes(5))) struct CallTests {
   @Test func `a call on an actor of another node answers as a local one`() async throws {

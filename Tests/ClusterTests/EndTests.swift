@@ -4,6 +4,7 @@ import Gossip
 import Testing
 
 @testable import Cluster
+@testable import Wire
 
 /// Nothing is left of a node that was closed: `EventLoop.stop` ends the program when a handle is open.
 @Suite(.timeLimit(.minutes(5))) struct EndTests {

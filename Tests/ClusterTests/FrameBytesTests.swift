@@ -2,6 +2,7 @@ import Gossip
 import Testing
 
 @testable import Cluster
+@testable import Wire
 
 /// What travels on a peer link, to the byte: nodes of other versions read and write just this.
 /// (docs/internals/peer-protocol.md, Frames)

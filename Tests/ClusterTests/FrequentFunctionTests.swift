@@ -5,6 +5,7 @@ import Synchronization
 import Testing
 
 @testable import Cluster
+@testable import Wire
 
 @Suite(.timeLimit(.minutes(1))) struct FrequentFunctionTests {
   /// A call as it travels, to the greeter of the node "b".

@@ -3,6 +3,7 @@ import Gossip
 import Testing
 
 @testable import Cluster
+@testable import Wire
 
 struct LargeRecordTests {
   private func record(_ name: ExactText, bytes: Int) -> Record {

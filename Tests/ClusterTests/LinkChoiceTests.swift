@@ -4,6 +4,7 @@ import Synchronization
 import Testing
 
 @testable import Cluster
+@testable import Wire
 
 /// Two nodes have one link, whoever dialled, and no call is lost on the way there.
 @Suite(.timeLimit(.minutes(5))) struct LinkChoiceTests {

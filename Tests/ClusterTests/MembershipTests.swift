@@ -4,6 +4,7 @@ import Gossip
 import Testing
 
 @testable import Cluster
+@testable import Wire
 
 /// Who is a member, as the nodes of one cluster see it, over real sockets.
 @Suite(.timeLimit(.minutes(5))) struct MembershipTests {

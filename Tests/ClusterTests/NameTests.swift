@@ -4,6 +4,7 @@ import Gossip
 import Testing
 
 @testable import Cluster
+@testable import Wire
 
 // Who is a member keeps its name.
 

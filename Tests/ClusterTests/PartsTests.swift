@@ -3,6 +3,7 @@ import TestKit
 import Testing
 
 @testable import Cluster
+@testable import Wire
 
 /// The parts of a link that are values.
 @Suite(.timeLimit(.minutes(5))) struct PartsTests {

@@ -7,28 +7,45 @@ import Testing
   @Test func `a new feature waits for older members, and then keeps them out across restarts`() async throws {
     try await withCluster(["a"]) { nodes, directory in
       let a = nodes[0]
-      let old = try await TestNode("b", join: [a.address], directory: directory) { $0.protocols = 5...5 }
+      let old = try await TestNode("b", join: [a.address], directory: directory) { $0.protocols = 6...6 }
       #expect(await old.cluster.join())
-      #expect(try await a.cluster.require(.secrets).map(\.name) == [old.name])
+      #expect(try await a.cluster.require(.services).map(\.name) == [old.name])
       await old.cluster.leave()
       await old.stop()
 
       let upgraded = try await TestNode("b", join: [a.address], directory: directory, records: "\(directory)/records")
       #expect(await upgraded.cluster.join())
-      #expect(try await upgraded.cluster.require(.secrets).isEmpty)
-      try await eventually { await a.cluster.member(a.name)?.profile.protocols.lowerBound == 6 }
+      #expect(try await upgraded.cluster.require(.services).isEmpty)
+      try await eventually { await a.cluster.member(a.name)?.profile.protocols.lowerBound == 7 }
       await upgraded.stop()
       let restarted = try await TestNode("b", directory: directory, records: "\(directory)/records")
-      #expect(await restarted.cluster.member(restarted.name)?.profile.protocols.lowerBound == 6)
+      #expect(await restarted.cluster.member(restarted.name)?.profile.protocols.lowerBound == 7)
       await restarted.stop()
 
       let late = try await TestNode("c", join: [a.address], directory: directory) {
-        $0.protocols = 5...5
+        $0.protocols = 6...6
         $0.joinTimeout = .milliseconds(500)
       }
       #expect(await !late.cluster.join())
-      try await eventually { await late.cluster.versionConflict?.contains("versions 6 to 7") == true }
+      try await eventually { await late.cluster.versionConflict?.contains("versions 7 to") == true }
       await late.stop()
+    }
+  }
+
+  @Test func `a node of the first release is refused, and the refusal says how to upgrade`() async throws {
+    try await withCluster(["a"]) { nodes, directory in
+      let old = try await TestNode("b", join: [nodes[0].address], directory: directory) {
+        $0.protocols = 5...5
+        $0.joinTimeout = .milliseconds(500)
+      }
+      #expect(await !old.cluster.join())
+      let new = try await TestNode("c", join: [old.address], directory: directory) {
+        $0.joinTimeout = .milliseconds(500)
+      }
+      #expect(await !new.cluster.join())
+      try await eventually { await new.cluster.versionConflict?.contains("stop all nodes and then upgrade") == true }
+      await new.stop()
+      await old.stop()
     }
   }
 }

@@ -5,6 +5,7 @@ import TLS
 import Testing
 
 @testable import Cluster
+@testable import Wire
 
 final class RecordFileTests {
   private let directory = FileManager.default.temporaryDirectory.appendingPathComponent(UUID().uuidString)
@@ -57,6 +58,9 @@ final class RecordFileTests {
     try put([1, 2, 3], at: "\(parts)/part")
     #expect(throws: RecordsUnreadable.self) { try self.file.read() }
     try put(sealed("1", Record.encoded([large])), at: "\(parts)/part")
+    let kept = try #require(try file.write(try file.read()).formerFile)
+    #expect(try file.write(try file.read()).formerFile == nil && FileManager.default.fileExists(atPath: parts))
+    try FileManager.default.removeItem(atPath: kept)
     try file.write(try file.read())
     #expect(try file.read() == [small, large] && !FileManager.default.fileExists(atPath: parts))
   }

@@ -7,6 +7,7 @@ import Synchronization
 import Testing
 
 @testable import Cluster
+@testable import Wire
 
 // Several nodes in one process, each on a loop and a port of its own, with real sockets between them.
 

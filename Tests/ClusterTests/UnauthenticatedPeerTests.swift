@@ -6,6 +6,7 @@ import Testing
 import enum TestKit.TestSeed
 
 @testable import Cluster
+@testable import Wire
 
 /// Who does not have the key learns nothing and can do nothing.
 @Suite(.timeLimit(.minutes(5))) struct UnauthenticatedPeerTests {

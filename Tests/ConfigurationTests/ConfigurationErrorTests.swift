@@ -236,7 +236,7 @@ struct ConfigurationErrorTests {
     }
     #expect(
       problems(#"{"auth": {"open_methods": "yes"}}"#) == [
-        #"auth.open_methods: expected "auto", true or false, got "yes" (c.json)"#
+        #"auth.open_methods: expected "auto", "core_reads", true or false, got "yes" (c.json)"#
       ])
   }
 

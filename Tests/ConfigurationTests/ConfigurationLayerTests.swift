@@ -1,5 +1,6 @@
+import Execution
+import JobModel
 import Logging
-import Supervisor
 import SupervisorAPI
 import TestKit
 import Testing

@@ -1,6 +1,6 @@
 import EventLoop
 import JSONRPC
-import Supervisor
+import JobModel
 import TestKit
 import Testing
 

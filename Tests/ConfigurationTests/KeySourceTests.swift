@@ -1,5 +1,5 @@
 import EventLoop
-import Supervisor
+import Execution
 import TestKit
 import Testing
 

@@ -5,7 +5,6 @@ import Testing
 
 @testable import Execution
 @testable import JobModel
-@testable import Supervisor
 
 /// Nothing of a job is alive when its launcher has ended, whatever the job did, and whichever way it ended.
 @Suite("Nothing of a job outlives it", .timeLimit(.minutes(5)))

@@ -4,7 +4,6 @@ import Testing
 
 @testable import Execution
 @testable import JobModel
-@testable import Supervisor
 
 /// Whatever variables a job brings, it gets the identity, limits and walls of its executor, and nothing of its choosing runs
 /// before it has them.

@@ -3,7 +3,6 @@ import Testing
 
 @testable import Execution
 @testable import JobModel
-@testable import Supervisor
 
 struct JobSettingsTests {
   @Test func `a job overrides inherited variables, but not those that identify it`() throws {

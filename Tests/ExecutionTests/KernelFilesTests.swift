@@ -2,8 +2,6 @@ import EventLoop
 import TestKit
 import Testing
 
-@testable import Supervisor
-
 struct KernelFilesTests {
   @Test func `lines are read across chunks, and files are not listed as directories`() {
     let scratch = TemporaryDirectory()

@@ -42,6 +42,19 @@ struct ForgettingTests {
     #expect(isForgotten(4, simulator) && simulator.agreesOnMembers, "\(seed)")
   }
 
+  @Test func `a member that has left for good stays forgotten, whatever it hears before it exits`() throws {
+    var simulator = start()
+    let outdated = simulator[0].state
+    simulator.leave(4)
+    var leaver = simulator[4]
+    let last = leaver.me.incarnation
+    var profile = leaver.me.profile
+    profile.isDraining.toggle()
+    _ = leaver.merge(outdated, at: .seconds(1_000_000_000))
+    _ = leaver.update(profile, at: .seconds(1_000_000_000))
+    #expect(leaver.me.state == .left && leaver.me.incarnation == last)
+  }
+
   @Test("one who was away meanwhile brings it back to nobody, and forgets it too")
   func partition() throws {
     var simulator = start()

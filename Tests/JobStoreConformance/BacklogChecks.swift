@@ -1,5 +1,5 @@
 import ExactText
-import Supervisor
+import JobModel
 import Testing
 
 // The pages in which a queue reads a long backlog, and the counts of what it has not read.

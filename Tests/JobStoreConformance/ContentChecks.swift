@@ -1,4 +1,4 @@
-import Supervisor
+import JobModel
 import Testing
 
 // What clients and jobs write comes back byte for byte.

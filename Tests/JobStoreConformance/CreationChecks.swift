@@ -1,4 +1,4 @@
-import Supervisor
+import JobModel
 import Testing
 
 // Creating jobs: the id is the client's idempotency key.

@@ -1,4 +1,4 @@
-import Supervisor
+import JobModel
 import Testing
 
 // Deleting jobs, and opening a store again.

@@ -1,5 +1,5 @@
+import JobModel
 import JobStoreSupport
-import Supervisor
 import TestKit
 import Testing
 

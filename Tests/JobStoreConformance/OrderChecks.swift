@@ -1,4 +1,4 @@
-import Supervisor
+import JobModel
 import TestKit
 import Testing
 

@@ -1,4 +1,4 @@
-import Supervisor
+import JobModel
 import Testing
 
 // What attempts wrote: of one that runs, of those that did not end their job, and of the last.

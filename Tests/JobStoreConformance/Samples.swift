@@ -1,4 +1,4 @@
-import Supervisor
+import JobModel
 
 // Jobs and steps for the checks. Instants are made up, so that a record can be compared whole.
 

@@ -1,5 +1,5 @@
 import EventLoop
-import Supervisor
+import JobModel
 import Testing
 
 // What every store must do, written against `any JobStore` and nothing else. A store passes when each of

@@ -1,4 +1,4 @@
-import Supervisor
+import JobModel
 import Testing
 
 // Steps: the legal ones, each with the record that it leads to, and the refusal of all others.

@@ -1,6 +1,6 @@
 import EventLoop
+import JobModel
 import JobStoreSupport
-import Supervisor
 import TestKit
 import Testing
 

@@ -1,4 +1,4 @@
-import Supervisor
+import JobModel
 import Testing
 
 @testable import PostgresJobStore

@@ -1,6 +1,6 @@
+import JobModel
 import JobStoreConformance
 import PostgresServer
-import Supervisor
 import TestKit
 import Testing
 

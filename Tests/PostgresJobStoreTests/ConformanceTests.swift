@@ -1,6 +1,5 @@
 import EventLoop
 import JobStoreConformance
-import Supervisor
 import Testing
 
 @testable import PostgresJobStore

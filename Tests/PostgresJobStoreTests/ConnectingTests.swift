@@ -1,9 +1,9 @@
 import EventLoop
 import Foundation
+import JobModel
 import JobStoreConformance
 import Logging
 import PostgresServer
-import Supervisor
 import Synchronization
 import TestKit
 import Testing

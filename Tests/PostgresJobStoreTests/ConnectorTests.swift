@@ -1,5 +1,4 @@
 import EventLoop
-import Supervisor
 import TestKit
 import Testing
 

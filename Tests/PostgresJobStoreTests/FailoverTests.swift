@@ -1,8 +1,8 @@
 import EventLoop
 import Foundation
+import JobModel
 import JobStoreConformance
 import PostgresServer
-import Supervisor
 import TestKit
 import Testing
 

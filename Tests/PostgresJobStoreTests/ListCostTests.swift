@@ -1,5 +1,5 @@
 import EventLoop
-import Supervisor
+import JobModel
 import Testing
 
 @testable import PostgresJobStore

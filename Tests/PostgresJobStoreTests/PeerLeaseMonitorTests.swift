@@ -1,6 +1,6 @@
 import EventLoop
+import JobModel
 import PostgresServer
-import Supervisor
 import Testing
 
 @testable import PostgresJobStore

@@ -1,4 +1,3 @@
-import Supervisor
 import Testing
 
 @testable import PostgresJobStore

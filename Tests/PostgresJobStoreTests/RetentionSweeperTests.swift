@@ -1,8 +1,8 @@
 import EventLoop
+import JobModel
 import JobStoreConformance
 import JobStoreSupport
 import PostgresServer
-import Supervisor
 import TestKit
 import Testing
 

@@ -1,7 +1,7 @@
 import EventLoop
+import JobModel
 import JobStoreConformance
 import PostgresServer
-import Supervisor
 import Testing
 
 @testable import PostgresJobStore

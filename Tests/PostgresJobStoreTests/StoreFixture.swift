@@ -1,8 +1,8 @@
 import EventLoop
 import Foundation
+import JobModel
 import Logging
 import PostgresServer
-import Supervisor
 import Synchronization
 
 @testable import PostgresJobStore

@@ -82,7 +82,7 @@ class Sandbox(contextlib.ExitStack):
         self.callback(process.kill)
         return process
 
-    def store(self, kind):
+    def store(self, kind, *server_settings):
         """Returns the `store` section of a configuration, and starts the server that it needs."""
         if kind == "sqlite":
             return {"sqlite": {}}
@@ -91,7 +91,7 @@ class Sandbox(contextlib.ExitStack):
         options = dict(check=True, cwd=self.path, env=ENVIRONMENT | {"POSTGRES_OWNER": str(os.getpid())})
         subprocess.run([script, "install"], **options)
         self.callback(subprocess.run, [script, "stop", directory], **options)
-        subprocess.run([script, "start", directory, str(port), "fsync=off"], **options)
+        subprocess.run([script, "start", directory, str(port), "fsync=off", *server_settings], **options)
         return {"postgres": {"url": f"postgresql://hero@127.0.0.1:{port}/hero"}}
 
 

@@ -41,7 +41,7 @@ struct AttemptVerdictTests {
     #expect(try result(success, by: lease) == .success("done"))
     #expect(try result(.finished(WorkOutcome(.error("final"), exitStatus: 1)), by: lease) == .error("final"))
     let retriable = AttemptEnd.finished(WorkOutcome(.error("again"), exitStatus: 7))
-    for end in [retriable, .interrupted("x"), .aborted("x"), .released, .expired] {
+    for end in [retriable, .interrupted("x"), .aborted("x"), .released, .fenced, .expired] {
       #expect(try result(end, by: lease) == .error("stopped"))
     }
   }
@@ -50,6 +50,30 @@ struct AttemptVerdictTests {
     #expect(try result(success, by: Self.worker, renews: true) == .error("stopped"))
     #expect(try result(success, by: Self.worker, isResumed: true) == .error("stopped"))
     #expect(try result(success, by: Self.peer, renews: true, isResumed: true) == .success("done"))
+  }
+
+  @Test(arguments: [nil, peer, worker])
+  func `a fence uses up no attempt, a bounded number of times`(lease: JobLease?) throws {
+    let settings = RunnerSettings(name: RunnerName(trusted: "r"), queue: QueueName(trusted: "r"), maxAttempts: 2)
+    let job = Job(
+      id: JobID(trusted: "j"), callerID: "", contextID: "", payload: "", runner: settings.name, executor: .shell)
+    var record = JobRecord(job: job, status: .queued, createdAt: .now)
+    while record.status == .queued, record.attempt < 100 {
+      record = try JobTransition.start(at: .now, lease: lease).apply(to: record)
+      let verdict = AttemptReport(.fenced, summary: "why").verdict(
+        for: record, settings, stop: nil, fraction: 0, at: .now)
+      record = try #require(verdict).step.apply(to: record)
+    }
+    #expect(record.status == .failed && record.interruptions == 20 && record.attempt == 22)
+  }
+
+  @Test func `a worker that could not report during an outage has not timed out`() {
+    let start = ContinuousClock.now
+    var hold = LeaseHold(Self.worker, at: start, timeLeft: .seconds(10))
+    hold.postponeTimeout(at: start + .seconds(20))
+    #expect(hold.renew(1, at: start + .seconds(20)) == .active)
+    #expect(hold.renew(1, at: start + .seconds(79)) == .active)
+    #expect(hold.renew(1, at: start + .seconds(81)) == .stop)
   }
 
   @Test func `the events and errors of older versions get their cause from the text`() {

@@ -4,7 +4,6 @@ import Testing
 
 @testable import JobModel
 @testable import Queueing
-@testable import Supervisor
 
 @Suite("The backlog of a queue", .timeLimit(.minutes(5)))
 struct BacklogTests {

@@ -7,7 +7,6 @@ import Testing
 
 @testable import JobModel
 @testable import Queueing
-@testable import Supervisor
 
 // A backlog of which most is in the store, beside a model of that store: whatever is queued, stopped, retried and read while
 // the store answers late, each job starts once a queueing, and none before one that goes first and whose client has been told.

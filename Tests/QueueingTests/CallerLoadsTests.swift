@@ -3,7 +3,6 @@ import Testing
 
 @testable import JobModel
 @testable import Queueing
-@testable import Supervisor
 
 @Suite struct CallerLoadsTests {
   private let one = CallerLoad(jobs: 1, bytes: 10)

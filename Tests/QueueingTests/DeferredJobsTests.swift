@@ -2,7 +2,6 @@ import Testing
 
 @testable import JobModel
 @testable import Queueing
-@testable import Supervisor
 
 struct DeferredJobsTests {
   @Test func `a job whose delay ends still waits for its dependencies`() {

@@ -2,7 +2,6 @@ import Testing
 
 @testable import JobModel
 @testable import Queueing
-@testable import Supervisor
 
 struct DependencyOutcomesTests {
   private func ticket(_ id: String, at position: Int64, priority: Int = 0) -> Backlog.Ticket {

@@ -2,7 +2,6 @@ import Testing
 
 @testable import JobModel
 @testable import Queueing
-@testable import Supervisor
 
 struct JobDeadlinesTests {
   @Test func `entries are taken in order of time, and only when due`() {

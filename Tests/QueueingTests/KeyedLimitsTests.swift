@@ -6,7 +6,6 @@ import Testing
 
 @testable import JobModel
 @testable import Queueing
-@testable import Supervisor
 
 @SimulationThread @Suite("Jobs of one key, and of one caller", .timeLimit(.minutes(5)))
 struct KeyedLimitsTests {

@@ -4,7 +4,6 @@ import Testing
 
 @testable import JobModel
 @testable import Queueing
-@testable import Supervisor
 
 // The protocol of leases over random histories of calls that come late, twice or never, of workers that stop without a word,
 // and of owners that forget all but what is on disk. `HERO_LEASE_HISTORIES` is how many are tried; `HERO_SEED` is the first.
@@ -30,6 +29,7 @@ struct LeaseHoldTests {
     if count >= 2000 {
       #expect(ends.expired > 0 && ends.refused > 0 && ends.resumed > 0 && ends.released > 0, "\(ends)")
       #expect(ends.stopped > 0 && ends.repeated > 0 && ends.retried > 0, "\(ends)")
+      #expect(ends.held > 0 && ends.fenced > 0 && ends.paused > 0, "\(ends)")
     }
   }
 }
@@ -38,6 +38,7 @@ struct LeaseHoldTests {
 private struct LeaseModel {
   struct Counts {
     var expired = 0, refused = 0, resumed = 0, released = 0, stopped = 0, repeated = 0, retried = 0
+    var held = 0, fenced = 0, paused = 0
     mutating func add(_ other: Counts) {
       expired += other.expired
       refused += other.refused
@@ -46,6 +47,9 @@ private struct LeaseModel {
       stopped += other.stopped
       repeated += other.repeated
       retried += other.retried
+      held += other.held
+      fenced += other.fenced
+      paused += other.paused
     }
   }
 
@@ -59,6 +63,9 @@ private struct LeaseModel {
     let done: Int
     let outcome: WorkOutcome
     var isRunning = true
+    /// Its lease has run out by the worker's clock, and its report is held.
+    var hasLapsed = false
+    var isKilled = false
   }
 
   enum Message {
@@ -67,7 +74,9 @@ private struct LeaseModel {
     case renew(worker: Int, WorkLease, asked: Int)
     case renewed(worker: Int, WorkLease, RenewalState, asked: Int)
     case finish(WorkLease, WorkOutcome)
-    case release(WorkLease)
+    case release(WorkLease, as: AttemptEnd)
+    /// The owner has accepted or refused a report.
+    case answered(WorkLease)
   }
 
   private var random: SplitMix
@@ -78,6 +87,9 @@ private struct LeaseModel {
   private var records: [JobID: JobRecord] = [:]
   /// In the memory of the owner; `nil` while it is down.
   private var holds: [JobID: LeaseHold]? = [:]
+  private var pausedUntil = 0
+  /// Since when the owner has been able to respond without a break.
+  private var upSince = 0
   private var workers: [[JobID: Work]]
   private var network: [(at: Int, message: Message)] = []
   /// Which lease's word each result is; of jobs that have ended.
@@ -113,7 +125,7 @@ private struct LeaseModel {
     var copies = 1
     // Who had no answer asks again; an answer comes once.
     switch message {
-    case .fetched, .renewed: break
+    case .fetched, .renewed, .answered: break
     default: if chance(20) { copies = 2 }
     }
     for _ in 0..<copies {
@@ -125,8 +137,13 @@ private struct LeaseModel {
     while fault == nil, time < 250 || time < 10_000 && records.values.contains(where: { !$0.status.isFinal }) {
       time += 1
       if time < 250 { disturb() } else if holds == nil { restart() }
-      elapse()
+      if time == pausedUntil { wake() }
+      if time >= pausedUntil { elapse() }
       for worker in workers.indices { work(worker) }
+      if time < pausedUntil {
+        check()
+        continue
+      }
       var due: [Message] = []
       network.removeAll { item in
         if item.at <= time { due.append(item.message) }
@@ -143,8 +160,11 @@ private struct LeaseModel {
     if chance(2) {
       log.append("\(time): the owner dies")
       holds = nil
-    } else if holds == nil, chance(20) {
+    } else if holds == nil, chance(10) {
       restart()
+    } else if holds != nil, time > pausedUntil, chance(1) {
+      pausedUntil = time + Int.random(in: 1...40, using: &random)
+      log.append("\(time): the owner is paused until \(pausedUntil)")
     }
     // A worker that is killed says nothing any more.
     if chance(2), let worker = workers.indices.randomElement(using: &random) { workers[worker] = [:] }
@@ -157,10 +177,19 @@ private struct LeaseModel {
   /// Each job that is leased on disk has one whole lease.
   private mutating func restart() {
     log.append("\(time): the owner is back")
-    holds = [:]
+    (holds, upSince) = ([:], time)
     for record in records.values where record.status == .running {
       holds![record.job.id] = LeaseHold(record.lease!, at: now)
       counts.resumed += 1
+    }
+  }
+
+  private mutating func wake() {
+    let now = now
+    upSince = time
+    for id in holds?.keys.sorted() ?? [] {
+      holds![id]!.resume(at: now)
+      counts.paused += 1
     }
   }
 
@@ -168,7 +197,12 @@ private struct LeaseModel {
     let now = now
     for id in holds?.keys.sorted() ?? [] {
       holds![id]!.elapse(at: now)
-      if holds![id]!.ending == .expired { counts.expired += 1 }
+      if holds![id]!.ending == .expired {
+        counts.expired += 1
+        if time - upSince < settings.leaseSeconds {
+          fail("\(id) expired before its worker had a whole lease to report")
+        }
+      }
       write(id)
     }
   }
@@ -184,24 +218,35 @@ private struct LeaseModel {
       records[id] = try step.apply(to: record)
       if records[id]!.status == .queued, case .finished? = hold.ending { counts.retried += 1 }
       if hold.stopReason != nil { counts.stopped += 1 }
+      if hold.ending == .fenced, hold.stopReason == nil, record.interruptions < AttemptVerdict.freeInterruptions {
+        counts.fenced += 1
+        let next = records[id]!
+        let isRight =
+          settings.onNodeLoss == .fail
+          ? next.status == .failed : next.status == .queued && next.countedAttempts == record.countedAttempts - 1
+        if !isRight { fail("\(id) is \(next.status) after a fence, with \(next.countedAttempts) attempts used") }
+      }
       log.append("\(time): \(id) is \(records[id]!.status) after attempt \(record.attempt)")
     } catch { fail("\(id): \(error)") }
     // The owner may die before it answers.
     holds![id] = nil
   }
 
-  /// A worker goes on with what it has: a tenth of the lease before its end it kills a job.
+  /// A tenth of the lease before its end, a worker kills a job that still runs. It reports until the owner responds.
   private mutating func work(_ worker: Int) {
-    if workers[worker].isEmpty, chance(30) { send(.fetch(worker: worker, asked: time)) }
-    for (id, work) in workers[worker].sorted(by: { $0.key < $1.key }) {
+    if workers[worker].values.allSatisfy(\.hasLapsed), chance(30) { send(.fetch(worker: worker, asked: time)) }
+    for (id, var work) in workers[worker].sorted(by: { $0.key < $1.key }) {
       if Double(time - work.since) >= Double(work.seconds) * 0.9 {
-        workers[worker][id] = nil
-      } else if time >= work.done {
-        if work.isRunning, chance(10) { send(.release(work.lease)) } else { send(.finish(work.lease, work.outcome)) }
-        workers[worker][id]!.isRunning = false
-      } else if (time - work.since) * 3 >= work.seconds {
-        send(.renew(worker: worker, work.lease, asked: time))
+        (work.hasLapsed, work.isKilled, work.isRunning) = (true, work.isKilled || work.isRunning, false)
       }
+      if work.isKilled {
+        send(.release(work.lease, as: .fenced))
+      } else if time >= work.done {
+        send(work.isRunning && chance(10) ? .release(work.lease, as: .released) : .finish(work.lease, work.outcome))
+        work.isRunning = false
+      }
+      if (time - work.since) * 3 >= work.seconds { send(.renew(worker: worker, work.lease, asked: time)) }
+      workers[worker][id] = work
     }
   }
 
@@ -248,7 +293,11 @@ private struct LeaseModel {
       let current = records[lease.job]!
       let isFirst = holds![lease.job]?.close(lease.number, by: .finished(outcome), at: now) == true
       if isFirst, current.lease?.number != lease.number { fail("an old lease of \(lease.job) ended it") }
+      if isFirst, workers.contains(where: { $0[lease.job]?.lease == lease && $0[lease.job]!.hasLapsed }) {
+        counts.held += 1
+      }
       write(lease.job)
+      send(.answered(lease))
       if !isFirst {
         if records[lease.job]!.isEnded(by: lease, reporting: outcome) {
           counts.repeated += 1
@@ -256,11 +305,16 @@ private struct LeaseModel {
           counts.refused += 1
         }
       }
-    case .release(let lease):
+    case .release(let lease, let end):
       guard holds != nil else { return }
       let now = now
-      if holds![lease.job]?.close(lease.number, by: .released, at: now) == true { counts.released += 1 }
+      if holds![lease.job]?.close(lease.number, by: end, at: now) == true, end == .released { counts.released += 1 }
       write(lease.job)
+      send(.answered(lease))
+    case .answered(let lease):
+      for worker in workers.indices where workers[worker][lease.job]?.lease == lease {
+        workers[worker][lease.job] = nil
+      }
     }
   }
 

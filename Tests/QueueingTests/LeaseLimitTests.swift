@@ -1,9 +1,10 @@
+import Supervisor
 import TestKit
 import Testing
 
 @testable import JobModel
 @testable import Queueing
-@testable import Supervisor
+@testable import Runners
 
 /// The limits that an owner enforces on a remote worker.
 @Suite struct LeaseLimitTests {

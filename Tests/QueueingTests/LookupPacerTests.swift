@@ -4,7 +4,6 @@ import Testing
 
 @testable import JobModel
 @testable import Queueing
-@testable import Supervisor
 
 @Suite(.timeLimit(.minutes(5))) struct LookupPacerTests {
   @Test func `due lookups begin in order, at most 100 in 50 ms`() async throws {

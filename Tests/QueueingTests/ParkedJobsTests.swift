@@ -6,7 +6,6 @@ import Testing
 
 @testable import JobModel
 @testable import Queueing
-@testable import Supervisor
 
 /// A runner with more blocked jobs than it watches, beside a model of its store and of the jobs that they wait for.
 /// Every read, lookup and write takes effect at one random instant, and is answered at a later one.

@@ -5,7 +5,6 @@ import Testing
 
 @testable import JobModel
 @testable import Queueing
-@testable import Supervisor
 
 // Order and concurrency of one queue over a shared store, whatever becomes of its owners: the protocol of
 // docs/internals/storage.md ("Order in a shared store") over the value `Backlog`, with a model of the store, in which a

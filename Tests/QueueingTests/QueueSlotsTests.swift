@@ -3,7 +3,6 @@ import Testing
 
 @testable import JobModel
 @testable import Queueing
-@testable import Supervisor
 
 struct QueueSlotsTests {
   @Test func `the totals are those of the runners after any change`() {

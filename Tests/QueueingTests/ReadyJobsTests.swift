@@ -1,7 +1,7 @@
+import JobModel
 import Testing
 
 @testable import Queueing
-@testable import Supervisor
 
 struct ReadyJobsTests {
   @Test func `higher priorities go first, but aging gives the oldest job its turn`() {

@@ -2,7 +2,6 @@ import Testing
 
 @testable import JobModel
 @testable import Queueing
-@testable import Supervisor
 
 struct RunnerSlotsTests {
   @Test func `jobs that run elsewhere occupy slots, and a paused runner takes no jobs`() {

@@ -1,6 +1,5 @@
 @testable import JobModel
 @testable import Queueing
-@testable import Supervisor
 
 /// Returns the ticket of the `echo` job at a position.
 func sampleTicket(_ position: Int64, _ adjust: (inout JobOptions) -> Void = { _ in }) -> Backlog.Ticket {

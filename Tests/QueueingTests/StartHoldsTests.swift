@@ -4,7 +4,6 @@ import Testing
 
 @testable import JobModel
 @testable import Queueing
-@testable import Supervisor
 
 @Suite("Queues on hold")
 struct StartHoldsTests {

@@ -3,7 +3,6 @@ import Testing
 
 @testable import JobModel
 @testable import Queueing
-@testable import Supervisor
 
 struct StartRateTests {
   @Test func `the window opens when its oldest start leaves it`() {

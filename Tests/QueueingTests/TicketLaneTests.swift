@@ -2,7 +2,6 @@ import Testing
 
 @testable import JobModel
 @testable import Queueing
-@testable import Supervisor
 
 struct TicketLaneTests {
   @Test(arguments: [5, 50] as [Int64]) func `small and large merges keep the order and drop duplicates`(count: Int64) {

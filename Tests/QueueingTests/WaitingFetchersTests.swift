@@ -3,7 +3,6 @@ import Testing
 
 @testable import JobModel
 @testable import Queueing
-@testable import Supervisor
 
 struct WaitingFetchersTests {
   private let runners = ["r", "s"].map(RunnerName.init(trusted:))

@@ -1,5 +1,5 @@
+import JobModel
 import JobStoreConformance
-import Supervisor
 import TestKit
 import Testing
 

@@ -1,5 +1,4 @@
 import EventLoop
-import Supervisor
 import Synchronization
 import Testing
 

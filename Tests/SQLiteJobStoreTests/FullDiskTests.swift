@@ -1,6 +1,6 @@
 import Foundation
+import JobModel
 import JobStoreConformance
-import Supervisor
 import TestKit
 import Testing
 

@@ -1,7 +1,7 @@
 import Foundation
+import JobModel
 import JobStoreConformance
 import JobStoreSupport
-import Supervisor
 import TestKit
 import Testing
 

@@ -1,7 +1,7 @@
 import Foundation
+import JobModel
 import JobStoreConformance
 import Logging
-import Supervisor
 import Testing
 
 @testable import SQLiteJobStore

@@ -1,6 +1,6 @@
 import Dispatch
+import JobModel
 import JobStoreConformance
-import Supervisor
 import Synchronization
 import TestKit
 import Testing

@@ -1,7 +1,6 @@
 import EventLoop
 import Foundation
 import Logging
-import Supervisor
 import TestKit
 import Testing
 

@@ -1,6 +1,6 @@
 import Glibc
+import JobModel
 import JobStoreConformance
-import Supervisor
 import TestKit
 import Testing
 

@@ -1,5 +1,4 @@
 import EventLoop
-import Foundation
 import HTTPServer
 import JSONRPC
 import Synchronization
@@ -189,37 +188,8 @@ struct FailoverTests {
       "job.run", "job.result", "job.stop", "stop_runner", "stop_all", "remove_runner", "node.drain", "runner.move",
       "a.method.of.tomorrow",
     ]
-    for method in twice { #expect(SafeCalls.isIdempotent(method), "\(method)") }
-    for method in once { #expect(!SafeCalls.isIdempotent(method), "\(method)") }
-    for method in twice + once { #expect(SafeCalls.waits(method) == waiting.contains(method), "\(method)") }
-  }
-
-  @Test("for every method of the contract it is decided whether it may be called twice")
-  func decided() throws {
-    let root = #filePath.split(separator: "/").dropLast(3).map { "/\($0)" }.joined()
-    let file = try #require(FileManager.default.contents(atPath: "\(root)/openrpc.json"))
-    let methods = try JSON.parse([UInt8](file))["methods"]?.arrayValue ?? []
-    #expect(methods.count >= 21)
-    for method in methods {
-      let name = try #require(method["name"]?.stringValue)
-      #expect(SafeCalls.knows(name), "\(name)")
-    }
-    #expect(!SafeCalls.isIdempotent("a.method.of.tomorrow"))
-  }
-
-  @Test("only what reads, and what names the thing it makes, is called twice")
-  func safe() throws {
-    let safe = [
-      "list_runners", "get_runner_status", "get_all_runner_status", "get_all_status", "jobs.list", "jobs.query",
-      "job.status", "job.logs", "job.result", "cluster.members", "cluster.status", "key.list", "rpc.discover",
-      "jobs.create", "job.start", "register_runner",
-    ]
-    let once = [
-      // Followed by its job's id instead.
-      "job.run", "job.stop", "job.delete", "remove_runner", "start_runner", "stop_runner", "start_all", "stop_all",
-      "node.drain", "runner.move", "cluster.forget", "key.create", "key.revoke",
-    ]
-    for method in safe { #expect(SafeCalls.isIdempotent(method), "\(method)") }
-    for method in once { #expect(!SafeCalls.isIdempotent(method), "\(method)") }
+    for method in twice { #expect(MethodSets.repeatable.contains(method), "\(method)") }
+    for method in once { #expect(!MethodSets.repeatable.contains(method), "\(method)") }
+    for method in twice + once { #expect(MethodSets.prompt.contains(method) != waiting.contains(method), "\(method)") }
   }
 }

@@ -5,13 +5,22 @@ import Testing
 struct LayeringTests {
   @Test(arguments: ["Queueing", "Execution", "JobStoreSupport", "SQLiteJobStore", "PostgresJobStore"])
   func `queues, execution and stores import neither each other nor the cluster`(target: String) throws {
-    var forbidden = ["Queueing", "Execution", "SQLiteJobStore", "PostgresJobStore", "Cluster", "Supervisor"]
+    var forbidden = ["Queueing", "Execution", "SQLiteJobStore", "PostgresJobStore", "Cluster", "Runners", "Supervisor"]
     if !target.contains("Store") { forbidden += ["JobStoreSupport", "Gossip"] }
     try expect(target, lacks: forbidden)
   }
 
   @Test func `the catalog imports no API, registry, queue or execution code`() throws {
-    try expect("Catalog", lacks: ["SupervisorAPI", "Supervisor", "Queueing", "Execution", "HTTPServer"])
+    try expect("Catalog", lacks: ["SupervisorAPI", "Supervisor", "Runners", "Queueing", "Execution", "HTTPServer"])
+  }
+
+  @Test func `each layer of a node imports only those below it`() throws {
+    let layers = [
+      "Runners", "Placement", "Services", "Hosting", "Registry", "Scheduling", "Supervisor", "SupervisorAPI",
+    ]
+    for (index, layer) in layers.dropLast().enumerated() { try expect(layer, lacks: Array(layers[(index + 1)...])) }
+    try expect("Alerts", lacks: ["Node", "Configuration"])
+    try expect("JobModel", lacks: ["Cluster"])
   }
 
   private func expect(_ target: String, lacks forbidden: [String]) throws {

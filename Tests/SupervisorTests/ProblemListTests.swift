@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Supervisor
+@testable import Runners
 
 struct ProblemListTests {
   @Test(arguments: [Problem.Kind.queueUnserved, .nodeAlone])

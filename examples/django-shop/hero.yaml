@@ -22,3 +22,4 @@ services:
     env_vars: {PGDATABASE: shop}
     payload: exec .venv/bin/python -m gunicorn --bind 127.0.0.1:8000 shop.wsgi
     check: curl -fsS 127.0.0.1:8000/up
+    stop_target: main

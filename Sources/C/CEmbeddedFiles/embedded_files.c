@@ -6,6 +6,9 @@ static const unsigned char openrpc_json[] = {
 #embed "../../../openrpc.json"
 };
 
+static const unsigned char access_js[] = {
+#embed "../../Dashboard/Page/access.js"
+};
 static const unsigned char actions_js[] = {
 #embed "../../Dashboard/Page/actions.js"
 };
@@ -154,6 +157,7 @@ const struct hero_embedded_file *hero_openrpc_document(void) {
 
 const struct hero_embedded_file *hero_dashboard_files(void) {
   static const struct hero_embedded_file files[] = {
+    FILE("access.js", access_js),
     FILE("actions.js", actions_js),
     FILE("app.js", app_js),
     FILE("artifacts.js", artifacts_js),

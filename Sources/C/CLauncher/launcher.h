@@ -32,6 +32,7 @@ enum {
   FLAG_CONFINE = 512,         /* keep the job from the hidden paths among `mounts` (confinement.c) */
   FLAG_DIRECTORY = 1024,      /* the job's first word is a directory, which it enters with its own rights */
   FLAG_STOP_GROUP = 2048,     /* only the main process's group gets the stop signal */
+  FLAG_STOP_MAIN = 4096,      /* only the main process gets it, and the others are killed when that exits */
 };
 
 /* The upper half of `flags` is the signal that asks the job to stop, or 0 for SIGTERM. */

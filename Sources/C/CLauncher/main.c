@@ -5,7 +5,8 @@
    the job controls (environment, PATH, arguments) affects a process with the node's privileges: the launcher has an
    empty environment, is statically linked, and looks nothing up. It is a subreaper (prctl(2)), so even daemonized
    processes are reparented to it. It kills them when the job's main process exits, on SIGQUIT, and when the node exits
-   (LIFE_DESCRIPTOR). It forwards SIGTERM to all of them, and then waits for all, not only for the main process.
+   (LIFE_DESCRIPTOR). It forwards SIGTERM to all of them, and then waits for all, not only for the main process,
+   unless the order has FLAG_STOP_MAIN.
 
    A wrapper such as bwrap runs with the job's privileges but the node's environment. It runs the launcher again
    (FLAG_INNER), which executes the command with the job's environment. The launcher's own arguments decide nothing,
@@ -299,7 +300,10 @@ static void supervise(struct order *order, pid_t job) {
       ppoll(0, 0, &pause, &waiting_mask);
       continue;
     }
-    if (got_sigterm && !order->has_ended) {
+    if (got_sigterm && !order->has_ended && (order->flags & FLAG_STOP_MAIN)) {
+      got_sigterm = 0;
+      kill(job, order->flags & FLAG_SANDBOX ? SIGTERM : stop_signal(order));
+    } else if (got_sigterm && !order->has_ended) {
       got_sigterm = 0;
       is_in_grace = 1;
       /* A sandbox's init forwards the signal itself. */

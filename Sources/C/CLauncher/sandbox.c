@@ -205,6 +205,10 @@ void run_sandbox_init(struct order *order, pid_t job) {
     if (order->main_ended && (!is_in_grace || reaped < 0)) _exit(0);
     /* All signals are blocked, so none is missed. */
     if (sigwaitinfo(&awaited, 0) != SIGTERM) continue;
+    if (order->flags & FLAG_STOP_MAIN) {
+      kill(job, stop_signal(order));
+      continue;
+    }
     is_in_grace = 1;
     if (!(order->flags & FLAG_STOP_GROUP) || kill(-job, stop_signal(order)) != 0) kill(-1, stop_signal(order));
   }

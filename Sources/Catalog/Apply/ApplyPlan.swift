@@ -1,4 +1,5 @@
 import Cluster
+import EventLoop
 import ExactText
 import Gossip
 import JSONRPC
@@ -62,7 +63,7 @@ package struct ApplyPlan: Sendable {
         warnings.append("\(kind.noun) \(value.key.rawValue) is no longer in the file; it remains until it is pruned")
       }
     }
-    try checkScheduledTemplates()
+    try await checkScheduledTemplates()
     let runners = outcomes[DefinitionKind.runner.noun]?.values.compactMap { $0 as? RunnerDefinition } ?? []
     try catalog.runners.requireEqualSizes(runners, in: Set(changedRunners.map(\.queue)))
   }
@@ -71,17 +72,24 @@ package struct ApplyPlan: Sendable {
 
   /// What all members must support before the first change.
   package var features: [ClusterFeature] {
-    let ofServices = changes.compactMap { ($0.value as? Service)?.current.program.resources }
-    let hasSizes = (changedRunners.compactMap(\.overrides.resources) + ofServices).contains { !$0.isEmpty }
-    return batches.map(\.kind.feature) + (hasSizes ? [ClusterFeature.resources] : [])
+    let programs = changes.compactMap { ($0.value as? Service)?.current.program }
+    let hasSizes = (changedRunners.compactMap(\.overrides.resources) + programs.map(\.resources)).contains {
+      !$0.isEmpty
+    }
+    var features = batches.map(\.kind.feature)
+    if hasSizes { features.append(.resources) }
+    features += Set(changes.flatMap { ($0.value as? Service)?.features ?? [] })
+    return features
   }
 
   /// Checks the schedules that remain, whoever has defined them, against the templates that change.
-  private func checkScheduledTemplates() throws(JSONRPCError) {
+  private func checkScheduledTemplates() async throws(JSONRPCError) {
+    var pacer = Pacer(on: catalog.schedules.host.loop)
     let changed = Set(changes.filter { $0.noun == DefinitionKind.template.noun && $0.before != nil }.map(\.name))
     let schedules = outcomes[DefinitionKind.schedule.noun, default: [:]].values.compactMap { $0 as? Schedule }
     for schedule in schedules.sorted(by: { $0.name < $1.name }) {
       guard let name = schedule.template.map({ ExactText($0.name.rawValue) }), changed.contains(name) else { continue }
+      await pacer.pace()
       try schedule.requireIntact(with: outcome(.template, name))
     }
   }
@@ -101,7 +109,10 @@ package struct ApplyPlan: Sendable {
     let stored = await writer.stored()
     var all = Dictionary(stored.map { ($0.key, $0) }) { $1 }
     var changes: [Change] = []
+    var pacer = Pacer(on: catalog.schedules.host.loop)
     for case let value as Writer.Value in request.definitions[kind.noun] ?? [] {
+      await pacer.pace()
+      if let template = value as? Template { warnings += template.warnings }
       let (name, present) = (value.key, all.updateValue(value, forKey: value.key))
       for runner in value.neededRunners { try access.require(runner) }
       try writer.authorize(value, access)
@@ -138,6 +149,8 @@ package struct ApplyPlan: Sendable {
       let secrets = rest == nil ? try await writer.checkDeletion(of: value, in: self) : []
       if rest != nil {
         warnings.append("\(kind.noun) \(value.key.rawValue) remains, as the nodes' configuration defines it")
+      } else if let warning = writer.warning(onDeleting: value) {
+        warnings.append(warning)
       }
       changes.append(
         Change(
@@ -175,6 +188,6 @@ package struct ApplyPlan: Sendable {
 
   private func write<Writer: DefinitionWriter>(_ changes: [Change], _ writer: Writer) async throws {
     let values = changes.compactMap { $0.value as? Writer.Value }
-    if changes[0].isPruned { try await writer.delete(values) } else { try await writer.apply(values, access) }
+    if changes[0].isPruned { try await writer.prune(values, access) } else { try await writer.apply(values, access) }
   }
 }

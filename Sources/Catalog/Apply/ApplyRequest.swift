@@ -27,6 +27,11 @@ package struct ApplyRequest: Sendable {
   package func defines(_ kind: DefinitionKind) -> Bool { definitions[kind.noun]?.isEmpty == false }
 
   private static func entries(of kind: DefinitionKind, in params: Params) throws -> [Params] {
+    if kind.isSingle {
+      let entry = try params.params(kind.list)
+      try entry.refuseOthers(than: kind.fields)
+      return kind.fields.contains { entry.optional($0) != nil } ? [entry] : []
+    }
     let expected = "a list of at most \(maximumEntries) objects, each with a name"
     let objects = try params.list(kind.list, count: 0...maximumEntries, expected: expected) { $0.objectValue } ?? []
     let entries = objects.enumerated().map { Params($1, path: params.field("\(kind.list)[\($0)]")) }

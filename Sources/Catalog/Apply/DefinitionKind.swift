@@ -18,14 +18,19 @@ package struct DefinitionKind: Sendable {
   package var isConfidential = true
   /// Whether every client knows the kind. Any other is pruned only if the request has its list, which may be empty.
   package var isKnownToAllClients = false
+  /// Whether the cluster has only one, which is written as an object without a name instead of a list.
+  package var isSingle = false
   /// How many may exist in the cluster.
   var limit = Int.max
   var batchSize = 500
   let writer: @Sendable (CatalogWriters) -> any DefinitionWriter
 
   /// A kind follows those that it refers to. They are written in this order, and deleted in reverse.
-  package static let all = [runner, template, schedule, webhook, service]
+  package static let all = [runnerDefaults, runner, template, schedule, webhook, service]
 
+  package static let runnerDefaults = DefinitionKind(
+    noun: "runner_defaults", fields: RunnerDefaults.fields, ownerRecord: .runnerDefaultsOwner, scopes: ["admin"],
+    feature: .runnerDefaults, isConfidential: false, isSingle: true, writer: { $0.runnerDefaults })
   /// Each registration is a call to the runner's owner, and its settings must follow immediately.
   package static let runner = DefinitionKind(
     noun: "runner", fields: ["queue", "node"] + RunnerOverrides.fields, ownerRecord: .runnerOwner, scopes: ["register"],
@@ -45,11 +50,17 @@ package struct DefinitionKind: Sendable {
     feature: .services, limit: ServiceWriter.maximumServices, writer: { $0.services })
 
   /// Its key in a file and in `config.apply`.
-  package var list: String { noun + "s" }
+  package var list: String { isSingle ? noun : noun + "s" }
 
   /// - Parameter reason: completes `The runner "NAME" …`.
   func conflict(_ name: ExactText, _ reason: String) -> JSONRPCError {
     .conflict("The \(noun) \"\(name.rawValue)\" \(reason)", data: [noun: .string(name.rawValue)])
+  }
+
+  /// A definition that cannot be read may be any runner's, so a key that is limited to some must not replace it.
+  func requireAccess(to record: Record?, isReadable: Bool, _ access: any CatalogAccess) throws(JSONRPCError) {
+    guard let record, !record.isRemoved, !isReadable, !access.allowsAllRunners else { return }
+    throw conflict(record.name, "exists, but this node cannot read it")
   }
 }
 
@@ -90,10 +101,16 @@ protocol DefinitionWriter: Sendable {
   func apply(_ values: [Value], _ access: any CatalogAccess) async throws
   /// Also removes the records of their owner.
   func delete(_ values: [Value]) async throws
+  /// Deletes definitions, or resets them as far as the key may.
+  func prune(_ values: [Value], _ access: any CatalogAccess) async throws
+  /// What else a deletion affects.
+  func warning(onDeleting value: Value) -> String?
 }
 
 extension DefinitionWriter {
   func checkRoom(for values: [Value]) async throws {}
   func checkDeletion(of value: Value, in plan: ApplyPlan) async throws -> [String] { [] }
   func remainder(of value: Value) async throws -> Value? { nil }
+  func prune(_ values: [Value], _ access: any CatalogAccess) async throws { try await delete(values) }
+  func warning(onDeleting value: Value) -> String? { nil }
 }

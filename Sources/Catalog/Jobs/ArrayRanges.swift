@@ -11,7 +11,9 @@ package enum ArrayRanges {
       return UInt32(words[0]).map { Int($0) }
     }
     var indices: [Int] = []
-    for range in text.split(separator: ",", omittingEmptySubsequences: false) {
+    for range in text.utf8.split(separator: UInt8(ascii: ","), maxSplits: maximum, omittingEmptySubsequences: false) {
+      // Three numbers need far less.
+      let range = range.count <= 256 ? Substring(range) : ""
       let parts = range.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
       let ends = parts[0].split(separator: "-", maxSplits: 1, omittingEmptySubsequences: false)
       guard let first = number(ends.first), let last = number(ends.last), first <= last, parts.count <= ends.count,

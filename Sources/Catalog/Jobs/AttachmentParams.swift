@@ -14,7 +14,8 @@ extension Params {
     let expected = "an array of at most \(Self.maximumEntries) paths"
     let paths = try list(name, count: 0...Self.maximumEntries, expected: expected) { $0.stringValue } ?? []
     return try paths.map { path throws(JSONRPCError) in
-      let short = RelativePath.normalized(path)
+      // Surplus slashes and dots do not count towards the limit, unless they double it.
+      let short = path.utf8.count <= 2 * RelativePath.maximumBytes ? RelativePath.normalized(path) : path
       try checking(name) { () throws(FileError) in try RelativePath.check(short.isEmpty ? path : short) }
       return short
     }
@@ -50,14 +51,17 @@ extension Params {
   }
 
   func arguments(_ name: String) throws(JSONRPCError) -> [String] {
-    let words = try list(name, expected: "an array of strings without NUL") {
+    var bytes = 0
+    for word in optional(name)?.arrayValue ?? [] {
+      bytes += (word.stringValue?.utf8.count ?? 0) + 1
+      guard bytes <= Self.maximumArgumentBytes else {
+        throw invalid(name, expected: "at most \(Self.maximumArgumentBytes) bytes; pass more as a file")
+      }
+    }
+    let words = try list(name, count: 0...Self.maximumArgumentBytes, expected: "an array of strings without NUL") {
       $0.stringValue.flatMap { $0.hasZeroByte ? nil : $0 }
     }
-    guard let words else { return [] }
-    guard words.reduce(0, { $0 + $1.utf8.count + 1 }) <= Self.maximumArgumentBytes else {
-      throw invalid(name, expected: "at most \(Self.maximumArgumentBytes) bytes; pass more as a file")
-    }
-    return words
+    return words ?? []
   }
 
   func fileSet(_ name: String) throws(JSONRPCError) -> String? {
@@ -68,8 +72,8 @@ extension Params {
 
   private func pairs(_ name: String) throws(JSONRPCError) -> [(String, String)] {
     let members = try params(name).object.members
-    let pairs = members.compactMap { key, value in value.stringValue.map { (key, $0) } }
-    guard pairs.count == members.count, pairs.count <= Self.maximumEntries else {
+    let pairs = members.prefix(Self.maximumEntries).compactMap { key, value in value.stringValue.map { (key, $0) } }
+    guard pairs.count == members.count else {
       throw invalid(name, expected: "an object of at most \(Self.maximumEntries) strings")
     }
     return pairs

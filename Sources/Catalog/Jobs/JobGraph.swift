@@ -1,3 +1,4 @@
+import ExactText
 import JSONRPC
 import Terminal
 
@@ -61,7 +62,7 @@ package enum JobGraph: Sendable {
   }
 
   /// They are submitted in one call.
-  private static let maximumSteps = 1000
+  static let maximumSteps = 1000
   /// How many jobs a node accepts in `after` or `input_from`.
   package static let maximumDependencies = 1000
 
@@ -70,14 +71,19 @@ package enum JobGraph: Sendable {
     guard let entries = json?.objectValue, (1...maximumSteps).contains(entries.count) else {
       throw InvalidDefinition("steps", "expected a mapping from names to 1 to \(maximumSteps) steps")
     }
+    let defined = Set(entries.keys.map { ExactText($0) })
     var steps: [PipelineStep] = []
+    var jobs = 0
     for (name, value) in entries.members {
       let step = try PipelineStep(name, value)
-      if let unknown = step.dependencies.first(where: { entries[$0] == nil }) {
+      if let unknown = step.dependencies.first(where: { !defined.contains(ExactText($0)) }) {
         let hint = didYouMean(unknown, among: entries.keys).map { "; \($0)" } ?? ""
         throw InvalidDefinition("steps.\(name)", "depends on the unknown step \(quoted(unknown))\(hint)")
       }
       steps.append(step)
+      jobs += step.jobCount
+      // This throws, before further arrays are expanded.
+      if jobs > PipelineLinks.maximumJobs { try PipelineLinks(steps).check() }
     }
     let order = DependencyOrder(steps.map { ($0.name, $0.dependencies) })
     guard order.blocked.isEmpty else {

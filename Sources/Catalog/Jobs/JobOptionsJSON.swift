@@ -36,7 +36,7 @@ extension Params {
     // At most one year.
     let seconds = try unique.seconds("for", in: 0...31_536_000) ?? 0
     var expected: String { "a list of \(JobStatus.allCases.map(\.rawValue).joined(separator: ", "))" }
-    let states = try unique.list("while", count: 1...Int.max, expected: expected) {
+    let states = try unique.list("while", count: 1...Self.maximumListItems, expected: expected) {
       $0.stringValue.flatMap { JobStatus(exactly: $0) }
     }
     guard let states else { return UniqueKey(key: try unique.key(), seconds: seconds) }

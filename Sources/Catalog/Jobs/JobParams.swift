@@ -49,12 +49,21 @@ extension Params {
     return text
   }
 
-  /// Parses the timeout in seconds. The limit of one year keeps clock arithmetic from overflowing.
+  /// Parses the timeout in seconds.
   private func timeout() throws(JSONRPCError) -> Double {
     let expected = "a number of seconds from 0 to 31536000"
     let value = try required("timeout", expected)
-    guard let seconds = value.doubleValue, seconds >= 0, seconds <= 31_536_000 else {
+    guard let seconds = value.doubleValue, seconds >= 0, seconds <= Job.maximumTimeoutSeconds else {
       throw invalid("timeout", expected: expected, got: value)
+    }
+    return seconds
+  }
+
+  /// Parses the optional `timeout` of a retry. It refuses 0, which could not raise a timeout.
+  package func retryTimeout() throws(JSONRPCError) -> Double? {
+    guard let value = optional("timeout") else { return nil }
+    guard let seconds = value.doubleValue, seconds > 0, seconds <= Job.maximumTimeoutSeconds else {
+      throw invalid("timeout", expected: "a number of seconds above 0 and up to 31536000", got: value)
     }
     return seconds
   }

@@ -8,7 +8,7 @@ struct PipelineLinks {
   private let members: [String: [GraphPosition]]
 
   // Arrays multiply a short definition, and the result is submitted in one call.
-  private static let maximumJobs = 2000
+  static let maximumJobs = 2000
   private static let maximumLinks = 25_000
   private static let maximumBytes = 8 << 20
 

@@ -1,4 +1,6 @@
+import ExactText
 import JSONRPC
+import JobFiles
 
 /// One step of a pipeline file. The node validates the fields that pass into the job unchanged.
 package struct PipelineStep: Sendable {
@@ -20,13 +22,14 @@ package struct PipelineStep: Sendable {
   private static let jobKeys = JobField.names(in: .step).filter { !ownKeys.contains($0) }
 
   var dependencies: [String] { after + sources.map(\.step) }
+  var jobCount: Int { items?.count ?? 1 }
   /// The step's jobs; at least one.
   package var members: [GraphPosition] {
     items?.map { GraphPosition(step: name, index: $0.number) } ?? [GraphPosition(step: name)]
   }
 
   init(_ name: String, _ value: JSON) throws(InvalidDefinition) {
-    let path = "steps.\(name)"
+    let path = "steps.\(name.shortened(toBytes: 256))"
     // The name becomes a directory.
     guard (1...64).contains(name.utf8.count), name.first != ".",
       name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "_-.".contains($0)) })
@@ -64,7 +67,11 @@ package struct PipelineStep: Sendable {
     }
     if let named = object["input_from"]?.objectValue {
       sources = try named.members.map { (entry) throws(InvalidDefinition) in
-        (entry.key, try text(entry.value, "input_from"))
+        // Each job of an array step gets a directory that begins with this name.
+        guard entry.key.utf8.count <= RelativePath.maximumBytes else {
+          throw InvalidDefinition("\(path).input_from", "a directory name has at most 255 bytes")
+        }
+        return (entry.key, try text(entry.value, "input_from"))
       }
     } else {
       sources = try texts("input_from").map { ($0, $0) }

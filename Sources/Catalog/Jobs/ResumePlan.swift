@@ -27,15 +27,28 @@ package struct ResumePlan: Sendable {
     }
   }
 
+  /// Why a completed step loses its result.
+  package enum Reason: Hashable, Sendable {
+    case requested
+    case changed(fields: [String])
+    /// This dependency runs again.
+    case follows(JobID)
+    /// It may not have seen the latest result of this dependency.
+    case predates(JobID)
+    case removed
+  }
+
   /// The plan must not be carried out while there are any.
   package let running: [JobID]
-  /// Unchanged jobs that have completed or are still queued.
+  /// Completed jobs whose results are still valid, and unchanged ones that are still queued.
   package private(set) var kept: [JobID] = []
   package private(set) var submitted: [JobID] = []
   /// Those of `submitted` that are not stored, but may have completed before.
   package private(set) var missing: [JobID] = []
   /// Those of `submitted` that have completed and may be up to date, except reports, which are meant to be repeated.
   package private(set) var doubtful: [JobID] = []
+  /// The completed jobs among `submitted` and `removed`.
+  package private(set) var discarded: [(id: JobID, reason: Reason)] = []
   /// The stored jobs that the definition no longer has.
   package let removed: [JobID]
   /// The jobs to delete first, in stages. Dependents lead, so that an interruption leaves no outdated result behind.
@@ -44,23 +57,36 @@ package struct ResumePlan: Sendable {
   /// - Parameters:
   ///   - wanted: no job precedes one that it depends on.
   ///   - roster: all jobs that the run had, if that is known.
-  package init(wanted: [Job], stored: [Stored], roster: Set<JobID>? = nil) {
+  ///   - requested: the jobs to run again in any case.
+  package init(wanted: [Job], stored: [Stored], roster: Set<JobID>? = nil, requested: Set<JobID> = []) {
     let byID = Dictionary(stored.map { ($0.job.id, $0) }) { first, _ in first }
     let known = roster ?? Set(stored.flatMap { $0.job.options?.after ?? [] })
     var repeated: Set<JobID> = []
     for job in wanted {
       let dependencies = job.options?.after ?? []
-      let followsRepeat = dependencies.contains { repeated.contains($0) }
+      let repeatedDependency = dependencies.first { repeated.contains($0) }
       if let old = byID[job.id] {
-        let verdicts: [Bool?] = dependencies.compactMap { byID[$0] }.map { old.predates($0) }
-        if !followsRepeat, !verdicts.contains(true), old.job == job, old.status == .completed || old.status == .queued {
-          if !verdicts.contains(nil) {
-            kept.append(job.id)
-            continue
-          }
+        let verdicts = dependencies.compactMap { byID[$0] }.map { (id: $0.job.id, isNewer: old.predates($0)) }
+        let changes = old.job.differences(affectingResultOf: job)
+        var reason: Reason?
+        if requested.contains(job.id) {
+          reason = .requested
+        } else if !changes.isEmpty {
+          reason = .changed(fields: changes)
+        } else if let repeatedDependency {
+          reason = .follows(repeatedDependency)
+        } else if let newer = verdicts.first(where: { $0.isNewer == true }) {
+          reason = .predates(newer.id)
+        } else if let unsure = verdicts.first(where: { $0.isNewer == nil }) {
+          reason = .predates(unsure.id)
           if !old.followsFailures { doubtful.append(job.id) }
         }
-      } else if known.contains(job.id) || (roster == nil && !followsRepeat) {
+        if reason == nil, old.status == .completed || (old.status == .queued && old.job == job) {
+          kept.append(job.id)
+          continue
+        }
+        if let reason, old.status == .completed { discarded.append((job.id, reason)) }
+      } else if known.contains(job.id) || (roster == nil && repeatedDependency == nil) {
         missing.append(job.id)
       }
       repeated.insert(job.id)
@@ -73,5 +99,6 @@ package struct ResumePlan: Sendable {
       ($0.job.id, false, $0.job.options?.after ?? [])
     }
     deletions = JobOrder.dependentsFirst.stages(of: outdated).filter { !$0.isEmpty }
+    discarded += removed.filter { byID[$0]?.status == .completed }.map { (id: $0, reason: Reason.removed) }
   }
 }

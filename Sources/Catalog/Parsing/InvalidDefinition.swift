@@ -1,3 +1,4 @@
+import ExactText
 import JSONRPC
 import Terminal
 
@@ -10,7 +11,7 @@ package struct InvalidDefinition: Error {
   init(_ path: String, _ message: String) { (self.path, self.message) = (path, message) }
 
   package static func refuseKeys(of object: JSONObject, otherThan keys: [String], at prefix: String = "") throws(Self) {
-    guard let key = object.keys.first(where: { !keys.contains($0) }) else { return }
+    guard let key = object.keys.first(where: { !keys.containsExactly($0) }) else { return }
     throw Self(prefix + key, "unknown key; \(didYouMean(key, among: keys) ?? "use " + keys.joined(separator: ", "))")
   }
 }

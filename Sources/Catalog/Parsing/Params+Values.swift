@@ -5,6 +5,24 @@ import JobModel
 // Parsers for the kinds of parameter that several methods share. A missing or null field gives `nil` or the default.
 
 extension Params {
+  /// For a list of names or keywords that has no lower limit of its own.
+  package static let maximumListItems = 10_000
+  /// For a time or a duration.
+  private static let maximumTimeBytes = 256
+  /// A cursor has a position for each member of the cluster.
+  private static let maximumCursorBytes = 512 << 10
+
+  /// Returns a string that is checked against a limit before anything reads it.
+  package func optionalString(_ name: String, atMostBytes limit: Int) throws(JSONRPCError) -> String? {
+    guard let text = try optionalString(name) else { return nil }
+    guard text.utf8.count <= limit else { throw invalid(name, expected: "at most \(limit) bytes") }
+    return text
+  }
+
+  package func cursor(_ name: String) throws(JSONRPCError) -> String? {
+    try optionalString(name, atMostBytes: Self.maximumCursorBytes)
+  }
+
   /// Parses a required field as a validated name, such as a `JobID`.
   package func name<N: Name>(_ field: String) throws(JSONRPCError) -> N {
     let text = try string(field)
@@ -48,16 +66,19 @@ extension Params {
   {
     guard let value = optional(name) else { return nil }
     let all = Choice.allCases.map(spelling).joined(separator: ", ")
-    guard case .array(let elements) = value else { throw invalid(name, expected: "an array of \(all)", got: value) }
+    guard case .array(let elements) = value, elements.count <= Self.maximumListItems else {
+      throw invalid(name, expected: "an array of \(all)", got: value)
+    }
+    let known = Dictionary(Choice.allCases.map { (ExactText(spelling($0)), $0) }) { first, _ in first }
     return try elements.indices.map { index throws(JSONRPCError) in
-      if let choice = Choice.allCases.first(where: { elements[index] == .string(spelling($0)) }) { return choice }
+      if let choice = elements[index].stringValue.flatMap({ known[ExactText($0)] }) { return choice }
       throw invalid("\(name)[\(index)]", expected: "one of \(all)")
     }
   }
 
   /// Parses an array whose length is within `count`. `parse` returns `nil` for an invalid element.
   package func list<Element>(
-    _ name: String, count: ClosedRange<Int> = 0...Int.max, expected: @autoclosure () -> String,
+    _ name: String, count: ClosedRange<Int> = 0...Params.maximumListItems, expected: @autoclosure () -> String,
     _ parse: (JSON) -> Element?
   ) throws(JSONRPCError) -> [Element]? {
     guard let value = optional(name) else { return nil }
@@ -97,7 +118,9 @@ extension Params {
 
   /// Returns these parameters with the field `name` as a number, if it is the text of a duration.
   private func convertingDuration(_ name: String) -> Params {
-    guard let seconds = optional(name)?.stringValue.flatMap(DurationText.seconds) else { return self }
+    guard let text = optional(name)?.stringValue, text.utf8.count <= Self.maximumTimeBytes,
+      let seconds = DurationText.seconds(text)
+    else { return self }
     var converted = object
     converted[name] = .double(seconds)
     return Params(converted, path: path)
@@ -105,7 +128,7 @@ extension Params {
 
   package func time(_ name: String) throws(JSONRPCError) -> Timestamp? {
     guard let text = try optionalString(name) else { return nil }
-    guard let time = TimeText.absolute(text) else {
+    guard text.utf8.count <= Self.maximumTimeBytes, let time = TimeText.absolute(text) else {
       throw invalid(name, expected: "an RFC 3339 time such as 2026-11-24T02:02:19.123Z", text: text)
     }
     return time

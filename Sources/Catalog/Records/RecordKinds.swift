@@ -35,9 +35,15 @@ extension RecordKind {
   package static let serviceOwner = RecordKind(rawValue: 48)
   package static let settledRevision = RecordKind(rawValue: 49)
   package static let haltedRollout = RecordKind(rawValue: 50)
+  package static let serviceSite = RecordKind(rawValue: 75)
   package static let template = RecordKind(rawValue: 51)
   package static let templateOwner = RecordKind(rawValue: 52)
   package static let nodeResources = RecordKind(rawValue: 58)
+  package static let templateTenure = RecordKind(rawValue: 59)
+  package static let runnerTenure = RecordKind(rawValue: 60)
+  package static let runNote = RecordKind(rawValue: 64)
+  package static let runnerDefaults = RecordKind(rawValue: 70)
+  package static let runnerDefaultsOwner = RecordKind(rawValue: 71)
 
   /// How far a record travels beyond the members' disks.
   package enum Reach: Sendable {
@@ -64,9 +70,9 @@ extension RecordKind {
     .tokenCreator: (.store, nil),
     .nameReservation: (.store, nil),
     .login: (.store, nil),
+    .serviceSite: (.store, .standard),
     .scheduleProblem: (.store, .standard),
     .problemNotice: (.store, .standard),
-    .haltedRollout: (.store, .standard),
     .runnerRemoval: (.store, .standard),
     .restoreHold: (.store, RecordRule()),
 
@@ -74,12 +80,15 @@ extension RecordKind {
     .keyCreator: (.export, nil),
     .runnerSettings: (.export, .standard),
     .runnerOwner: (.export, .standard),
+    .runnerDefaults: (.export, .standard),
+    .runnerDefaultsOwner: (.export, .standard),
     .schedule: (.export, .standard),
     .scheduleOwner: (.export, .standard),
     .scheduleSource: (.export, .standard),
     .scheduleTriggers: (.export, .standard),
     .scheduleRuns: (.export, .standard),
     .lastFiring: (.export, .standard),
+    .runNote: (.export, .standard),
     .alert: (.export, .standard),
     // A node may return with a deleted secret after a long time.
     .secret: (.export, .keepingTombstones(days: 365)),
@@ -88,8 +97,11 @@ extension RecordKind {
     .service: (.export, .keepingTombstones(days: 365)),
     .serviceOwner: (.export, .standard),
     .settledRevision: (.export, .standard),
+    .haltedRollout: (.export, .standard),
     .template: (.export, .keepingTombstones(days: 365)),
     .templateOwner: (.export, .standard),
+    .templateTenure: (.export, Tenure.rule),
+    .runnerTenure: (.export, Tenure.rule),
   ]
 
   /// The protocol floor is exported, and so is a kind that only a newer peer knows, since it may be a user's.

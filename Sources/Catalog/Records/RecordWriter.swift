@@ -38,6 +38,17 @@ package struct RecordWriter: Sendable {
       known?.isRemoved == false ? .remove(body: []) : nil
     }
   }
+
+  /// Removes a definition that its directory lacks, because its record cannot be read. It may be any runner's.
+  /// - Parameter kinds: the definition's kind, followed by those of its notes.
+  /// - Returns: whether there was one that the key may remove.
+  package func removeUnreadable(_ kinds: [RecordKind], _ name: String, _ access: any CatalogAccess)
+    async throws(JSONRPCError) -> Bool
+  {
+    guard access.allowsAllRunners, await keeper?.record(kinds[0], name)?.isRemoved == false else { return false }
+    try await remove(kinds, each: [ExactText(name)])
+    return true
+  }
 }
 
 extension Record {

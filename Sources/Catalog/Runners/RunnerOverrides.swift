@@ -30,6 +30,8 @@ public struct RunnerOverrides: Hashable, Sendable {
   package var resources: ResourceAmounts?
   /// Whether the runner accepts jobs but starts none.
   public var isPaused = false
+  /// The cluster's defaults when the runner was created. A setting that is cleared returns to them.
+  var inherited = RunnerDefaults()
 
   /// Creates a value that overrides nothing.
   public init() {}
@@ -93,6 +95,8 @@ extension RunnerOverrides {
     }
     if let resources { lines.append("resources=\(resources.stored)") }
     if isPaused { lines.append("paused=1") }
+    if let workers = inherited.workers { lines.append("inherited_workers=\(workers.rawValue)") }
+    if let concurrency = inherited.concurrency { lines.append("inherited_concurrency=\(concurrency)") }
     return (lines + retry.words).joined(separator: "\n")
   }
 
@@ -111,9 +115,22 @@ extension RunnerOverrides {
       case "rate": rate = StartRate(text: value)
       case "resources": resources = ResourceAmounts(stored: value)
       case "paused": isPaused = true
+      case "inherited_workers": inherited.workers = RunnerWorkers(exactly: value)
+      case "inherited_concurrency": inherited.concurrency = Int(value).map { max($0, 1) }
       default: retry.read(name, value)
       }
     }
+  }
+
+  /// Whether parsing a record's body loses none of the settings that this version knows.
+  package static func canRead(_ body: [UInt8]) -> Bool {
+    guard let text = String(validating: body, as: UTF8.self) else { return false }
+    let given = text.assignments(separatedBy: "\n")
+    let parsed = Dictionary(Self(text: text).text.assignments(separatedBy: "\n").map { ($0.name, $0.value) }) { $1 }
+    return given.count == text.fields(separatedBy: "\n").count
+      && given.allSatisfy { name, value in
+        !fields.contains(name) || parsed[name]?.fields(separatedBy: "\t").count == value.fields(separatedBy: "\t").count
+      }
   }
 }
 
@@ -138,6 +155,9 @@ public final class RunnerDirectory: Sendable {
   /// The runners' services.
   package let services = ServiceDirectory()
   package let templates = TemplateDirectory()
+  private let storedDefaults = RecordCache<RunnerDefaults>(.runnerDefaults) { record in
+    record.text.map { RunnerDefaults(RunnerOverrides(text: $0)) }
+  }
 
   /// Creates an empty directory.
   public init() {}
@@ -150,6 +170,9 @@ public final class RunnerDirectory: Sendable {
       return overrides
     }
   }
+
+  /// What new runners get.
+  package var defaults: RunnerDefaults { storedDefaults[RunnerDefaults.name] ?? RunnerDefaults() }
 
   /// Whether the `RestoreHold` is in force.
   package var isHeld: Bool { state.withLock { $0.isHeld } }
@@ -170,6 +193,7 @@ public final class RunnerDirectory: Sendable {
   public func learn(_ record: Record) {
     services.learn(record)
     templates.learn(record)
+    storedDefaults.learn(record)
     if record.subject == RestoreHold.subject {
       let observer = state.withLock { state in
         state.isHeld = !record.isRemoved
@@ -181,7 +205,10 @@ public final class RunnerDirectory: Sendable {
       state.withLock { $0.removals[name] = record.isRemoved ? true : nil }
     }
     guard record.kind == Self.kind, let name = try? RunnerName(record.name.rawValue) else { return }
-    let overrides = record.isRemoved ? nil : RunnerOverrides(text: String(decoding: record.body, as: UTF8.self))
+    var parsed = record.text.map { RunnerOverrides(text: $0) }
+    // The defaults could start jobs that the lost settings forbid.
+    if !RunnerOverrides.canRead(record.body) { parsed?.isPaused = true }
+    let overrides = parsed
     let observer = state.withLock { state in
       state.overrides[name] = overrides
       if overrides?.resources == nil { state.sized.remove(name) } else { state.sized.insert(name) }

@@ -37,7 +37,8 @@ extension Params {
 
   /// The field `executors`.
   package func executorNames() throws(JSONRPCError) -> Set<ExecutorName>? {
-    let names = try list("executors", count: 1...Int.max, expected: "a list of names of executors, at least one") {
+    let expected = "a list of names of executors, at least one"
+    let names = try list("executors", count: 1...Self.maximumListItems, expected: expected) {
       $0.stringValue.flatMap { try? ExecutorName($0) }
     }
     return names.map { Set($0) }

@@ -48,12 +48,26 @@ extension RunnerWriter: DefinitionWriter {
 
   func authorize(_ value: RunnerDefinition, _ access: any CatalogAccess) throws { try access.require(value.queue) }
 
-  func check(_ value: RunnerDefinition, over present: RunnerDefinition?, in plan: inout ApplyPlan) throws
+  func check(_ value: RunnerDefinition, over present: RunnerDefinition?, in plan: inout ApplyPlan) async throws
     -> RunnerDefinition
   {
-    guard let present, present.queue != value.queue else { return value }
-    throw DefinitionKind.runner.conflict(
-      value.key, "has the queue \"\(present.queue)\"; remove the runner to change that")
+    if let present, present.queue != value.queue {
+      throw DefinitionKind.runner.conflict(
+        value.key, "has the queue \"\(present.queue)\"; remove the runner to change that")
+    }
+    let planned: RunnerDefaults? = plan.outcome(.runnerDefaults, ExactText(RunnerDefaults.name))
+    let overrides = value.overrides.inheriting(
+      present?.overrides.inherited ?? defaults(for: value.runner, queue: value.queue, among: planned))
+    guard let limit = await limit(for: plan.access) else {
+      return RunnerDefinition(runner: value.runner, queue: value.queue, overrides: overrides)
+    }
+    let granted: Set<ExecutorName>? = present == nil ? [] : present?.overrides.executors
+    let executors = try limit.limiting(value.overrides.executors, over: granted)
+    if executors != value.overrides.executors {
+      plan.warnings.append(
+        "runner \(value.runner) gains no executor that is exempt from isolation without an admin key")
+    }
+    return RunnerDefinition(runner: value.runner, queue: value.queue, overrides: overrides.using(executors))
   }
 
   func checkDeletion(of value: RunnerDefinition, in plan: ApplyPlan) async throws -> [String] {
@@ -66,18 +80,26 @@ extension RunnerWriter: DefinitionWriter {
 
   func apply(_ values: [RunnerDefinition], _ access: any CatalogAccess) async throws {
     for value in values {
-      try await create(value.runner, queue: value.queue, placedFor: value.overrides)
-      try await change(value.runner) { value.overrides.paused($0.isPaused) }
+      try await create(value.runner, queue: value.queue, placedFor: value.overrides, access)
+      try await change(value.runner, within: limit(for: access)) { value.overrides.paused($0.isPaused) }
+    }
+  }
+
+  func warning(onDeleting value: RunnerDefinition) -> String? { warning(onRemoving: value.runner) }
+
+  func prune(_ values: [RunnerDefinition], _ access: any CatalogAccess) async throws {
+    for value in values {
+      guard let rest = try await remainder(of: value) else {
+        try await delete([value])
+        continue
+      }
+      try await change(value.runner, within: limit(for: access)) { rest.overrides.paused($0.isPaused) }
+      try await records.remove([.runnerOwner], each: [value.key])
     }
   }
 
   func delete(_ values: [RunnerDefinition]) async throws {
     for value in values {
-      if let rest = try await remainder(of: value) {
-        try await change(value.runner) { rest.overrides.paused($0.isPaused) }
-        try await records.remove([.runnerOwner], each: [value.key])
-        continue
-      }
       // One of its schedules may have fired since the plan was made.
       try await requireIdle(value.runner)
       try await remove(value.runner)

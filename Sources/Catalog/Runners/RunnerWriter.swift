@@ -3,42 +3,105 @@ import ExactText
 import Gossip
 import JSONRPC
 import JobModel
+import Synchronization
 
 /// Registers and removes runners at run time, and changes the settings that override their configuration.
 package struct RunnerWriter: Sendable {
   let host: any CatalogHost
   let records: RecordWriter
   let secrets: SecretWriter
+  let tenures: TenureWriter
+  /// A writer serves one call, which queries the members at most once.
+  private let exempt = ExemptCache()
 
-  package func register(_ name: RunnerName, queue: QueueName, settings: Params = Params([:])) async throws {
+  private final class ExemptCache: Sendable { let value = Mutex<ExemptExecutors??>(.none) }
+
+  init(host: any CatalogHost, records: RecordWriter, secrets: SecretWriter, tenures: TenureWriter) {
+    (self.host, self.records, self.secrets, self.tenures) = (host, records, secrets, tenures)
+  }
+
+  package func register(_ name: RunnerName, queue: QueueName, settings: Params, _ access: any CatalogAccess)
+    async throws
+  {
     // Validate first, so that invalid settings do not leave a runner registered.
     try await requireSupport(for: settings)
     let overrides = try settings.runnerOverrides(over: host.overrides[name])
-    try await requireEqualSize(name, queue: queue, overrides)
-    try await create(name, queue: queue, placedFor: overrides)
-    if RunnerOverrides.fields.contains(where: { settings.object[$0] != nil }) { try await update(name, settings) }
+    let inherited = host.queue(of: name) == nil ? defaults(for: name, queue: queue) : overrides.inherited
+    try await requireEqualSize(name, queue: queue, overrides.inheriting(inherited))
+    try await create(name, queue: queue, placedFor: overrides, access)
+    guard RunnerOverrides.fields.contains(where: { settings.object[$0] != nil }) else { return }
+    try await update(name, settings, access)
   }
 
-  func create(_ name: RunnerName, queue: QueueName, placedFor overrides: RunnerOverrides) async throws {
+  func create(_ name: RunnerName, queue: QueueName, placedFor overrides: RunnerOverrides, _ access: any CatalogAccess)
+    async throws
+  {
+    if host.queue(of: name) == nil {
+      guard access.isAdmin || !host.shedsExecutors(of: name, queue: queue) else {
+        throw JSONRPCError.unauthorized(
+          "the configuration limits the executors of runner \"\(name)\", so another queue needs an admin key")
+      }
+      // The limit comes first, so that the runner never exists without it.
+      let granted = host.overrides[name].executors ?? []
+      if let executors = try await limit(for: access)?.limiting(overrides.executors, over: granted) {
+        try await host.requireReady()
+        try await change(name) { $0.using(executors) }
+      }
+      try await inheritDefaults(name, queue: queue)
+      try await tenures.registering(name, access)
+    }
     // A removal that was interrupted must not leave its secrets to the next runner of this name.
     if host.wasRemoved(name) { await secrets.removeAll(of: name) }
-    try await host.register(name, queue: queue, overrides: overrides)
+    try await host.register(name, queue: queue, overrides: overrides.inheriting(host.overrides[name].inherited))
     if host.overrides.hasRemoval(of: name) { await noteRemoval(of: name, .set(body: [])) }
+  }
+
+  /// The defaults that a new runner gets. One that the configuration describes gets none.
+  func defaults(for name: RunnerName, queue: QueueName, among given: RunnerDefaults? = nil) -> RunnerDefaults {
+    host.isConfigured(name, queue: queue) ? RunnerDefaults() : given ?? host.overrides.defaults
+  }
+
+  /// Call this before registering a runner. A client that repeats an interrupted call may find it registered.
+  private func inheritDefaults(_ name: RunnerName, queue: QueueName) async throws(JSONRPCError) {
+    let wanted = defaults(for: name, queue: queue)
+    guard wanted != host.overrides[name].inherited else { return }
+    try await host.requireReady()
+    try await change(name, inheriting: wanted) { present in
+      var overrides = present
+      // A registration that failed has left earlier defaults.
+      if present.inherited != wanted, !present.inherited.isEmpty {
+        (overrides.workers, overrides.concurrency) = (nil, nil)
+      }
+      return overrides
+    }
   }
 
   /// Changes the settings that a call names.
   /// - Parameter resets: whether the others return to their defaults.
-  package func update(_ name: RunnerName, _ settings: Params, resets: Bool = false) async throws {
+  package func update(_ name: RunnerName, _ settings: Params, resets: Bool = false, _ access: any CatalogAccess)
+    async throws
+  {
     try await requireSupport(for: settings)
     if resets || ["resources", "workers"].contains(where: { settings.object.keys.contains($0) }),
       let queue = host.queue(of: name)
     {
       let base = resets ? RunnerOverrides().paused(host.overrides[name].isPaused) : host.overrides[name]
-      try await requireEqualSize(name, queue: queue, settings.runnerOverrides(over: base))
+      let overrides = try settings.runnerOverrides(over: base).inheriting(host.overrides[name].inherited)
+      try await requireEqualSize(name, queue: queue, overrides)
     }
-    try await change(name) { present throws(JSONRPCError) in
+    let limit = resets || settings.object.keys.contains("executors") ? await self.limit(for: access) : nil
+    try await change(name, within: limit) { present throws(JSONRPCError) in
       try settings.runnerOverrides(over: resets ? RunnerOverrides().paused(present.isPaused) : present)
     }
+  }
+
+  /// The executors that this key cannot grant; `nil` if it can grant all.
+  func limit(for access: any CatalogAccess) async -> ExemptExecutors? {
+    if access.isAdmin { return nil }
+    if let known = exempt.value.withLock({ $0 }) { return known }
+    let found = await host.exemptExecutors()
+    exempt.value.withLock { $0 = .some(found) }
+    return found
   }
 
   package func setPaused(_ isPaused: Bool, _ name: RunnerName) async throws(JSONRPCError) {
@@ -50,6 +113,7 @@ package struct RunnerWriter: Sendable {
 
   /// Removes a runner, and all that a later one of its name would inherit.
   package func remove(_ name: RunnerName) async throws(SupervisorError) {
+    if host.queue(of: name) != nil { await tenures.removing(name) }
     do throws(SupervisorError) { try await host.remove(name) } catch {
       if host.wasRemoved(name) { await secrets.removeAll(of: name) }
       // A runner that was dropped from the configuration file has left its secrets behind.
@@ -62,16 +126,26 @@ package struct RunnerWriter: Sendable {
     await noteRemoval(of: name, .remove(body: []))
   }
 
+  /// Names the keys that a later runner of this name would not accept.
+  package func warning(onRemoving name: RunnerName) -> String? {
+    let keys = tenures.holders(of: tenures.subjects(of: name)).joined(separator: ", ")
+    return keys.isEmpty ? nil : "these keys will not work for a new runner \(name): \(keys)"
+  }
+
   private func noteRemoval(of name: RunnerName, _ change: RecordKeeper.Change) async {
     _ = try? await records.change(.runnerRemoval, name.rawValue) { (_, _) throws(JSONRPCError) in change }
   }
 
   func change(
-    _ name: RunnerName, _ change: @escaping @Sendable (RunnerOverrides) throws(JSONRPCError) -> RunnerOverrides
+    _ name: RunnerName, within limit: ExemptExecutors? = nil, inheriting defaults: RunnerDefaults? = nil,
+    _ change: @escaping @Sendable (RunnerOverrides) throws(JSONRPCError) -> RunnerOverrides
   ) async throws(JSONRPCError) {
     try await records.change(.runnerSettings, name.rawValue) { (known, _) throws(JSONRPCError) in
       let current = known?.text ?? ""
-      let body = try change(RunnerOverrides(text: current)).checkedBody(field: "params")
+      let present = RunnerOverrides(text: current)
+      var changed = try change(present).inheriting(defaults ?? present.inherited)
+      if let limit { changed.executors = try limit.limiting(changed.executors, over: present.executors) }
+      let body = try changed.checkedBody(field: "params")
       return body.elementsEqual(current.utf8) ? nil : .set(body: body)
     }
   }
@@ -90,6 +164,12 @@ extension RunnerOverrides {
   func paused(_ isPaused: Bool) -> RunnerOverrides {
     var overrides = self
     overrides.isPaused = isPaused
+    return overrides
+  }
+
+  func using(_ executors: Set<ExecutorName>?) -> RunnerOverrides {
+    var overrides = self
+    overrides.executors = executors
     return overrides
   }
 

@@ -40,14 +40,6 @@ enum CronDay: Hashable, Sendable {
     }
   }
 
-  /// Whether it uses `L`, `W` or `#`.
-  var isExtended: Bool {
-    switch self {
-    case .days, .weekdays: false
-    default: true
-    }
-  }
-
   func matches(_ date: CivilTime.Date, monthLength: Int) -> Bool {
     let day = date.dayOfMonth
     switch self {

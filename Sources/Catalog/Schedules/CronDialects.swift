@@ -6,6 +6,8 @@ import JobModel
 extension CronExpression {
   /// Separates a leading `CRON_TZ=ZONE` or `TZ=ZONE` from an expression.
   package static func splittingZone(_ text: String) -> (expression: String, zone: String?) {
+    // With any zone, the rest would be too long.
+    guard text.utf8.count <= 2 * maximumBytes else { return (text, nil) }
     let words = words(text)
     guard let parts = words.first?.fields(separatedBy: "=", maxSplits: 1, keepingEmpty: true), parts.count == 2,
       ["CRON_TZ", "TZ"].containsExactly(parts[0])

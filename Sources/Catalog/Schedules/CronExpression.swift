@@ -13,8 +13,6 @@ public struct CronExpression: Hashable, Sendable {
   private let eitherDay: Bool
   /// Whether it ignores clock changes: its minute or hour begins with `*`, as in Debian's cron, or it matches every hour.
   let followsRealTime: Bool
-  /// Whether it uses syntax that version 0.1.0 cannot parse: `L`, `W`, `#` or full names.
-  package let isExtended: Bool
 
   /// A parse error. `reason` is worded to follow the name of the parameter that held the expression, as in "must be at
   /// most 256 bytes long".
@@ -61,8 +59,6 @@ public struct CronExpression: Hashable, Sendable {
     weekdays = Set(try fields[5].fields(separatedBy: ",", keepingEmpty: true).map(CronDay.init(ofWeek:)))
     eitherDay = !CronField.isAny(fields[3]) && !CronField.isAny(fields[5])
     followsRealTime = hours.count == 24 || fields[1].hasPrefix("*") || fields[2].hasPrefix("*")
-    let hasFullName = fields.flatMap { $0.split(whereSeparator: { !$0.isLetter }) }.contains { $0.count > 3 }
-    isExtended = days.union(weekdays).contains(where: \.isExtended) || hasFullName
     if next(after: 0) == nil {
       throw Invalid(reason: "names a day that never comes", message: "no date matches \"\(text)\"")
     }

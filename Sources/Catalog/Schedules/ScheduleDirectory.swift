@@ -16,8 +16,6 @@ public final class ScheduleDirectory: Sendable {
 
   private struct State {
     var schedules: [ScheduleName: Schedule] = [:]
-    var firings: [ScheduleName: (firing: Firing, author: MemberName)] = [:]
-    var notes: [ScheduleName: ScheduleNotes] = [:]
     var firingErrors: [ScheduleName: String] = [:]
     var lateness: [ScheduleName: String] = [:]
     var problems: [ScheduleName: String] = [:]
@@ -28,26 +26,32 @@ public final class ScheduleDirectory: Sendable {
   }
   // Needs a lock: at startup, `RecordKeeper` calls `learn` for the records on disk from outside the event loop.
   private let state = Mutex(State())
+  private let firings = RecordCache<(firing: Firing, author: MemberName)>(Schedule.firingKind) { record in
+    Firing(body: record.body).map { ($0, record.author) }
+  }
+  private let notesByName = RecordCache<ScheduleNotes>(of: ScheduleNotes.kinds) { notes, record in
+    notes = notes ?? ScheduleNotes()
+    notes?.learn(record)
+  }
+
+  package let runNotes = RunNotes()
+  package let recentFirings = RecentFirings()
+  package let changeLog = ScheduleChangeLog()
 
   /// Creates an empty directory.
   public init() {}
 
   /// The entry for a schedule; `nil` if it is unknown or was removed.
-  public subscript(name: ScheduleName) -> Entry? {
-    state.withLock { state in state.schedules[name].map { Self.entry($0, state) } }
-  }
+  public subscript(name: ScheduleName) -> Entry? { state.withLock { $0.schedules[name] }.map(entry) }
 
   /// All entries, sorted by name.
-  public var all: [Entry] {
-    state.withLock { state in state.schedules.values.map { Self.entry($0, state) } }
-      .sorted { $0.schedule.name < $1.schedule.name }
-  }
+  public var all: [Entry] { definitions.values.map(entry).sorted { $0.schedule.name < $1.schedule.name } }
 
   /// The schedules without their firings.
   package var definitions: [ScheduleName: Schedule] { state.withLock { $0.schedules } }
 
   /// Returns a schedule's notes, which are empty if it is unknown.
-  package func notes(of name: ScheduleName) -> ScheduleNotes { state.withLock { $0.notes[name] } ?? ScheduleNotes() }
+  package func notes(of name: ScheduleName) -> ScheduleNotes { notesByName[name.rawValue] ?? ScheduleNotes() }
 
   /// The failing schedules with their reasons, as `ScheduleMonitor` last found them.
   package var problems: [ScheduleName: String] {
@@ -67,8 +71,8 @@ public final class ScheduleDirectory: Sendable {
 
   package func setLateness(_ reason: String?, of name: ScheduleName) { state.withLock { $0.lateness[name] = reason } }
 
-  private static func entry(_ schedule: Schedule, _ state: State) -> Entry {
-    let last = state.firings[schedule.name]
+  private func entry(_ schedule: Schedule) -> Entry {
+    let last = firings[schedule.name.rawValue]
     return Entry(schedule: schedule, last: last?.firing, author: last?.author)
   }
 
@@ -77,6 +81,8 @@ public final class ScheduleDirectory: Sendable {
 
   /// Like `learn`, and also follows the changes of templates, which `templates` must have learned first.
   package func learn(_ record: Record, templates: TemplateDirectory) {
+    runNotes.learn(record)
+    recentFirings.learn(record)
     guard record.kind == .template else { return learn(record) }
     let name = TemplateName(trusted: record.name.rawValue)
     let binding = templates[name].map(ScheduledTemplate.Binding.init)
@@ -90,30 +96,27 @@ public final class ScheduleDirectory: Sendable {
       return users.map(\.name)
     }
     let observer = state.withLock { $0.observer }
-    for name in changed { observer?(name) }
+    for name in changed {
+      changeLog.add(name)
+      observer?(name)
+    }
   }
 
   /// Applies a schedule, firing or note record. Ignores records of other kinds.
   public func learn(_ record: Record) {
-    guard
-      record.kind == Schedule.kind || record.kind == Schedule.firingKind || ScheduleNotes.kinds.contains(record.kind),
-      let name = try? ScheduleName(record.name.rawValue)
-    else { return }
+    let isCached = firings.learn(record) || notesByName.learn(record)
+    guard isCached || record.kind == Schedule.kind, let name = try? ScheduleName(record.name.rawValue) else { return }
+    guard [Schedule.kind, .scheduleProblem, .scheduleTriggers].contains(record.kind) else { return changeLog.add(name) }
     let observer = state.withLock { state in
       if record.kind == Schedule.kind {
         let schedule = record.isRemoved ? nil : Schedule(name: name, body: record.body)
         if let schedule { state.schedules[name] = state.bound(schedule) } else { state.schedules[name] = nil }
         state.firingErrors[name] = nil
-      } else if record.kind != Schedule.firingKind {
-        state.notes[name, default: ScheduleNotes()].learn(record)
-      } else {
-        state.firings[name] = record.isRemoved ? nil : Firing(body: record.body).map { ($0, record.author) }
       }
       return state.observer
     }
-    if record.kind == Schedule.kind || record.kind == .scheduleProblem || record.kind == .scheduleTriggers {
-      observer?(name)
-    }
+    changeLog.add(name)
+    observer?(name)
   }
 
   /// - Parameter observer: called whenever a schedule, its problem or its triggers have changed.

@@ -45,3 +45,22 @@ extension ScheduleRun: WireValue {
 }
 
 extension ScheduleName: WireValue {}
+
+extension Schedule {
+  /// The part of a firing's job id after the `@`.
+  package static func idSuffix(at time: Int64) -> String {
+    String(id(of: ScheduleName(trusted: ""), at: time).rawValue.dropFirst())
+  }
+
+  /// The inverse of `id(of:at:)`.
+  package static func firing(of job: JobID) -> (ScheduleName, Int64)? {
+    let bytes = job.rawValue.utf8
+    guard let at = bytes.lastIndex(of: UInt8(ascii: "@")),
+      let instant = Timestamp(rfc3339: String(decoding: bytes[at...].dropFirst(), as: UTF8.self))
+    else { return nil }
+    let (name, time) = (
+      ScheduleName(trusted: String(decoding: bytes[..<at], as: UTF8.self)), instant.milliseconds / 1000
+    )
+    return dates.contains(time) && id(of: name, at: time) == job ? (name, time) : nil
+  }
+}

@@ -131,6 +131,9 @@ extension Params {
       return ScheduledTemplate(name: name, values: name == present?.name ? present?.values ?? [:] : [:])
     }
     let entries = try params("params")
+    guard entries.object.count <= Template.maximumParameters else {
+      throw invalid("params", expected: "at most \(Template.maximumParameters) parameters")
+    }
     var values: [ExactText: ExactText] = [:]
     for key in entries.object.keys { values[ExactText(key)] = ExactText(try entries.string(key)) }
     return ScheduledTemplate(name: name, values: values)

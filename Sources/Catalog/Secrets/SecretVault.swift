@@ -15,9 +15,11 @@ package final class SecretVault: SecretSource {
 
   private let node: NodeName
   private let makeKey: MakeKey?
-  /// By the name of the record.
-  private let entries = Mutex<[String: Entry]>([:])
-  private let webhookRecords = Mutex<[String: Record]>([:])
+  private let entries = RecordCache<Entry>(.secret) { record in
+    guard let secret = StoredSecret(body: record.body), secret.recordName == record.name.rawValue else { return nil }
+    return Entry(secret: secret, updatedAt: Timestamp(milliseconds: Int64(clamping: record.version)))
+  }
+  private let webhookRecords = RecordCache<Record>(.webhook) { $0 }
   private let changes = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
   private let keyList: Mutex<[[UInt8]]>
   private var keys: [[UInt8]] { keyList.withLock { $0 } }
@@ -40,29 +42,25 @@ package final class SecretVault: SecretSource {
 
   /// The stored webhooks, sorted by name. The revision differs after each change.
   package var webhooks: [(hook: StoredWebhook, revision: Int)] {
-    let records: [Record] = webhookRecords.withLock { Array($0.values) }
-    return records.sorted { $0.name < $1.name }.compactMap { record in
+    webhookRecords.all.values.sorted { $0.name < $1.name }.compactMap { record in
       StoredWebhook(record, keys: keys).map { (hook: $0, revision: record.hashValue) }
     }
   }
 
+  /// The names of the stored webhooks whose records cannot be read, sorted.
+  package var unreadableWebhooks: [String] {
+    webhookRecords.all.values.filter { StoredWebhook($0, keys: []) == nil }.map(\.name.rawValue).sorted()
+  }
+
   /// Applies the record of a secret or webhook. Ignores records of other kinds.
   package func learn(_ record: Record) {
-    if record.kind == .webhook {
-      webhookRecords.withLock { $0[record.name.rawValue] = record.isRemoved ? nil : record }
-      changes.continuation.yield()
-    }
-    guard record.kind == .secret else { return }
-    var entry: Entry?
-    if !record.isRemoved, let secret = StoredSecret(body: record.body), secret.recordName == record.name.rawValue {
-      entry = Entry(secret: secret, updatedAt: Timestamp(milliseconds: Int64(clamping: record.version)))
-    }
-    entries.withLock { [entry] in $0[record.name.rawValue] = entry }
+    entries.learn(record)
+    if webhookRecords.learn(record) { changes.continuation.yield() }
   }
 
   /// Returns the secrets of one runner or of all, sorted by runner and name.
   package func list(of runner: RunnerName? = nil) -> [Entry] {
-    entries.withLock { Array($0.values) }.filter { runner == nil || $0.secret.runner == runner }
+    entries.all.values.filter { runner == nil || $0.secret.runner == runner }
       .sorted { ($0.secret.runner, $0.secret.name) < ($1.secret.runner, $1.secret.name) }
   }
 
@@ -72,7 +70,7 @@ package final class SecretVault: SecretSource {
   package var unreadableCount: Int { list().count { !canRead($0) } }
 
   package func value(of name: String, runner: RunnerName) throws(SecretUnavailable) -> String {
-    guard let entry = entries.withLock({ $0[StoredSecret.recordName(runner, name)] }) else {
+    guard let entry = entries[StoredSecret.recordName(runner, name)] else {
       throw SecretUnavailable("runner \"\(runner)\" has no secret \"\(name)\"; add it with `secret set`")
     }
     guard let value = entry.secret.value(keys: keys) else {
@@ -101,7 +99,7 @@ package final class SecretVault: SecretSource {
   /// A node that can read none of the stored values has lost its key or has another than its peers. It must neither
   /// generate a key nor use its own, or no node could read all of them.
   func checkSealing() throws(SecretUnavailable) {
-    let (stored, hooks) = (entries.withLock { $0.values }, webhooks)
+    let (stored, hooks) = (entries.all.values, webhooks)
     let hasKey = stored.contains(where: canRead) || hooks.contains { $0.hook.url != nil }
     guard hasKey || (stored.isEmpty && hooks.isEmpty) else {
       let values = stored.isEmpty ? "webhooks" : "secrets"

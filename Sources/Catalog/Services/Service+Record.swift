@@ -1,6 +1,7 @@
 import ExactText
 import Gossip
 import JSONRPC
+import JobModel
 
 // A service's record is a JSON object. Readers ignore members that they do not know.
 
@@ -10,9 +11,14 @@ extension Service {
     let name = ServiceName(trusted: record.name.rawValue)
     guard let revision = ServiceRevision(object["current"], name: name) else { return nil }
     self.init(name: name, current: revision)
-    do throws(JSONRPCError) { try readScale(Params(object)) } catch { return nil }
+    do throws(JSONRPCError) { try readSettings(Params(object)) } catch { return nil }
     id = Int(object["id"]?.intValue ?? 0)
     previous = ServiceRevision(object["previous"], name: name)
+    if previous == nil, object["previous"]?.isNull == false { return nil }
+    pin.id = Int(object["pin_id"]?.intValue ?? 0)
+    pin.formerNodes = (object["former_nodes"]?.arrayValue ?? []).compactMap {
+      $0.stringValue.map(NodeName.init(trusted:))
+    }
     sizedAt = object["sized_at"]?.intValue ?? 0
     isStopped = object["stopped"]?.boolValue ?? false
     runnerStop = RunnerStop(rawValue: object["runner_stop"]?.stringValue ?? "")
@@ -23,6 +29,10 @@ extension Service {
       "nodes": .string(nodes.rawValue), "count": .int(Int64(count)), "current": current.stored,
       "stopped": .bool(isStopped), "id": .int(Int64(id)),
     ]
+    if let node = pin.node { object["node"] = .string(node.rawValue) }
+    if pin.id != 0 { object["pin_id"] = .int(Int64(pin.id)) }
+    if !pin.formerNodes.isEmpty { object["former_nodes"] = JSON(strings: pin.formerNodes.map(\.rawValue)) }
+    if healthyAfterSeconds > 0 { object["healthy_after"] = .double(healthyAfterSeconds) }
     if sizedAt > 0 { object["sized_at"] = .int(sizedAt) }
     if let previous { object["previous"] = previous.stored }
     if let runnerStop { object["runner_stop"] = .string(runnerStop.rawValue) }

@@ -1,5 +1,6 @@
 import Cluster
 import ExactText
+import Gossip
 import JobModel
 
 /// A service's name: ASCII letters, digits, "_", "." and "-", starting with a letter or digit. It is safe in a path.
@@ -25,6 +26,9 @@ package struct Service: Hashable, Sendable {
   package var nodes = Nodes.one
   /// The number of copies on each of its nodes.
   package var count = 1
+  package var pin = ServicePin()
+  /// How long a new copy must stay healthy before a rolling change continues.
+  package var healthyAfterSeconds = 0.0
   package var current: ServiceRevision
   /// What copies run until the change to `current` reaches them. It has no meaning once `current` is settled.
   package var previous: ServiceRevision?
@@ -44,6 +48,25 @@ package struct Service: Hashable, Sendable {
   /// Never changes.
   package var runner: RunnerName { current.program.job.runner }
   package var shouldRun: Bool { !isStopped && runnerStop == nil }
+  /// Whether it is a `one` service whose node the cluster chooses.
+  package var isFloating: Bool { nodes == .one && pin.node == nil }
+  /// Whether it can leave a node without leaving files behind.
+  package var isMovable: Bool { isFloating && current.program.directory == nil }
+
+  /// What to tell the user of a cluster if a move would separate the service from its files.
+  package var moveWarning: String? {
+    guard isFloating, let directory = current.program.directory else { return nil }
+    return "service \(name) can move to another node, but the files in \(directory) do not; "
+      + "keep it on one node with `node` (--node or --pin)"
+  }
+
+  /// What all members must support, beyond services and resources, before it is stored.
+  package var features: [ClusterFeature] {
+    let programs = [current.program] + (previous.map { [$0.program] } ?? [])
+    let hasControls = pin != ServicePin() || healthyAfterSeconds > 0 || programs.contains { $0.stopTarget != .all }
+    return (programs.contains { !$0.workerRunners.isEmpty } ? [.workerRunners] : [])
+      + (hasControls ? [.serviceControls] : [])
+  }
 }
 
 /// One version of a service's program. A restart makes a new one; scaling, stopping and starting do not.
@@ -72,15 +95,21 @@ package struct ServiceProgram: Hashable, Sendable {
     package init(command: String) { self.command = command }
   }
 
+  /// Which processes get the stop signal.
+  package enum StopTarget: String, Hashable, Sendable, CaseIterable { case all, main }
+
   /// The runner, executor, payload, variables, arguments and secrets. Its id is the service's name.
   package var job: Job
   /// An absolute path.
   package var directory: String?
   package var stopSignal: Int32 = 15
+  package var stopTarget = StopTarget.all
   package var stopGraceSeconds = 10.0
   package var check: Check?
   /// Whether copies get an endpoint and a key for the runner's jobs.
   package var isWorker = false
+  /// The further runners whose jobs that key may take and submit, sorted.
+  package var workerRunners: [RunnerName] = []
   /// What each copy needs on its node.
   package var resources = ResourceAmounts()
 

@@ -1,3 +1,4 @@
+import Cluster
 import ExactText
 import Gossip
 import JobModel
@@ -7,12 +8,15 @@ import Synchronization
 package final class ServiceDirectory: Sendable {
   private struct State {
     var services: [ServiceName: Service] = [:]
-    var settled: [ServiceName: Int] = [:]
+    /// Those whose latest record cannot be read. They keep the last definition that this process has read.
+    var unreadable: Set<ServiceName> = []
     /// The service of each log name whose deletion this process has seen.
     var obsoleteLogs: [String: ServiceName] = [:]
     var observers: [@Sendable (ServiceName) -> Void] = []
   }
   private let state = Mutex(State())
+  private let settled = RecordCache<Int>(.settledRevision) { $0.text.flatMap { Int($0) } }
+  private let sites = RecordCache<ServiceSite>(.serviceSite) { try? ServiceSite(wireBytes: $0.body) }
 
   package init() {}
 
@@ -25,7 +29,12 @@ package final class ServiceDirectory: Sendable {
 
   /// Whether the current revision has replaced all copies, or had none to replace.
   package func isSettled(_ service: Service) -> Bool {
-    service.previous == nil || state.withLock { $0.settled[service.name] } == service.current.id
+    service.previous == nil || settled[service.name.rawValue] == service.current.id
+  }
+
+  package func site(of service: Service) -> ServiceSite {
+    if let site = sites[service.name.rawValue], site.serviceID == service.id { return site }
+    return ServiceSite(serviceID: service.id)
   }
 
   /// Returns, once, the log names of deleted services, except of those whose copies may still write.
@@ -37,25 +46,34 @@ package final class ServiceDirectory: Sendable {
     }
   }
 
+  /// Whether a log may belong to a service whose record cannot be read.
+  package func isOfUnreadable(logName: String) -> Bool {
+    let name = ServiceName(
+      trusted: logName.fields(separatedBy: "-", keepingEmpty: true).dropLast().joined(separator: "-"))
+    return state.withLock { $0.unreadable.contains(name) }
+  }
+
   /// Ignores records of other kinds.
   package func learn(_ record: Record) {
-    guard record.kind == .service || record.kind == .settledRevision else { return }
+    guard settled.learn(record) || sites.learn(record) || record.kind == .service else { return }
     let name = ServiceName(trusted: record.name.rawValue)
-    let observers = state.withLock { state in
-      if record.kind == .service {
-        let new = Service(record)
-        if let old = state.services[name], record.isRemoved || new != nil { state.obsoleteLogs[old.logName] = name }
-        if let new { state.obsoleteLogs[new.logName] = nil }
-        state.services[name] = new
-      } else {
-        state.settled[name] = record.text.flatMap { Int($0) }
+    let observers: [@Sendable (ServiceName) -> Void] = state.withLock { state in
+      guard record.kind == .service else { return state.observers }
+      let new = Service(record)
+      guard record.isRemoved || new != nil else {
+        state.unreadable.insert(name)
+        return []
       }
+      state.unreadable.remove(name)
+      if let old = state.services[name] { state.obsoleteLogs[old.logName] = name }
+      if let new { state.obsoleteLogs[new.logName] = nil }
+      state.services[name] = new
       return state.observers
     }
     for observer in observers { observer(name) }
   }
 
-  /// - Parameter observer: called when a service is changed, settled or deleted.
+  /// - Parameter observer: called when a service is changed, settled, placed or deleted.
   package func observe(_ observer: @escaping @Sendable (ServiceName) -> Void) {
     state.withLock { $0.observers.append(observer) }
   }

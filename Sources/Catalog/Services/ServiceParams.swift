@@ -1,5 +1,4 @@
 import ExactText
-import Glibc
 import JSONRPC
 import JobFiles
 import JobModel
@@ -10,7 +9,8 @@ extension Service: Definition {
   /// Those besides `name`.
   package static let fields =
     ServiceProgram.jobFields + [
-      "nodes", "count", "directory", "worker", "stop_signal", "stop_grace", "check", "resources",
+      "nodes", "node", "count", "directory", "worker", "worker_runners", "stop_signal", "stop_target", "stop_grace",
+      "check", "healthy_after", "resources",
     ]
   package static let counts = 0...256
 
@@ -27,17 +27,24 @@ extension Service: Definition {
     let program = try ServiceProgram(params, name: name)
     try program.validate(params)
     self.init(name: name, current: ServiceRevision(number: 1, program: program))
-    try readScale(params)
+    try readSettings(params)
+    if nodes == .all, pin.node != nil {
+      throw .invalidField(params.field("node"), #"is only for a service with nodes "one"; remove one of the two"#)
+    }
+    if pin.node != nil { pin.id = .random(in: 1..<1 << 53) }
     if !program.resources.isEmpty { sizedAt = Timestamp.now.milliseconds }
   }
 
-  mutating func readScale(_ params: Params) throws(JSONRPCError) {
+  /// Reads the fields that can change without a new revision.
+  mutating func readSettings(_ params: Params) throws(JSONRPCError) {
     if let given: Nodes = try params.choice("nodes") { nodes = given }
     if let given = try params.optionalInt("count", in: Self.counts) { count = given }
+    pin.node = try params.optionalName("node")
+    if let seconds = try params.seconds("healthy_after", in: 0...3600) { healthyAfterSeconds = seconds }
   }
 
   var key: ExactText { ExactText(name.rawValue) }
-  var runners: [RunnerName] { [runner] }
+  var runners: [RunnerName] { [runner] + current.program.workerRunners }
   var definition: JSON { .object(members) }
 
   /// The fields of `service.create`, except the name.
@@ -45,6 +52,8 @@ extension Service: Definition {
     var object = current.program.members
     object["nodes"] = .string(nodes.rawValue)
     object["count"] = .int(Int64(count))
+    if let node = pin.node { object["node"] = .string(node.rawValue) }
+    if healthyAfterSeconds > 0 { object["healthy_after"] = .double(healthyAfterSeconds) }
     return object
   }
 }
@@ -53,10 +62,7 @@ extension ServiceProgram {
   static let jobFields = ["runner", "executor", "payload", "args", "env_vars", "secret_env"]
   /// A record holds two programs.
   private static let maximumBytes = 15_360
-  private static let signals: [(name: String, number: Int32)] = [
-    ("TERM", SIGTERM), ("INT", SIGINT), ("QUIT", SIGQUIT), ("HUP", SIGHUP), ("USR1", SIGUSR1), ("USR2", SIGUSR2),
-    ("WINCH", SIGWINCH), ("KILL", SIGKILL),
-  ]
+  private static let maximumWorkerRunners = 100
 
   init(_ params: Params, name: ServiceName) throws(JSONRPCError) {
     var given: JSONObject = ["id": .string(name.rawValue)]
@@ -65,13 +71,16 @@ extension ServiceProgram {
     directory = try params.optionalString("directory")
     if let given = try params.resources() { resources = given }
     isWorker = try params.bool("worker", default: false)
+    let further: [RunnerName]? = try params.list(
+      "worker_runners", count: 0...Self.maximumWorkerRunners,
+      expected: "an array of at most \(Self.maximumWorkerRunners) runner names"
+    ) { $0.stringValue.flatMap { try? RunnerName($0) } }
+    workerRunners = Set(further ?? []).subtracting([job.runner]).sorted()
     if let seconds = try params.seconds("stop_grace", in: 0...86_400) { stopGraceSeconds = seconds }
-    if let text = try params.optionalString("stop_signal")?.uppercased() {
-      guard let signal = Self.signals.first(where: { text == $0.name || text == "SIG\($0.name)" }) else {
-        throw params.invalid("stop_signal", expected: "one of \(Self.signals.map { $0.name }.joined(separator: ", "))")
-      }
+    if let signal = try ServiceSignal(params, "stop_signal", among: ServiceSignal.stopping) {
       stopSignal = signal.number
     }
+    if let given: StopTarget = try params.choice("stop_target") { stopTarget = given }
     if let command = params.optional("check")?.stringValue {
       check = Check(command: command)
     } else if params.optional("check") != nil {
@@ -81,8 +90,18 @@ extension ServiceProgram {
 
   /// Applies the rules for new definitions, which must not keep a stored one from loading.
   fileprivate func validate(_ params: Params) throws(JSONRPCError) {
+    let size = JSON.object(members).serialized().count
+    guard size <= Self.maximumBytes else {
+      throw .invalidField(
+        params.field("payload"),
+        "and the other fields take \(size) bytes, but the limit is \(Self.maximumBytes); put a long script into a file")
+    }
     if job.executor == .shell, job.payload.allSatisfy(\.isWhitespace) {
       throw params.invalid("payload", expected: "a command")
+    }
+    if !isWorker, !workerRunners.isEmpty {
+      throw .invalidField(
+        params.field("worker_runners"), "is only for a worker service; set worker, or remove the runners")
     }
     if let directory, directory.utf8.first != UInt8(ascii: "/") || directory.utf8.contains(0) {
       throw params.invalid("directory", expected: "an absolute path")
@@ -96,12 +115,6 @@ extension ServiceProgram {
     for (name, value) in job.environment where value.utf8.contains(0) {
       throw params.invalid("env_vars.\(name.rawValue)", expected: "a string without NUL")
     }
-    let size = JSON.object(members).serialized().count
-    guard size <= Self.maximumBytes else {
-      throw .invalidField(
-        params.field("payload"),
-        "and the other fields take \(size) bytes, but the limit is \(Self.maximumBytes); put a long script into a file")
-    }
   }
 
   var members: JSONObject {
@@ -112,7 +125,11 @@ extension ServiceProgram {
     for member in job.attachments.members { object[member.key] = member.value }
     if let directory { object["directory"] = .string(directory) }
     object["worker"] = .bool(isWorker)
-    for signal in Self.signals where signal.number == stopSignal { object["stop_signal"] = .string(signal.name) }
+    if !workerRunners.isEmpty { object["worker_runners"] = JSON(strings: workerRunners.map(\.rawValue)) }
+    for signal in ServiceSignal.stopping where signal.number == stopSignal {
+      object["stop_signal"] = .string(signal.name)
+    }
+    if stopTarget != .all { object["stop_target"] = .string(stopTarget.rawValue) }
     object["stop_grace"] = .double(stopGraceSeconds)
     if !resources.isEmpty { object["resources"] = resources.json }
     if let check { object["check"] = check.json }

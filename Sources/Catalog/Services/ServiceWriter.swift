@@ -10,6 +10,7 @@ package struct ServiceWriter: Sendable {
   let records: RecordWriter
 
   static let maximumServices = 500
+  private static let kinds: [RecordKind] = [.service, .serviceOwner, .settledRevision, .haltedRollout, .serviceSite]
 
   private var directory: ServiceDirectory { host.overrides.services }
 
@@ -18,11 +19,20 @@ package struct ServiceWriter: Sendable {
     return found
   }
 
+  /// Returns a service that the key may change.
+  package func changeable(_ name: ServiceName, _ access: any CatalogAccess) throws(JSONRPCError) -> Service {
+    let found = try service(name, access)
+    for runner in found.runners { try access.require(runner) }
+    return found
+  }
+
   /// Repeating the call changes nothing.
   package func create(_ params: Params, _ access: any CatalogAccess) async throws {
     let wanted = try Service(params)
     try authorize(wanted, access)
+    try requireKnownNode(of: wanted)
     try await requireRunnable(wanted)
+    try await requireFeatures(of: wanted)
     try await host.require(.services, for: nil)
     let body = await inheritingStop(wanted).body
     try await records.change(.service, wanted.name.rawValue) { (known, all) throws(JSONRPCError) in
@@ -43,7 +53,10 @@ package struct ServiceWriter: Sendable {
   package func update(_ name: ServiceName, _ params: Params, _ access: any CatalogAccess) async throws {
     let present = try service(name, access)
     let planned = try redefining(present, as: Service(params, over: present))
+    try authorize(planned, access)
+    try requireKnownNode(of: planned)
     if planned.current.id != present.current.id { try await requireRunnable(planned) }
+    try await requireFeatures(of: planned)
     try await change(name, access) { (latest) throws(JSONRPCError) in
       latest = try redefining(latest, as: Service(params, over: latest))
       try authorize(latest, access)
@@ -79,12 +92,27 @@ package struct ServiceWriter: Sendable {
     }
   }
 
+  /// Throws if another runner's service has a key for this one, which would also fit a later runner of its name.
+  package func requireUnserved(_ runner: RunnerName) throws(JSONRPCError) {
+    for service in directory.all {
+      let revisions = [service.current, directory.isSettled(service) ? nil : service.previous]
+      guard revisions.contains(where: { $0?.program.workerRunners.contains(runner) == true }) else { continue }
+      throw DefinitionKind.runner.conflict(
+        ExactText(runner.rawValue), "is among the worker_runners of service \"\(service.name)\"; update that first")
+    }
+  }
+
   package func removeAll(of runner: RunnerName) async throws(JSONRPCError) {
     try await delete(directory.services(of: runner))
   }
 
+  package func delete(_ name: ServiceName, _ access: any CatalogAccess) async throws(JSONRPCError) {
+    if directory[name] == nil, try await records.removeUnreadable(Self.kinds, name.rawValue, access) { return }
+    try await delete([changeable(name, access)])
+  }
+
   package func delete(_ services: [Service]) async throws(JSONRPCError) {
-    try await records.remove([.service, .serviceOwner, .settledRevision, .haltedRollout], each: services.map(\.key))
+    try await records.remove(Self.kinds, each: services.map(\.key))
   }
 
   private func change(
@@ -92,7 +120,11 @@ package struct ServiceWriter: Sendable {
     _ edit: @escaping @Sendable (inout Service) throws(JSONRPCError) -> Void
   ) async throws(JSONRPCError) {
     try await records.change(.service, name.rawValue) { (known, _) throws(JSONRPCError) in
-      guard var latest = Service(known), access.allows(latest.runner) else { throw .notFound("service", name.rawValue) }
+      guard var latest = Service(known), access.allows(latest.runner) else {
+        let kept = try service(name, access)
+        throw DefinitionKind.service.conflict(kept.key, "cannot be changed, because this node cannot read it")
+      }
+      for runner in latest.runners { try access.require(runner) }
       try edit(&latest)
       let body = latest.body
       return known?.body == body ? nil : .set(body: body)
@@ -118,6 +150,8 @@ package struct ServiceWriter: Sendable {
     var result = isSame ? present : revising(present, to: program)
     if program.resources != present.current.program.resources { result.sizedAt = wanted.sizedAt }
     (result.nodes, result.count) = (wanted.nodes, wanted.count)
+    result.healthyAfterSeconds = wanted.healthyAfterSeconds
+    result.pin.move(to: wanted.pin.node, site: directory.site(of: present))
     return result
   }
 
@@ -130,9 +164,23 @@ package struct ServiceWriter: Sendable {
     return result
   }
 
-  private func requireRunnable(_ value: Service) async throws(JSONRPCError) {
-    guard let queue = host.queue(of: value.runner) else { throw .notFound("runner", value.runner.rawValue) }
+  private func requireRunnable(_ value: Service) async throws {
+    guard let queue = host.queue(of: value.runner) else { throw JSONRPCError.notFound("runner", value.runner.rawValue) }
     _ = try await doubt(about: value, queue: queue, overrides: host.overrides[value.runner])
+    let further = value.current.program.workerRunners
+    for runner in further where host.queue(of: runner) == nil { throw JSONRPCError.notFound("runner", runner.rawValue) }
+  }
+
+  /// Call it after all other checks, since it excludes older nodes for good.
+  private func requireFeatures(of value: Service) async throws {
+    let stored = directory[value.name]?.features ?? []
+    for feature in value.features where !stored.contains(feature) { try await host.require(feature, for: nil) }
+  }
+
+  /// A pin to a node that has been forgotten since does not stand in the way of other changes.
+  private func requireKnownNode(of value: Service) throws(JSONRPCError) {
+    guard let node = value.pin.node, node != directory[value.name]?.pin.node, !host.isMember(node) else { return }
+    throw DefinitionKind.service.conflict(value.key, "is pinned to \"\(node)\", but no member has that name")
   }
 
   /// Throws if no node can run the service. Returns why this one cannot, if another may have other executors.
@@ -145,6 +193,12 @@ package struct ServiceWriter: Sendable {
     }
     if overrides.executors?.contains(job.executor) == false {
       throw DefinitionKind.service.conflict(value.key, "uses executor \"\(job.executor)\", which its runner excludes")
+    }
+    // A stored check is skipped, and does not stand in the way of other changes.
+    if let check = value.current.program.check, directory[value.name]?.current.program.check?.command != check.command,
+      let reason = host.checkRefusal(of: job, queue: queue, overrides: overrides)
+    {
+      throw DefinitionKind.service.conflict(value.key, "cannot have a check: \(reason)")
     }
     // Copies run on nodes even if the runner's jobs go to workers.
     var local = overrides
@@ -161,7 +215,7 @@ extension ServiceWriter: DefinitionWriter {
   func configured() -> [ExactText] { [] }
 
   func authorize(_ value: Service, _ access: any CatalogAccess) throws(JSONRPCError) {
-    try access.require(value.runner)
+    for runner in value.runners { try access.require(runner) }
     // A worker's key may submit as any caller, which a key that is bound to one must not gain.
     if value.current.program.isWorker { try access.requireAllCallers() }
   }
@@ -170,9 +224,15 @@ extension ServiceWriter: DefinitionWriter {
     guard let runner: RunnerDefinition = plan.outcome(.runner, ExactText(value.runner.rawValue)) else {
       throw JSONRPCError.notFound("runner", value.runner.rawValue)
     }
+    for name in value.current.program.workerRunners {
+      let found: RunnerDefinition? = plan.outcome(.runner, ExactText(name.rawValue))
+      if found == nil { throw JSONRPCError.notFound("runner", name.rawValue) }
+    }
     if let problem = try await doubt(about: value, queue: runner.queue, overrides: runner.overrides) {
       plan.warnings.append("service \(value.name) could not run on this node: \(problem)")
     }
+    try requireKnownNode(of: value)
+    if host.hasPeers, let warning = value.moveWarning, warning != present?.moveWarning { plan.warnings.append(warning) }
     return try redefining(present, as: value)
   }
 
@@ -181,7 +241,9 @@ extension ServiceWriter: DefinitionWriter {
     for value in values { prepared.append(await inheritingStop(value)) }
     let wanted = Dictionary(prepared.map { ($0.key, $0) }) { $1 }
     try await records.change([.service], each: values.map(\.key)) { (subject, known, _) throws(JSONRPCError) in
-      let body = try redefining(Service(known), as: wanted[subject.name]!).body
+      let present = Service(known)
+      try DefinitionKind.service.requireAccess(to: known, isReadable: present != nil, access)
+      let body = try redefining(present, as: wanted[subject.name]!).body
       return known?.body == body ? nil : .set(body: body)
     }
   }

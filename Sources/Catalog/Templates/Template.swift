@@ -32,6 +32,14 @@ package struct Template: Sendable {
   package let runners: [RunnerName]
   /// The fields of `template.set`, except the name.
   package let members: JSONObject
+  let size: RunSize
+  /// That of its `Tenure`, which the directory supplies.
+  var generation: Int64 = 0
+  /// One job of each step, with default or empty values. Only `validated` sets them.
+  var samples: [Job] = []
+
+  /// What its author should know, although the template is valid.
+  package var warnings: [String] { parameters.compactMap(\.warning).map { "template \(name): \($0)" } }
 
   package var graph: JobGraph {
     switch work {
@@ -60,19 +68,21 @@ package struct Template: Sendable {
         given.field(unknown.shortened(toBytes: 128)), "is not a parameter of template \"\(name)\", which has \(known)")
     }
     var variables = JSONObject()
-    var size = 0
+    var valueBytes = 0
+    var patternWork = TemplateParameter.maximumPatternWork
     for parameter in parameters {
       let field = given.field(parameter.name)
       guard let value = try given.optionalString(parameter.name) ?? parameter.defaultValue else {
         throw .invalidField(field, "is required by template \"\(name)\"")
       }
-      size += value.utf8.count
-      guard size <= Self.maximumValueBytes else {
+      valueBytes += value.utf8.count
+      guard valueBytes <= Self.maximumValueBytes else {
         throw .invalidField(field, "is too long: all values together may have \(Self.maximumValueBytes) bytes")
       }
-      if let reason = parameter.refusal(of: value) { throw .invalidField(field, reason) }
+      if let reason = parameter.refusal(of: value, work: &patternWork) { throw .invalidField(field, reason) }
       variables[parameter.name] = .string(value)
     }
+    try size.check(with: variables, field: given.path)
     return variables
   }
 }

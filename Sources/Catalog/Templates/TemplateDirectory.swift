@@ -1,23 +1,25 @@
-import ExactText
 import Gossip
 import JobModel
-import Synchronization
 
 /// A thread-safe cache of the cluster's templates, fed by replicated records.
 package final class TemplateDirectory: Sendable {
-  private let templates = Mutex<[TemplateName: Template]>([:])
+  private let templates = RecordCache<Template>(.template) { Template($0) }
+  private let tenures = RecordCache<Tenure>(of: [.templateTenure]) { $0 = Tenure($1) }
 
   package init() {}
 
-  package subscript(name: TemplateName) -> Template? { templates.withLock { $0[name] } }
+  package subscript(name: TemplateName) -> Template? {
+    var template = templates[name.rawValue]
+    template?.generation = tenures[name.rawValue]?.generation ?? 0
+    return template
+  }
 
   /// Sorted by name.
-  package var all: [Template] { templates.withLock { Array($0.values) }.sorted { $0.name < $1.name } }
+  package var all: [Template] { templates.all.values.compactMap { self[$0.name] }.sorted { $0.name < $1.name } }
 
   /// Ignores records of other kinds.
   package func learn(_ record: Record) {
-    guard record.kind == .template else { return }
-    let template = Template(record)
-    templates.withLock { $0[TemplateName(trusted: record.name.rawValue)] = template }
+    templates.learn(record)
+    tenures.learn(record)
   }
 }

@@ -13,6 +13,8 @@ package struct TemplateParameter: Sendable {
   private let pattern: String?
 
   private static let maximumPatternBytes = 512
+  /// For all values of a run together, in the units of `hero_pattern_match`.
+  static let maximumPatternWork = 1_000_000
   /// A shell replaces these when it starts.
   private static let shellVariables = ["_", "IFS", "OPTIND", "PPID", "PWD"]
   /// These decide which code runs. No such list is complete; this one catches the likely accidents.
@@ -20,6 +22,20 @@ package struct TemplateParameter: Sendable {
     "BASH_ENV", "HOME", "JAVA_TOOL_OPTIONS", "NODE_OPTIONS", "PATH", "PERL5OPT", "PYTHONHOME", "PYTHONPATH", "RUBYOPT",
     "SHELL",
   ]
+  /// These decide it for some programs only. Templates have been stored with them, so they get a warning.
+  private static let doubtfulVariables = [
+    "CLASSPATH", "ENV", "GCONV_PATH", "GEM_HOME", "GEM_PATH", "GIT_ASKPASS", "GIT_EXEC_PATH", "GIT_EXTERNAL_DIFF",
+    "GIT_PROXY_COMMAND", "GIT_SSH", "GIT_SSH_COMMAND", "GOFLAGS", "JDK_JAVA_OPTIONS", "LUA_CPATH", "LUA_INIT",
+    "LUA_PATH", "MAKEFILES", "MAKEFLAGS", "NODE_PATH", "PERL5LIB", "PERLLIB", "PHPRC", "PHP_INI_SCAN_DIR", "PS4",
+    "PYTHONSTARTUP", "PYTHONUSERBASE", "RUBYLIB", "RUSTC_WRAPPER", "R_LIBS", "SSH_ASKPASS", "ZDOTDIR", "_JAVA_OPTIONS",
+  ]
+
+  var warning: String? {
+    guard choices == nil, Self.doubtfulVariables.containsExactly(name) || name.hasPrefix("GIT_CONFIG") else {
+      return nil
+    }
+    return "the parameter \(name) may let callers choose which code runs; choose another name, or list the choices"
+  }
 
   init(_ name: String, _ declaration: Params) throws(JSONRPCError) {
     self.name = name
@@ -31,7 +47,8 @@ package struct TemplateParameter: Sendable {
   }
 
   /// Returns why a value is refused. It does not repeat the value, which may be confidential.
-  func refusal(of value: String) -> String? {
+  /// - Parameter work: what is left of `maximumPatternWork`.
+  func refusal(of value: String, work: inout Int) -> String? {
     if value.hasZeroByte { return "must not contain NUL" }
     // An empty default makes a parameter optional, whatever else it allows.
     if value.isEmpty, defaultValue?.isEmpty == true { return nil }
@@ -39,7 +56,7 @@ package struct TemplateParameter: Sendable {
       return "must be one of \(choices.map { quoted($0) }.joined(separator: ", "))"
     }
     guard let pattern else { return nil }
-    switch hero_pattern_match(pattern, value, value.utf8.count) {
+    switch hero_pattern_match(pattern, value, value.utf8.count, &work) {
     case 1: return nil
     case 0: return "must match the pattern \(pattern)"
     default: return "takes too long to check against the pattern \(pattern); shorten the value or simplify the pattern"
@@ -55,7 +72,8 @@ package struct TemplateParameter: Sendable {
     if let choices, choices.contains(where: { $0.hasZeroByte }) {
       throw .invalidField(declaration.field("choices"), "must not contain NUL")
     }
-    if let defaultValue, let reason = refusal(of: defaultValue) {
+    var work = Self.maximumPatternWork
+    if let defaultValue, let reason = refusal(of: defaultValue, work: &work) {
       throw .invalidField(declaration.field("default"), reason)
     }
   }

@@ -32,7 +32,7 @@ extension Template {
     for field in ["job", "steps"] { members[field] = params.optional(field) }
     return Template(
       name: name, parameters: parameters, work: work, runner: runner, runners: Set(others + [runner]).sorted(),
-      members: members)
+      members: members, size: RunSize(work))
   }
 
   /// Returns the field `params`, with an object for each name.

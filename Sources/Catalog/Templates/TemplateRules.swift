@@ -1,3 +1,4 @@
+import EventLoop
 import ExactText
 import Gossip
 import JSONRPC
@@ -9,9 +10,7 @@ extension Template {
   private static let maximumPayloadBytes = 262_144
   /// The outlines of all templates fit one response.
   private static let maximumOutlineBytes = 16_384
-  /// Each member of an array step has a copy of its fields.
-  private static let maximumRunBytes = 16 << 20
-  private static let maximumParameters = 100
+  static let maximumParameters = 100
 
   /// The fields of jobs and steps that a template cannot have, with the reason.
   private static let refusedFields: [(names: [String], reason: String)] = [
@@ -20,6 +19,11 @@ extension Template {
     (["run_at", "start_before"], "a fixed time suits only one run; use a schedule"),
     (["id", "caller_id", "context_id"], "each run has its own"),
   ]
+
+  /// Like `validated`, but off the loop.
+  static func checked(_ given: Params) async throws(JSONRPCError) -> Template {
+    try await SideThreads.requests.run { () throws(JSONRPCError) in try validated(given) }
+  }
 
   /// Parses and checks the fields of `template.set`.
   static func validated(_ given: Params) throws(JSONRPCError) -> Template {
@@ -33,6 +37,9 @@ extension Template {
       throw .invalidParams(
         field: field, expected: "at most \(limit) \(what)", problem: "\(size) \(what) exceed the limit of \(limit)")
     }
+    try require(given.optional("steps")?.objectValue?.count ?? 0, atMost: JobGraph.maximumSteps, "steps", at: place)
+    let count = given.optional("params")?.objectValue?.count ?? 0
+    try require(count, atMost: maximumParameters, "parameters", at: given.field("params"))
     let entries = writtenJobs(in: given)
     let payloadBytes: Int = entries.compactMap { $0.optional("payload")?.stringValue?.utf8.count }.reduce(0, +)
     try require(payloadBytes, atMost: maximumPayloadBytes, "bytes of payload", at: place)
@@ -43,39 +50,42 @@ extension Template {
     let params = Params((try? JSON.parse(bytes))?.objectValue ?? given.object, path: given.path)
 
     let declared = try declarations(in: params)
-    try require(declared.object.count, atMost: maximumParameters, "parameters", at: declared.path)
-    for entry in entries { try refuseFields(of: entry, parameters: declared.object.keys) }
+    let names = Set(declared.object.keys.map { ExactText($0) })
+    for entry in entries { try refuseFields(of: entry, parameters: names) }
     if params.optional("job") != nil {
       let refused = refusedFields.flatMap { $0.names }
       try params.params("job").refuseOthers(than: JobField.names(in: .schedule).filter { !refused.contains($0) })
     }
-    let template = try parse(params, name: name)
+    var template = try parse(params, name: name)
     try require(
       JSON.object(template.outline).serialized().count, atMost: maximumOutlineBytes,
       "bytes of parameters, description and runners", at: declared.path)
     for parameter in template.parameters { try parameter.validate(declared.params(parameter.name)) }
-    let runBytes: Int = try template.samples(at: given.path).map { $0.bytes }.reduce(0, +)
-    try require(runBytes, atMost: maximumRunBytes, "bytes in the jobs of one run", at: place)
+    let defaults = template.defaultVariables
+    let runBytes = template.size.bytes(with: defaults, id: name.rawValue, caller: "")
+    try require(runBytes, atMost: RunSize.maximumBytes, "bytes in the jobs of one run", at: place)
+    template.samples = try template.firstJobs(with: defaults, at: given.path)
     return template
   }
 
-  /// Returns one job of each step, with default or empty values, and the size of all of that step's jobs.
-  func samples(at path: String = "") throws(JSONRPCError) -> [(job: Job, bytes: Int)] {
+  private var defaultVariables: JSONObject {
     var variables = JSONObject()
     for parameter in parameters { variables[parameter.name] = .string(parameter.defaultValue ?? "") }
+    return variables
+  }
+
+  /// Returns one job of each step.
+  private func firstJobs(with variables: JSONObject, at path: String) throws(JSONRPCError) -> [Job] {
     let defaults: JSONObject = ["env_vars": .object(variables)]
     let all = graph.expanded(
       as: JobGraph.Run(prefix: name.rawValue, context: nil), over: defaults.withJobDefaults(caller: nil))
-    var counts: [String?: Int] = [:]
-    for member in all { counts[member.step, default: 0] += 1 }
-    var samples: [(job: Job, bytes: Int)] = []
-    for member in all {
-      guard let count = counts.removeValue(forKey: member.step) else { continue }
+    var seen: Set<String?> = []
+    var jobs: [Job] = []
+    for member in all where seen.insert(member.step).inserted {
       let place = Params(JSONObject(), path: path).field(member.step.map { "steps.\($0)" } ?? "job")
-      let fields = member.job
-      samples.append((try Params(fields, path: place).asJob(), count * JSON.object(fields).serialized().count))
+      jobs.append(try Params(member.job, path: place).asJob())
     }
-    return samples
+    return jobs
   }
 
   private static func writtenJobs(in params: Params) -> [Params] {
@@ -85,15 +95,16 @@ extension Template {
     }
   }
 
-  private static func refuseFields(of job: Params, parameters: [String]) throws(JSONRPCError) {
+  private static func refuseFields(of job: Params, parameters: Set<ExactText>) throws(JSONRPCError) {
     for (names, reason) in refusedFields {
       guard let field = names.first(where: { job.optional($0) != nil }) else { continue }
       throw .invalidField(job.field(field), "is not allowed in a template: \(reason)")
     }
-    for field in ["env_vars", "secret_env"] where job.object.keys.contains(field) {
+    for field in ["env_vars", "secret_env"] where job.object[field] != nil {
       let variables = try job.params(field)
-      guard let clash = parameters.first(where: { variables.optional($0) != nil }) else { continue }
-      throw .invalidField(variables.field(clash), "has the name of a parameter; rename one of them")
+      let clash = variables.object.members.first { !$0.value.isNull && parameters.contains(ExactText($0.key)) }
+      guard let clash else { continue }
+      throw .invalidField(variables.field(clash.key), "has the name of a parameter; rename one of them")
     }
   }
 }

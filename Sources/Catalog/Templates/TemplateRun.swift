@@ -1,3 +1,4 @@
+import EventLoop
 import ExactText
 import JSONRPC
 import JobModel
@@ -8,7 +9,7 @@ package struct TemplateRun: Sendable {
   /// The job with the run's id: its only job, or its closing job.
   package internal(set) var root: Job
   /// In the order of their dependencies; none if the template is a single job.
-  package let steps: [Job]
+  package var steps: [Job]
   /// The steps or the only job, as they were expanded.
   package let members: [JobGraph.Member]
 
@@ -25,11 +26,33 @@ extension Template {
   package func run(_ id: JobID, given: Params, caller: String, trace: TraceContext? = nil) throws(JSONRPCError)
     -> TemplateRun
   {
-    let shared: JSONObject = ["env_vars": .object(try variables(for: given))]
+    try run(id, variables: variables(for: given), caller: caller, trace: trace)
+  }
+
+  /// Like `run`, but expands a large run off the loop.
+  package func expand(_ id: JobID, given: Params, caller: String, trace: TraceContext? = nil)
+    async throws(JSONRPCError) -> TemplateRun
+  {
+    let values = try variables(for: given)
+    if size.jobs <= 16, size.bytes(with: values, id: id.rawValue, caller: caller) <= 16_384 {
+      return try run(id, variables: values, caller: caller, trace: trace)
+    }
+    return try await SideThreads.requests.run { () throws(JSONRPCError) in
+      try run(id, variables: values, caller: caller, trace: trace)
+    }
+  }
+
+  private func run(_ id: JobID, variables: JSONObject, caller: String, trace: TraceContext?) throws(JSONRPCError)
+    -> TemplateRun
+  {
+    try size.check(with: variables, caller: caller, field: "params.caller_id")
+    try size.check(with: variables, id: id.rawValue, caller: caller, field: "params.id")
+    let shared: JSONObject = ["env_vars": .object(variables)]
     let (defaults, context) = (shared.withJobDefaults(caller: caller), TemplateRun.context(of: name))
     let members = graph.expanded(
       as: JobGraph.Run(prefix: id.rawValue, context: hasSteps ? nil : context), over: defaults)
-    let mark = RunMark(template: key, run: id, role: hasSteps ? .step : .job)
+    let mark = RunMark(template: key, run: id, role: hasSteps ? .step : .job, generation: generation)
+    let readable = Set(runners)
     var (jobs, digests): ([Job], [UInt8]) = ([], [])
     for member in members {
       guard member.id.utf8.count <= JobID.maximumBytes else {
@@ -38,7 +61,7 @@ extension Template {
       }
       let fields = member.job
       let job = try Params(fields, path: member.step.map { "steps.\($0)" } ?? "job").asJob()
-      jobs.append(job.reading(from: Set(runners)).changingOptions { ($0.runMark, $0.trace) = (mark, trace) })
+      jobs.append(job.reading(from: readable).changingOptions { ($0.runMark, $0.trace) = (mark, trace) })
       digests += SHA256.digest(JSON.object(fields).serialized())
     }
     guard hasSteps else { return TemplateRun(root: jobs[0], steps: [], members: members) }
@@ -50,14 +73,14 @@ extension Template {
     let digest = SHA256.digest(digests).prefix(16).hexadecimal
     let closing = try Params(fields, path: "params").asJob().changingOptions {
       ($0.after, $0.onFailure, $0.trace) = (jobs.map(\.id), .run, trace)
-      $0.runMark = RunMark(template: key, run: id, role: .closing, digest: digest)
+      $0.runMark = RunMark(template: key, run: id, role: .closing, digest: digest, generation: generation)
     }
     return TemplateRun(root: closing, steps: jobs, members: members)
   }
 }
 
 extension Job {
-  func changingOptions(_ change: (inout JobOptions) -> Void) -> Job {
+  package func changingOptions(_ change: (inout JobOptions) -> Void) -> Job {
     var options = options ?? JobOptions()
     change(&options)
     return Job(

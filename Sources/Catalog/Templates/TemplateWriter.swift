@@ -9,6 +9,7 @@ package struct TemplateWriter: Sendable {
   let host: any CatalogHost
   let records: RecordWriter
   let schedules: ScheduleWriter
+  let tenures: TenureWriter
 
   static let maximumTemplates = 500
   /// Every node holds all templates in memory, and a new member receives them in one message.
@@ -26,7 +27,7 @@ package struct TemplateWriter: Sendable {
 
   /// Creates or replaces a template. Repeating the call changes nothing.
   package func set(_ params: Params, _ access: any CatalogAccess) async throws -> Template {
-    let wanted = try Template.validated(params)
+    let wanted = try await Template.checked(params)
     try authorize(wanted, access)
     try Self.requireAccess(to: directory[wanted.name], access)
     _ = try await doubt(about: wanted) { name in
@@ -34,7 +35,7 @@ package struct TemplateWriter: Sendable {
     }
     try await host.require(.templates, for: nil)
     let body = wanted.body
-    try await records.change(.template, wanted.name.rawValue) { (known, all) throws(JSONRPCError) in
+    try await store([wanted.key]) { (_, known, all) throws(JSONRPCError) in
       try schedules.requireIntact(wanted.name, becoming: wanted)
       guard known?.isRemoved == false || all.liveCount(of: .template) < Self.maximumTemplates else {
         throw .wrongState(
@@ -47,20 +48,46 @@ package struct TemplateWriter: Sendable {
     return wanted
   }
 
-  package func delete(_ name: TemplateName, _ access: any CatalogAccess) async throws(JSONRPCError) {
-    try await records.change(.template, name.rawValue) { (_, _) throws(JSONRPCError) in
-      _ = try template(name, access)
+  /// - Returns: the names of the keys that have lost their right to it.
+  package func delete(_ name: TemplateName, _ access: any CatalogAccess) async throws(JSONRPCError) -> [String] {
+    let keys = tenures.holders(of: [Tenure.subject(of: name)])
+    try await remove([ExactText(name.rawValue)]) { (known) throws(JSONRPCError) in
+      let isUnreadable = known?.isRemoved == false && directory[name] == nil
+      if !(isUnreadable && access.allowsAllRunners) { _ = try template(name, access) }
       try schedules.requireIntact(name, becoming: nil)
-      return .remove(body: [])
     }
-    try await records.remove([.templateOwner], each: [ExactText(name.rawValue)])
+    return keys
+  }
+
+  /// Writes templates, and begins a tenure for each new one.
+  private func store(
+    _ names: [ExactText],
+    _ decide: @escaping @Sendable (Record.Subject, Record?, RecordMap) throws(JSONRPCError) -> RecordKeeper.Change?
+  ) async throws(JSONRPCError) {
+    try await records.change([.templateTenure, .template], each: names) { (subject, known, all) throws(JSONRPCError) in
+      subject.kind == .template ? try decide(subject, known, all) : tenures.storingTemplate(subject, among: all)
+    }
+  }
+
+  /// Removes templates, and ends their tenures.
+  private func remove(_ names: [ExactText], check: @escaping @Sendable (Record?) throws(JSONRPCError) -> Void)
+    async throws(JSONRPCError)
+  {
+    try await records.change([.templateTenure, .template], each: names) { (subject, known, all) throws(JSONRPCError) in
+      guard subject.kind == .template else { return tenures.deletingTemplate(subject, among: all) }
+      try check(known)
+      return known?.isRemoved == false ? .remove(body: []) : nil
+    }
+    try await records.remove([.templateOwner], each: names)
   }
 
   private static func replacing(_ known: Record?, with body: [UInt8], _ access: any CatalogAccess)
     throws(JSONRPCError) -> RecordKeeper.Change?
   {
     if known?.isRemoved == false, known?.body == body { return nil }
-    try requireAccess(to: Template(known), access)
+    let present = Template(known)
+    try DefinitionKind.template.requireAccess(to: known, isReadable: present != nil, access)
+    try requireAccess(to: present, access)
     return .set(body: body)
   }
 
@@ -84,7 +111,7 @@ package struct TemplateWriter: Sendable {
 
   /// Throws if no node can run some step. Returns why this one cannot, if another may have other executors.
   private func doubt(about value: Template, _ find: (RunnerName) -> RunnerDefinition?) async throws -> String? {
-    let jobs = try value.samples().map { $0.job }
+    let jobs = value.samples
     var doubt: String?
     for name in value.runners {
       guard let runner = find(name) else { throw JSONRPCError.notFound("runner", name.rawValue) }
@@ -128,14 +155,20 @@ extension TemplateWriter: DefinitionWriter {
   func apply(_ values: [Template], _ access: any CatalogAccess) async throws {
     let bodies = Dictionary(values.map { ($0.key, $0.body) }) { $1 }
     let sizes = bodies.mapValues(\.count)
-    try await records.change([.template], each: values.map(\.key)) { (subject, known, all) throws(JSONRPCError) in
+    try await store(values.map(\.key)) { (subject, known, all) throws(JSONRPCError) in
       // Other calls may have used the room since the plan was made.
       if subject.name == values[0].key { try Self.requireRoom(for: sizes, among: all.all(of: .template)) }
       return try Self.replacing(known, with: bodies[subject.name]!, access)
     }
   }
 
+  func warning(onDeleting value: Template) -> String? {
+    let keys = tenures.holders(of: [Tenure.subject(of: value.name)])
+    return keys.isEmpty
+      ? nil : "these keys lose their access to template \(value.name): \(keys.joined(separator: ", "))"
+  }
+
   func delete(_ values: [Template]) async throws {
-    try await records.remove([.template, .templateOwner], each: values.map(\.key))
+    try await remove(values.map(\.key)) { (_) throws(JSONRPCError) in }
   }
 }

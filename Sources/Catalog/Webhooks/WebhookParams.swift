@@ -1,3 +1,4 @@
+import ExactText
 import JSONRPC
 import JobFiles
 import JobModel
@@ -47,7 +48,8 @@ extension StoredWebhook {
 extension Params {
   fileprivate func signingSecret() throws(JSONRPCError) -> String? {
     guard let value = optional("signing_secret") else { return nil }
-    let secrets = StoredWebhook.lines(value.stringValue ?? "")
+    let text = value.stringValue ?? ""
+    let secrets = text.utf8.count <= 4096 ? StoredWebhook.lines(text) : []
     if secrets.contains(where: { $0.hasPrefix("env:") || $0.hasPrefix("file:") }) {
       throw invalid("signing_secret", expected: "the secret itself; only the CLI resolves env: and file:")
     }
@@ -61,7 +63,7 @@ extension Params {
   fileprivate func webhookFilter() throws(JSONRPCError) -> JSONObject {
     let known = StoredWebhook.eventNames
     let given: [String]? = try list("events", count: 1...100, expected: "a list of \(known.joined(separator: ", "))") {
-      element in known.first { $0 == element.stringValue }
+      element in known.first { JSON.string($0) == element }
     }
     let events = given ?? StoredWebhook.defaultEvents
     var settings: JSONObject = ["events": JSON(strings: known.filter { events.contains($0) })]
@@ -75,15 +77,15 @@ extension Params {
 
   fileprivate func addFormat(to settings: inout JSONObject) throws(JSONRPCError) {
     let format = try optionalString("format") ?? "standard"
-    guard ["standard", "slack"].contains(format) else { throw invalid("format", expected: "standard or slack") }
+    guard ["standard", "slack"].containsExactly(format) else { throw invalid("format", expected: "standard or slack") }
     settings["format"] = .string(format)
   }
 
   fileprivate func addTrust(to settings: inout JSONObject) throws(JSONRPCError) {
     settings["allow_private"] = .bool(try bool("allow_private", default: false))
     guard let text = try optionalString("ca") else { return }
-    let lines = StoredWebhook.lines(text)
-    guard text.utf8.count <= 16_384, !text.utf8.contains(0), lines.contains("-----BEGIN CERTIFICATE-----"),
+    let lines = text.utf8.count <= 16_384 ? StoredWebhook.lines(text) : []
+    guard lines.containsExactly("-----BEGIN CERTIFICATE-----"), !text.utf8.contains(0),
       !lines.contains(where: { $0.hasSuffix("PRIVATE KEY-----") })
     else { throw invalid("ca", expected: "up to 16 KiB of certificates in PEM format, without a private key") }
     settings["ca"] = .string(text)

@@ -9,7 +9,8 @@ struct WebhookURL {
   private static let maximumBytes = 2048
 
   init(_ text: String) throws(Invalid) {
-    guard let scheme = ["https://", "http://", "smtp://", "smtps://"].first(where: { text.hasPrefix($0) }) else {
+    guard let scheme = ["https://", "http://", "smtp://", "smtps://"].first(where: { text.utf8.starts(with: $0.utf8) })
+    else {
       throw Invalid(expected: "a URL that begins with https://, http://, smtp:// or smtps://")
     }
     guard text.utf8.count <= Self.maximumBytes, text.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7F }) else {

@@ -49,8 +49,9 @@ package struct WebhookWriter: Sendable {
   }
 
   private func existingName(_ params: Params) async throws -> String {
-    let name = try params.string("name")
+    let name = try params.string("name").shortened(toBytes: 256)
     if stored().contains(where: { $0.name.isExactly(name) }) { return name }
+    if vault.unreadableWebhooks.containsExactly(name) { return name }
     try await refuseConfigured(name)
     throw JSONRPCError.notFound("webhook", name)
   }
@@ -90,7 +91,7 @@ extension WebhookWriter: DefinitionWriter {
 
   func configured() async -> [ExactText] {
     let served = await host.webhookNames()
-    return served.subtracting(vault.webhooks.map { $0.hook.name }).map { ExactText($0) }
+    return served.subtracting(vault.webhooks.map { $0.hook.name } + vault.unreadableWebhooks).map { ExactText($0) }
   }
 
   /// The admin scope suffices.

@@ -10,6 +10,12 @@ enum FlagValue {
     return seconds
   }
 
+  /// Parses a job's timeout, which may be `none`.
+  static func timeout(_ flag: String, _ text: String) throws(CommandFailure) -> Double {
+    guard let seconds = TimeoutText.seconds(text) else { throw invalid(flag, text, TimeoutText.expectation) }
+    return seconds
+  }
+
   /// Parses a time. One without a zone is local, and is echoed in UTC on standard error.
   static func time(_ flag: String, _ text: String, now: Timestamp = .now) throws(CommandFailure) -> TimeText {
     let parsed: TimeText

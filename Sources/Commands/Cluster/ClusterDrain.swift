@@ -8,7 +8,7 @@ struct ClusterDrain: AsyncParsableCommand {
     discussion: """
       Queued jobs move with their runners; running jobs finish where they are. The
       node stays a member and serves the API; --undo lets it accept runners again.
-      Its services stop or move to a peer. Requires an admin key.
+      Its services stop or move to a peer after its jobs. Requires an admin key.
 
       EXAMPLES
         hero-supervisor cluster drain node-2

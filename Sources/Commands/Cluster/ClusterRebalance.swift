@@ -8,7 +8,8 @@ struct ClusterRebalance: AsyncParsableCommand {
     discussion: """
       A queue goes to its configured node (runners[].node), or else to one that fits
       its labels best. Drained nodes get none. Running jobs finish where they are.
-      Requires an admin key.
+      Services on one node follow their queue unless they are pinned. Requires an
+      admin key.
 
       EXAMPLES
         hero-supervisor cluster rebalance --dry-run
@@ -21,7 +22,12 @@ struct ClusterRebalance: AsyncParsableCommand {
   func run() async throws {
     let result = try await client.call("cluster.rebalance", ["dry_run": .bool(dryRun)])
     let moves = result["moves"]?.elements ?? []
-    func describe(_ move: JSON) -> String { "\(move[cell: "queue"]) from \(move[cell: "from"]) to \(move[cell: "to"])" }
+    func describe(_ move: JSON) -> String {
+      let services = (move["services"]?.elements ?? []).map(\.cell)
+      let followers = services.isEmpty ? "" : ", with the service\(services.count == 1 ? "" : "s") "
+      return "\(move[cell: "queue"]) from \(move[cell: "from"]) to \(move[cell: "to"])"
+        + followers + services.joined(separator: ", ")
+    }
     let lines = moves.filter { $0["error"] == nil }.map { "\(dryRun ? "would move" : "moved") \(describe($0))\n" }
     StandardStreams.out(client.json ? result.pretty() : moves.isEmpty ? "the queues are balanced\n" : lines.joined())
     let failures = moves.compactMap { move in move["error"].map { "\(describe(move)): \($0[cell: "message"])" } }

@@ -17,6 +17,8 @@ struct ClusterStatusCommand: AsyncParsableCommand {
       reached none of its peers. "isolation" names the members that isolate jobs less
       than their peers, and executors that are exempt from confinement. The
       cluster's problems follow the table; they do not change the exit status.
+      "failover" says whether the jobs of a failed node run elsewhere, and "size"
+      that the cluster has too many nodes for SQLite.
 
       EXAMPLES
         hero-supervisor cluster status
@@ -72,6 +74,8 @@ struct ClusterStatusCommand: AsyncParsableCommand {
       ("handover", "\(handover[cell: "jobs"]) jobs pending, \(handover[cell: "in_doubt"]) in doubt"),
       ("store", store(status["store"])),
     ]
+    if let summary = status["failover"]?["summary"]?.stringValue { rows.append(("failover", summary)) }
+    if let warning = status["failover"]?["size_warning"]?.stringValue { rows.append(("size", warning)) }
     if status["paused"] == .bool(true) { rows.append(("paused", RestoreHold.notice)) }
     for name in status["draining"]?.elements ?? [] { rows.append(("draining", name.cell)) }
     for member in status["disks"]?.elements ?? [] { rows.append(("disk", disk(member))) }

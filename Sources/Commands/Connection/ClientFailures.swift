@@ -60,6 +60,7 @@ extension CommandFailure {
     case ErrorCode.notFound where data?["webhook"] != nil:
       hints.append("`hero-supervisor webhook list` shows the webhooks of each node")
     case ErrorCode.notFound where data?["node"] != nil, ErrorCode.unreachable: hints.append(Self.seeMembers)
+    case ErrorCode.notFound where data?["runner"] == "default": hints.append(Self.createDefaultRunner)
     case ErrorCode.notFound: hints.append("`hero-supervisor runner list` shows the existing runners")
     default: break
     }
@@ -82,6 +83,10 @@ extension CommandFailure {
     "created_before": "--older-than", "created_from": "--since", "job_id": "job id", "actor_id": "runner",
     "name": "name", "node": "node", "payload": "payload", "job": "job", "cursor": "cursor", "params": "arguments",
   ]
+
+  /// The runner has the settings that `cluster init` gives it.
+  static let createDefaultRunner =
+    "`hero-supervisor runner register default --workers cluster` creates the default runner"
 
   private static let unknownOutcome =
     "outcome unknown: the node may have executed the call, or may still be executing it"

@@ -9,6 +9,7 @@ struct MissingMembers {
   var isEmpty: Bool { names.isEmpty }
 
   init() {}
+  init(names: [String]) { self.names = names }
   init(_ answer: SupervisorClient.Answer) { add(answer) }
 
   /// Records the response's unreachable members, without duplicates.

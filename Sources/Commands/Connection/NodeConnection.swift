@@ -36,8 +36,12 @@ struct NodeConnection: Sendable {
       throw .failed("cannot create an event loop: \(error.message)")
     }
     loop.start()
-    let quietClient = SupervisorClient(endpoints: endpoints, secret: secret?.reveal(), tls: tls, loop: loop)
-    let client = SupervisorClient(endpoints: endpoints, secret: secret?.reveal(), tls: tls, loop: loop) { notice in
+    let trace = environment["TRACEPARENT"]
+    let quietClient = SupervisorClient(
+      endpoints: endpoints, secret: secret?.reveal(), tls: tls, loop: loop, traceparent: trace)
+    let client = SupervisorClient(
+      endpoints: endpoints, secret: secret?.reveal(), tls: tls, loop: loop, traceparent: trace
+    ) { notice in
       let start = StandardStreams.errorIsTerminal ? "\r\(ProgressLine.wipe)" : ""
       StandardStreams.error(Array("\(start)warning: \("\(notice)".printable())\n".utf8))
     }
@@ -62,7 +66,7 @@ struct NodeConnection: Sendable {
   /// Calls a method; several calls may be under way. Without a timeout it waits as long as it takes.
   func call(_ method: String, _ params: JSON, timeout: Duration? = nil) async throws(CommandFailure) -> JSON {
     let answer = try await answer(to: method, params, timeout: timeout)
-    if ["jobs.create", "job.run", "jobs.submit"].contains(method) { MissingMembers(answer).warnOfUncheckedIDs() }
+    if MethodSets.checkingIDs.contains(method) { MissingMembers(answer).warnOfUncheckedIDs() }
     return answer.result
   }
 

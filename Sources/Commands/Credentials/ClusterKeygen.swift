@@ -15,7 +15,7 @@ struct ClusterKeygen: ParsableCommand {
 
       EXAMPLES
         hero-supervisor cluster keygen
-        hero-supervisor cluster keygen --file /etc/hero-supervisor/gossip.keys
+        hero-supervisor cluster keygen --file cluster.keys
       """)
 
   @Option(

@@ -104,7 +104,8 @@ struct KeyList: AsyncParsableCommand {
     commandName: "list", abstract: "List created keys, including revoked ones.",
     discussion: """
       STATE is valid, expired or revoked. A revoked key is listed until it would
-      have expired, or forever if it has no expiry.
+      have expired, or forever if it has no expiry. A key whose templates or runners
+      were all deleted counts as revoked.
 
       EXAMPLES
         hero-supervisor key list
@@ -118,7 +119,7 @@ struct KeyList: AsyncParsableCommand {
     let result = try await client.call("key.list", .object([:]))
     if lists.print(result, client) { return }
     func list(_ value: JSON?, none: String) -> String {
-      value?.arrayValue.map { $0.map(\.cell).joined(separator: ",") } ?? none
+      value?.arrayValue.map { $0.isEmpty ? "-" : $0.map(\.cell).joined(separator: ",") } ?? none
     }
     let rows = result.elements.map { key in
       var access = [list(key["scopes"], none: "-"), list(key["runners"], none: "all")]

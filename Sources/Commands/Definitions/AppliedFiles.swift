@@ -26,7 +26,19 @@ struct AppliedFiles {
       throw other.problem("name", "differs from that of \(named[0].name); use one name, or apply the files separately")
     }
     fields["name"] = named.first?.fields["name"]
-    for list in Self.lists { try merge(list) }
+    for kind in DefinitionKind.all {
+      if kind.isSingle { try merge(single: kind.list) } else { try merge(kind.list) }
+    }
+  }
+
+  private mutating func merge(single key: String) throws(CommandFailure) {
+    let giving = files.filter { $0.fields[key] != nil }
+    guard let first = giving.first else { return }
+    if let other = giving.first(where: { $0.fields[key] != first.fields[key] }) {
+      throw other.problem(key, "is defined differently in \(first.name)")
+    }
+    fields[key] = first.fields[key]
+    origins[key] = "\(first.name): \(key)"
   }
 
   /// Files may repeat each other's entries, but not contradict them.

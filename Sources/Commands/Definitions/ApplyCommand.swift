@@ -13,6 +13,7 @@ struct ApplyCommand: AsyncParsableCommand {
       webhooks. In place of a payload, `file` names a script, relative to the file.
       Nothing is changed unless the whole file is valid. Several files with the same
       name are merged. The command fails if a service does not become healthy.
+      runner_defaults is a mapping with the settings of `runner defaults`.
 
       EXAMPLES
         hero-supervisor apply -f hero.yaml --dry-run
@@ -38,7 +39,8 @@ struct ApplyCommand: AsyncParsableCommand {
     if dryRun { return }
     let services = (definitions.fields["services"]?.elements ?? []).map { $0[cell: "name"] }
     let changed = changes.filter { $0[cell: "kind"] == "service" }.map { $0[cell: "name"] }
-    try await progress.follow(applied: services, changed: Set(changed), client)
+    try await progress.follow(
+      applied: services, changed: Set(changed), shown: result["warnings"]?.elements ?? [], client)
   }
 
   private func report(_ changes: [JSON]) async {
@@ -85,13 +87,13 @@ struct ApplyCommand: AsyncParsableCommand {
 
   /// A node prunes a newer kind only if it gets its list, so empty ones are added, except those that it refuses.
   private static func apply(_ params: JSONObject, at node: NodeConnection) async throws(ClientError) -> JSON {
-    var empty = DefinitionKind.all.filter { !$0.isKnownToAllClients && !params.keys.contains($0.list) }.map(\.list)
+    var empty = DefinitionKind.all.filter { !$0.isKnownToAllClients && !params.keys.contains($0.list) }
     while true {
       var full = params
-      for list in empty { full[list] = .array([]) }
+      for kind in empty { full[kind.list] = kind.isSingle ? JSON.object(JSONObject()) : JSON.array([]) }
       do throws(ClientError) { return try await node.client.call("config.apply", .object(full)) } catch {
         guard case .rpc(ErrorCode.invalidParams, _, let data) = error, let field = data?["field"]?.stringValue,
-          let index = empty.firstIndex(of: String(field.trimmingPrefix("params.")))
+          let index = empty.map(\.list).firstIndex(of: String(field.trimmingPrefix("params.")))
         else { throw error }
         empty.remove(at: index)
       }

@@ -43,6 +43,20 @@ struct DefinitionFile {
     do throws(InvalidDefinition) { try InvalidDefinition.refuseKeys(of: fields, otherThan: keys) } catch {
       throw problem(error.path, error.message)
     }
+    let zeros = Self.zeroTimeouts(in: .object(fields), at: "")
+    if let first = zeros.first {
+      let others = zeros.count > 1 ? " and \(zeros.count - 1) more" : ""
+      StandardStreams.error("note: \(name): \(first.dropFirst())\(others): \(TimeoutText.zeroNotice)\n")
+    }
+  }
+
+  /// Returns the paths of the jobs' timeouts that are 0. A variable or a parameter of that name is never a number.
+  private static func zeroTimeouts(in value: JSON, at path: String) -> [String] {
+    switch value {
+    case .array(let elements): elements.enumerated().flatMap { zeroTimeouts(in: $1, at: "\(path)[\($0)]") }
+    case .object(let object): object.members.flatMap { zeroTimeouts(in: $0.value, at: "\(path).\($0.key)") }
+    default: value.doubleValue == 0 && path.hasSuffix(".timeout") && !path.hasPrefix(".services") ? [path] : []
+    }
   }
 
   /// Reads the payloads that are given as `file`.
@@ -93,10 +107,17 @@ struct DefinitionFile {
       if let whole = Int64(text) { return .int(whole) }
       if let number = Double(text), number.isFinite { return .double(number) }
       // The API takes a job's timeout only as a number.
-      if field == "timeout", let seconds = try? FlagValue.seconds(field, text) { return .double(seconds) }
+      if field == "timeout", let seconds = TimeoutText.seconds(text) { return .double(seconds) }
+      if field == "default_timeout_seconds", TimeoutText.isNone(text) { return .int(0) }
       return .string(text)
     case .list(let elements): return .array(elements.map { json($0, field: field) })
     case .mapping(let members):
+      if field == "check", let timeout = value["timeout"]?.text, TimeoutText.isNone(timeout) {
+        // A service's check has no such value, and the node's error should name what was written.
+        var check = object(members)
+        check["timeout"] = .string(timeout)
+        return .object(check)
+      }
       guard Self.namings.contains(field) else { return .object(object(members)) }
       return .object(JSONObject(members: members.map { ($0.key, json($0.value, field: "")) }))
     }

@@ -89,7 +89,8 @@ struct TemplateDeleteCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "delete", abstract: "Delete a template, but not its runs.",
     discussion: """
-      Fails while a schedule uses the template.
+      Fails while a schedule uses the template. Its trigger-only keys are named on
+      standard error. They do not work for a later template of this name.
 
       EXAMPLES
         hero-supervisor template delete report
@@ -98,5 +99,11 @@ struct TemplateDeleteCommand: AsyncParsableCommand {
   @OptionGroup var client: ClientOptions
   @Argument(help: "The template.", completion: .templateName) var name: String
 
-  func run() async throws { try await client.change(name, by: "template.delete", "deleted") }
+  func run() async throws {
+    let result = try await client.call("template.delete", ["name": .string(name)])
+    StandardStreams.out(client.json ? result.pretty() : "deleted \(name)\n")
+    for key in result["keys"]?.elements ?? [] {
+      StandardStreams.error("warning: the key \(key.cell.printable()) has lost its access to this template\n")
+    }
+  }
 }

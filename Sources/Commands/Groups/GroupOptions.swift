@@ -39,7 +39,13 @@ struct GroupOptions: ParsableArguments {
 
   @Flag(help: "Keep the completed, unchanged steps of the run whose id follows or is in --id, and rerun the rest.")
   var resume = false
-  @Flag(help: "With --resume: rerun steps that may have completed without asking.") var yes = false
+  @Option(
+    help: ArgumentHelp(
+      "With --resume: also rerun this step and its dependents, even if they completed; may be repeated.",
+      valueName: "step"))
+  var from: [String] = []
+  @Flag(help: "With --resume: print what would be kept, run and discarded, and change no job.") var dryRun = false
+  @Flag(help: "With --resume: rerun steps that have or may have completed without asking.") var yes = false
 
   func check(_ fields: JobFields) throws {
     let count = [array, eachLine, eachFile.first, pipeline, template].count { $0 != nil }
@@ -51,7 +57,9 @@ struct GroupOptions: ParsableArguments {
       throw ValidationError(
         "\(flag) cannot be combined with --template, which defines the jobs; pass values with --param")
     }
-    if yes, !resume { throw ValidationError("--yes needs --resume") }
+    for (flag, isGiven) in [("--yes", yes), ("--dry-run", dryRun), ("--from", !from.isEmpty)] where isGiven && !resume {
+      throw ValidationError("\(flag) needs --resume")
+    }
     if resume { try checkResume(fields) }
     if eachLine == nil, null { throw ValidationError("--null needs --each-line") }
     if eachLine == nil, eachFile.isEmpty, allowEmpty {
@@ -86,12 +94,14 @@ struct GroupOptions: ParsableArguments {
     do throws(InvalidName) { _ = try JobID(id) } catch { throw ValidationError("--resume: the id \(error.reason)") }
   }
 
-  /// Builds the jobs and uploads their files, or starts a template. Returns `nil` for a plain job.
+  /// Builds the jobs and uploads their files, or starts a template. Returns `nil` for a plain job, and after
+  /// `--dry-run`.
   func group(_ fields: JobFields, _ client: ClientOptions) async throws(CommandFailure) -> JobGroup? {
+    let choices = Resumption.Choices(isConfirmed: yes, isDryRun: dryRun, printsJSON: client.json, from: from)
     if let name = self.template {
       var call = try TemplateCall(name, parameters: param, id: runID(fields), callerID: fields.flags.callerID, client)
-      if resume { try await call.prepareToResume(isConfirmed: yes) }
-      return try await call.start()
+      if resume { try await call.prepareToResume(choices) }
+      return dryRun ? nil : try await call.start()
     }
     let steps = try pipeline.map { (path) throws(CommandFailure) in try Pipeline(path) }
     let files = try FileItems(eachFile, excluding: fields.files.exclude, allowsEmpty: allowEmpty)
@@ -117,12 +127,12 @@ struct GroupOptions: ParsableArguments {
     var group = JobGroup(node: node, run: run, mayExist: runID(fields) != nil, source: source, members: members)
     if resume {
       try await group.validate()
-      let resumption = Resumption(node: node, run: run, isConfirmed: yes, ignoredFields: template.offsets.map(\.field))
+      let resumption = Resumption(node: node, run: run, choices: choices, ignoredFields: template.offsets.map(\.field))
       group.kept = try await resumption.clear(for: members.map(\.job)) { [group] (ids) async throws(CommandFailure) in
         try await group.validate(without: ids)
       }
     }
-    return group
+    return dryRun ? nil : group
   }
 
   private func items() throws(CommandFailure) -> [(number: Int, text: String)]? {

@@ -34,7 +34,9 @@ struct Pipeline {
     if common == nil, steps.contains(where: { $0.fields["runner"] == nil }) { common = try await node.defaultRunner() }
     for var step in steps {
       guard let runner = step.fields["runner"] ?? common else {
-        throw file.problem("steps.\(step.name)", "no runner; set runner in the file, or pass --runner")
+        var failure = file.problem("steps.\(step.name)", "no runner; set runner in the file, or pass --runner")
+        failure.hints.append(CommandFailure.createDefaultRunner)
+        throw failure
       }
       if defaults[runner] == nil {
         var job = template

@@ -5,9 +5,18 @@ import Terminal
 
 /// `--resume`: deletes those jobs of a run that must run again, so that the next submission replaces them.
 struct Resumption: Sendable {
+  /// The flags that go with `--resume`.
+  struct Choices: Sendable {
+    let isConfirmed: Bool
+    let isDryRun: Bool
+    let printsJSON: Bool
+    /// The steps, or members of array steps, that run again in any case.
+    let from: [String]
+  }
+
   let node: NodeConnection
   let run: JobGraph.Run
-  let isConfirmed: Bool
+  let choices: Choices
   /// `nil` for a pipeline file.
   var template: String?
   /// All jobs that the run had, if its closing job tells.
@@ -25,32 +34,63 @@ struct Resumption: Sendable {
     -> Set<String>
   {
     let wanted = try jobs.map { (job) throws(CommandFailure) in try comparable(job) }
+    let stored = try await storedJobs(beside: wanted)
     let plan = ResumePlan(
-      wanted: wanted, stored: try await storedJobs(beside: wanted),
-      roster: roster.map { Set($0.map { JobID(trusted: $0) }) })
+      wanted: wanted, stored: stored,
+      roster: roster.map { Set($0.map { JobID(trusted: $0) }) }, requested: try requested(among: wanted))
     guard plan.running.isEmpty else {
       // A context of the user's choice may hold other jobs.
       let target = run.context == run.prefix ? run.prefix : plan.running[0].rawValue
       throw CommandFailure(
-        message: "cannot resume \(quoted(run.prefix)) while a step is running: \(names(plan.running))",
+        message: "cannot resume \(quoted(run.prefix)) while a step is running: \(run.names(plan.running))",
         hints: ["wait for it, or stop it with `hero-supervisor job stop \(shellWord(target))`"],
         status: .refused)
     }
-    for (verb, ids) in [("keep", plan.kept), ("run", plan.submitted), ("delete", plan.removed)] where !ids.isEmpty {
-      StandardStreams.error("\(verb): \(names(ids))\n")
+    if template != nil {
+      let unchanged = Set(Set(wanted).intersection(stored.map(\.job)).map(\.id))
+      try await requireNodeKeeps(plan.kept.filter { !unchanged.contains($0) })
     }
-    try confirm(plan.missing, "\(roster == nil ? "are new, or " : "")were deleted and may have completed before")
-    try confirm(plan.doubtful, "have completed, but perhaps before the retry of a dependency")
+    let report = ResumeReport(plan: plan, run: run, knowsRoster: roster != nil)
+    if !choices.isDryRun { StandardStreams.error(report.text) }
+    let needsConsent = !choices.isConfirmed && !choices.isDryRun
+    if needsConsent, !Question.canBeAsked, let doubt = report.doubts.first {
+      throw .usage(doubt, hints: ["pass --yes to run them"])
+    }
     try await admit(JSON(strings: plan.deletions.joined().map(\.rawValue)))
+    if choices.isDryRun {
+      report.print(asJSON: choices.printsJSON)
+      return Set(plan.kept.map(\.rawValue))
+    }
+    if needsConsent, Question.canBeAsked, let question = report.question, !Question.isConfirmed(question) {
+      throw .failed("cancelled; no jobs were changed")
+    }
     for stage in plan.deletions { try await delete(stage) }
     return Set(plan.kept.map(\.rawValue))
   }
 
-  private func confirm(_ ids: [JobID], _ fate: String) throws(CommandFailure) {
-    if ids.isEmpty || isConfirmed { return }
-    let problem = "these steps of \(quoted(run.prefix)) \(fate): \(names(ids))"
-    guard Question.canBeAsked else { throw .usage(problem, hints: ["pass --yes to run them"]) }
-    guard Question.isConfirmed("\(problem)\nrun them?") else { throw .failed("cancelled; no jobs were changed") }
+  /// Before 0.4.0, `template.run` refuses any change of a kept step, and would do so only after the deletions.
+  private func requireNodeKeeps(_ changed: [JobID]) async throws(CommandFailure) {
+    if changed.isEmpty { return }
+    // A node of 0.4.0 has this field, whatever its value.
+    if try await node.call("node.features", [:])["retry_timeout"]?.boolValue != nil { return }
+    throw CommandFailure(
+      message: "a node before 0.4.0 cannot keep steps whose options have changed: \(run.names(changed))",
+      hints: ["upgrade it, or rerun these steps with --from"], status: .refused)
+  }
+
+  /// Returns the jobs that `--from` names.
+  private func requested(among wanted: [Job]) throws(CommandFailure) -> Set<JobID> {
+    let steps = wanted.map { $0.environment[VariableName(trusted: "HERO_STEP")] }
+    var ids: Set<JobID> = []
+    for name in choices.from {
+      let found = zip(wanted, steps).filter { $1 == name || $0.id.rawValue == "\(run.prefix).\(name)" }
+      guard !found.isEmpty else {
+        let hint = didYouMean(name, among: Set(steps.compactMap(\.self)).sorted())
+        throw .usage("--from: \(quoted(run.prefix)) has no step \(quoted(name))", hints: [hint].compactMap(\.self))
+      }
+      ids.formUnion(found.map(\.0.id))
+    }
+    return ids
   }
 
   private func delete(_ ids: [JobID]) async throws(CommandFailure) {
@@ -118,11 +158,6 @@ struct Resumption: Sendable {
     do throws(JSONRPCError) { return try Params(job).asJob() } catch {
       throw .failed("cannot compare job \(quoted(job["id"]?.cell ?? "")) with its step: \(error.message)")
     }
-  }
-
-  private func names(_ ids: [JobID]) -> String {
-    let shown = ids.prefix(20).map { String($0.rawValue.trimmingPrefix("\(run.prefix).")) }
-    return shown.joined(separator: ", ") + (ids.count > shown.count ? " and \(ids.count - shown.count) more" : "")
   }
 }
 

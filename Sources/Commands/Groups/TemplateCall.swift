@@ -43,8 +43,8 @@ struct TemplateCall {
   }
 
   /// Deletes the steps that must run again. The run keeps its caller and parameters, unless they were given.
-  mutating func prepareToResume(isConfirmed: Bool) async throws(CommandFailure) {
-    var resumption = Resumption(node: node, run: run, isConfirmed: isConfirmed, template: name)
+  mutating func prepareToResume(_ choices: Resumption.Choices) async throws(CommandFailure) {
+    var resumption = Resumption(node: node, run: run, choices: choices, template: name)
     let declared = try await node.call("template.get", ["name": .string(name)])["params"]?.objectValue?.keys ?? []
     var former = try await node.existingJob(run.prefix)
     if let former {

@@ -7,7 +7,7 @@ import Terminal
 struct JobCalls {
   let node: NodeConnection
   let printsJSON: Bool
-  /// Extra parameters that `apply` and `lookUp` send with each call, in addition to `job_id`.
+  /// Extra parameters that `apply` sends with each call of its action, in addition to `job_id`.
   var fields: JSONObject = [:]
   /// Whether `apply` prints a line for each job.
   var listsJobs = true
@@ -44,7 +44,7 @@ struct JobCalls {
     var tally = JobTally(total: ids.count)
     var (lastRefusal, connectionFailure): (CommandFailure?, CommandFailure?)
     for stage in try await stages(of: ids, action.order) where connectionFailure == nil {
-      await forEach(stage, action.method) { id, answer in
+      await forEach(stage, action.method, fields) { id, answer in
         switch answer {
         case .success(let result):
           tally.done += 1
@@ -86,7 +86,8 @@ struct JobCalls {
   /// - Parameter body: receives the responses in job order. Once no node is reachable, no further calls start, because
   ///   they would fail too.
   private func forEach(
-    _ ids: [String], _ method: String, _ body: (String, Result<JSON, CommandFailure>) -> Void
+    _ ids: [String], _ method: String, _ fields: JSONObject = [:],
+    _ body: (String, Result<JSON, CommandFailure>) -> Void
   ) async {
     var answers: [Int: Result<JSON, CommandFailure>] = [:]
     var (started, reported, isDisconnected) = (0, 0, false)

@@ -1,5 +1,6 @@
 import ArgumentParser
 import JSONRPC
+import Supervisor
 import Terminal
 
 /// The options that describe a job, whether it runs once or on a schedule.
@@ -12,7 +13,7 @@ struct JobFlags: ParsableArguments {
   @Option(
     name: .shortAndLong,
     help: ArgumentHelp(
-      "The time limit of each attempt, such as 90, 5m or 1h30m. (default: the runner's, also for 0)",
+      "The time limit of each attempt, such as 90, 5m or 1h30m; none allows a year. (default: the runner's, also for 0)",
       valueName: "duration"))
   var timeout: String?
 
@@ -73,7 +74,8 @@ struct JobFlags: ParsableArguments {
     if let callerID { job["caller_id"] = .string(callerID) }
     if let contextID { job["context_id"] = .string(contextID) }
     if let timeout {
-      let seconds = try FlagValue.seconds("--timeout", timeout)
+      let seconds = try FlagValue.timeout("--timeout", timeout)
+      if seconds == 0 { StandardStreams.error("note: --timeout: \(TimeoutText.zeroNotice)\n") }
       job["timeout"] = Int64(exactly: seconds).map(JSON.int) ?? .double(seconds)
     }
     if !env.isEmpty { job["env_vars"] = .object(try Self.variables(env, over: job["env_vars"]?.objectValue ?? [:])) }

@@ -76,6 +76,7 @@ struct JobRun: AsyncParsableCommand {
       )
       .run()
     }
+    if several.dryRun { return }
     if detach { return try await fields.submit(client) }
     var (job, node) = try await fields.prepare(client)
     // If the command is a repeat, its relative times must become those of the existing job.
@@ -123,7 +124,7 @@ struct JobSubmit: AsyncParsableCommand {
 
   func run() async throws {
     if let group = try await several.group(fields, client) { return try await group.detach(client) }
-    try await fields.submit(client)
+    if !several.dryRun { try await fields.submit(client) }
   }
 }
 

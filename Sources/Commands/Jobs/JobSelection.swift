@@ -21,7 +21,8 @@ struct JobSelection: ParsableArguments {
   }
 
   /// Applies `action` to the selected jobs, or only lists them with `--dry-run`.
-  func act(_ action: JobAction, _ client: ClientOptions) async throws {
+  /// - Parameter fields: further parameters of the action's method.
+  func act(_ action: JobAction, _ client: ClientOptions, fields: JSONObject = [:]) async throws {
     let states = try action.states(filter.status)
     let isConfirmed = !ids.isEmpty || all || dryRun
     guard isConfirmed || Question.canBeAsked else {
@@ -29,7 +30,7 @@ struct JobSelection: ParsableArguments {
         "filters may match many jobs, and there is no terminal to confirm on",
         hints: ["--dry-run shows them; use --all to \(action.verb) them without confirmation"])
     }
-    let calls = JobCalls(node: try NodeConnection.open(client), printsJSON: client.json)
+    let calls = JobCalls(node: try NodeConnection.open(client), printsJSON: client.json, fields: fields)
     var filter = filter
     let context = ids.count == 1 ? ids[0] : filter.contextID
     let isRetry = action.method == JobAction.retry.method && !dryRun

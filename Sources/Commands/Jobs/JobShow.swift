@@ -1,5 +1,6 @@
 import ArgumentParser
 import JSONRPC
+import Supervisor
 import Terminal
 
 /// `hero-supervisor job show`: a human-readable report on one job.
@@ -116,18 +117,36 @@ struct JobRetry: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "retry", abstract: "Queue ended jobs for another attempt.",
     discussion: """
-      The job keeps its id and its attempt count. To run it with changes, create
-      another one. Filters select jobs that failed or timed out. Without --all, the
-      command asks for confirmation, and fails if there is no terminal.
+      The job keeps its id and its attempt count. To change more than its timeout,
+      create another one. Filters select jobs that failed or timed out. Without --all,
+      the command asks for confirmation, and fails if there is no terminal.
 
       EXAMPLES
         hero-supervisor job retry backup-1
+        hero-supervisor job retry backup-1 --timeout 2h
         hero-supervisor job retry --runner nightly --status timeout --dry-run
         hero-supervisor job retry --runner nightly --all
       """)
 
   @OptionGroup var client: ClientOptions
   @OptionGroup var jobs: JobSelection
+  @Option(
+    name: .shortAndLong,
+    help: ArgumentHelp(
+      "Raise the jobs' timeout to this, or with none to a year. A job whose own is longer keeps it.",
+      valueName: "duration"))
+  var timeout: String?
 
-  func run() async throws { try await jobs.act(.retry, client) }
+  func run() async throws {
+    var fields = JSONObject()
+    if let timeout {
+      let seconds = try FlagValue.timeout("--timeout", timeout)
+      guard seconds > 0, seconds <= Job.maximumTimeoutSeconds else {
+        throw CommandFailure.usage(
+          "--timeout: expected more than 0 and at most a year, or none, got \(quoted(timeout))")
+      }
+      fields["timeout"] = .double(seconds)
+    }
+    try await jobs.act(.retry, client, fields: fields)
+  }
 }

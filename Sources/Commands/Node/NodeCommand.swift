@@ -2,6 +2,7 @@ import ArgumentParser
 import Configuration
 import Logging
 import Node
+import Terminal
 
 /// `hero-supervisor node`: runs a node until it is told to stop.
 package struct NodeCommand: ParsableCommand {
@@ -32,6 +33,8 @@ package struct NodeCommand: ParsableCommand {
     LoggingSystem.bootstrap { LineLogHandler(label: $0, configuration: log) }
     let logger = Logger(label: "configuration")
     for warning in loaded.warnings { logger.warning("\(warning)") }
-    try Node.run(loaded.configuration)
+    try Node.run(loaded.configuration) { [options] () throws(CommandFailure) in
+      do { _ = try options.load() } catch { throw error as? CommandFailure ?? .failed("\(error)") }
+    }
   }
 }

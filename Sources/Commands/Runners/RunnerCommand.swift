@@ -14,8 +14,8 @@ struct RunnerCommand: ParsableCommand {
       """,
     subcommands: [
       RunnerRegister.self, RunnerList.self, RunnerStatusCommand.self, RunnerStart.self, RunnerStop.self,
-      RunnerMove.self, RunnerPause.self, RunnerResume.self, RunnerSet.self, RunnerRemove.self,
-      RunnerWorkersCommand.self,
+      RunnerMove.self, RunnerPause.self, RunnerResume.self, RunnerSet.self, RunnerDefaultsCommand.self,
+      RunnerRemove.self, RunnerWorkersCommand.self,
     ])
 }
 
@@ -159,21 +159,5 @@ struct RunnerMove: AsyncParsableCommand {
   func run() async throws {
     try await client.perform(
       "runner.move", ["name": .string(name), "node": .string(node)], confirmation: "moved \(name) to \(node)")
-  }
-}
-
-struct RunnerRemove: AsyncParsableCommand {
-  static let configuration = CommandConfiguration(
-    commandName: "remove", abstract: "Stop a runner, fail its unfinished jobs, and remove it with its services.",
-    discussion: """
-      EXAMPLES
-        hero-supervisor runner remove nightly-2
-      """)
-
-  @OptionGroup var client: ClientOptions
-  @Argument(help: "The runner name.", completion: .runnerName) var name: String
-
-  func run() async throws {
-    try await client.perform("remove_runner", ["actor_id": .string(name)], confirmation: "removed \(name)")
   }
 }

@@ -15,7 +15,7 @@ extension NodeConnection {
     guard let runner = try await defaultRunner() else {
       throw .usage(
         "--runner is required, because no runner named \"default\" is available",
-        hints: ["`hero-supervisor runner list` shows the runners"])
+        hints: [CommandFailure.createDefaultRunner, "`hero-supervisor runner list` shows the runners"])
     }
     job["runner"] = runner
   }

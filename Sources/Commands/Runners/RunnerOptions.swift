@@ -10,7 +10,7 @@ struct RunnerOptions: ParsableArguments {
   @Option(help: ArgumentHelp("What to do with the jobs of a failed node: requeue, fail.", valueName: "policy"))
   var onNodeLoss: String?
   @OptionGroup var retry: RetryFlags
-  @Option(help: ArgumentHelp("The timeout of jobs that set none; 0 means unlimited.", valueName: "duration"))
+  @Option(help: ArgumentHelp("The timeout of jobs that set none; 0 or none means unlimited.", valueName: "duration"))
   var defaultTimeout: String?
   @Option(
     help: ArgumentHelp(
@@ -54,7 +54,8 @@ struct RunnerOptions: ParsableArguments {
     try retry.add(to: &params)
     try resources.add(to: &params, over: .none)
     if let defaultTimeout {
-      params["default_timeout_seconds"] = .double(try FlagValue.seconds("--default-timeout", defaultTimeout))
+      let seconds = TimeoutText.isNone(defaultTimeout) ? 0 : try FlagValue.seconds("--default-timeout", defaultTimeout)
+      params["default_timeout_seconds"] = .double(seconds)
     }
     if let workers { params["workers"] = .string(workers) }
     if let lease { params["lease_seconds"] = .double(try FlagValue.seconds("--lease", lease)) }

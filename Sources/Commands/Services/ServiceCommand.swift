@@ -17,7 +17,7 @@ struct ServiceCommand: ParsableCommand {
     subcommands: [
       ServiceCreateCommand.self, ServiceListCommand.self, ServiceShowCommand.self, ServiceLogsCommand.self,
       ServiceUpdateCommand.self, ServiceScaleCommand.self, ServiceRestartCommand.self, ServiceStopCommand.self,
-      ServiceStartCommand.self, ServiceDeleteCommand.self,
+      ServiceStartCommand.self, ServiceSignalCommand.self, ServiceDeleteCommand.self,
     ])
 }
 
@@ -48,7 +48,11 @@ struct ServiceCreateCommand: AsyncParsableCommand {
     var params = try fields.changes(to: JSONObject())
     if let runner { params["runner"] = .string(runner) }
     if runner == nil { try await NodeConnection.open(client).silent.completeRunner(of: &params) }
-    try await progress.change(name, by: "service.create", with: params, client)
+    guard fields.pin else { return try await progress.change(name, by: "service.create", with: params, client) }
+    params["name"] = .string(name)
+    let node = try NodeConnection.open(client)
+    let host = try await node.host(of: node.call("service.create", .object(params)))
+    try await progress.change(name, by: "service.update", with: ["node": host], client)
   }
 }
 
@@ -69,18 +73,24 @@ struct ServiceUpdateCommand: AsyncParsableCommand {
   @OptionGroup var fields: ServiceFields
   @Option(
     help: ArgumentHelp(
-      "Reset args, env_vars, secret_env, directory, check or resources. Repeatable.", valueName: "field"))
+      "Reset args, env_vars, secret_env, directory, node, stop_target, check, healthy_after, resources or worker_runners. Repeatable.",
+      valueName: "field"
+    ))
   var unset: [String] = []
   @OptionGroup var progress: ServiceProgress
 
   func run() async throws {
-    let known = ["args", "env_vars", "secret_env", "directory", "check", "resources"]
+    let known = [
+      "args", "env_vars", "secret_env", "directory", "node", "stop_target", "check", "healthy_after", "resources",
+      "worker_runners",
+    ]
     for field in unset where !known.contains(field) {
       throw CommandFailure.usage("--unset: expected one of \(known.joined(separator: ", ")), got \(quoted(field))")
     }
     var present = try await client.call("service.get", ["name": .string(name)]).objectValue ?? [:]
     for field in unset { present[field] = JSON.null }
     var params = try fields.changes(to: present)
+    if fields.pin { params["node"] = try await NodeConnection.open(client).host(of: .object(present)) }
     for field in unset where !params.keys.contains(field) { params[field] = JSON.null }
     if params.isEmpty { throw CommandFailure.usage("nothing to change; pass a command or an option") }
     try await progress.change(name, by: "service.update", with: params, client)
@@ -135,7 +145,8 @@ struct ServiceStopCommand: AsyncParsableCommand {
 
   func run() async throws {
     let answer = try await NodeConnection.open(client).answer(to: "service.stop", ["name": .string(name)])
-    let service = answer.warnIfIncomplete().result
+    let service = answer.result
+    ServiceProgress.warn(of: MissingMembers(answer))
     StandardStreams.out(client.json ? service.pretty() : ServiceProgress.summary(of: service) + "\n")
   }
 }
@@ -166,5 +177,9 @@ struct ServiceDeleteCommand: AsyncParsableCommand {
   @OptionGroup var client: ClientOptions
   @Argument(help: "The service.", completion: .serviceName) var name: String
 
-  func run() async throws { try await client.change(name, by: "service.delete", "deleted") }
+  func run() async throws {
+    let answer = try await NodeConnection.open(client).answer(to: "service.delete", ["name": .string(name)])
+    ServiceProgress.warn(of: MissingMembers(answer))
+    StandardStreams.out(client.json ? answer.result.pretty() : "deleted \(name)\n")
+  }
 }

@@ -10,8 +10,15 @@ struct ServiceFields: ParsableArguments {
     help: "Run on one node, or on all that match the runner's labels. (default: one)",
     completion: .list(["one", "all"]))
   var nodes: String?
+  @Option(help: ArgumentHelp("Keep the service on this node.", valueName: "name"), completion: .nodeName) var node:
+    String?
+  @Flag(help: "Keep the service on the node where it runs.") var pin = false
   @Option(help: "The number of copies on each node. (default: 1)") var count: Int?
   @Flag(inversion: .prefixedNo, help: "Give each copy an endpoint and a key for the runner's jobs.") var worker: Bool?
+  @Option(
+    help: ArgumentHelp("A further runner for that key. Repeatable; replaces the list.", valueName: "name"),
+    completion: .runnerName)
+  var workerRunner: [String] = []
   @Option(name: .shortAndLong, help: "The executor. (default: shell)", completion: .executorName) var executor: String?
   @Option(parsing: .unconditionalSingleValue, help: ArgumentHelp("Pass an argument. Repeatable.", valueName: "value"))
   var arg: [String] = []
@@ -22,6 +29,10 @@ struct ServiceFields: ParsableArguments {
   @Option(help: ArgumentHelp("The absolute working directory on the nodes.", valueName: "path")) var directory: String?
   @Option(help: ArgumentHelp("The signal that stops a copy. (default: TERM)", valueName: "name")) var stopSignal:
     String?
+  @Option(
+    help: ArgumentHelp("Send it to all processes, or only to the main one. (default: all)", valueName: "all|main"),
+    completion: .list(["all", "main"]))
+  var stopTarget: String?
   @Option(help: ArgumentHelp("The time from that signal until SIGKILL. (default: 10s)", valueName: "time"))
   var stopGrace: TimeSpan?
   @Option(help: ArgumentHelp("A shell command; three failures in a row restart the copy.", valueName: "command"))
@@ -30,10 +41,16 @@ struct ServiceFields: ParsableArguments {
   @Option(help: ArgumentHelp("The time limit of a check. (default: 5s)", valueName: "time")) var checkTimeout: TimeSpan?
   @Option(help: ArgumentHelp("How long a new copy may fail its check. (default: 30s)", valueName: "time"))
   var checkStartPeriod: TimeSpan?
+  @Option(
+    help: ArgumentHelp(
+      "How long a new copy must stay healthy before the next is replaced. (default: 0s)", valueName: "time"))
+  var healthyAfter: TimeSpan?
   @OptionGroup var resources: ResourceFlags
 
   func validate() throws {
     if command != nil, file != nil { throw ValidationError("pass the command as an argument or with --file, not both") }
+    if pin, node != nil { throw ValidationError("pass either --node or --pin, not both") }
+    if pin, nodes == "all" { throw ValidationError("--pin is only for a service with --nodes one") }
   }
 
   /// Returns a field for each option that was given. Variables and the check are merged with those of `present`.
@@ -41,7 +58,7 @@ struct ServiceFields: ParsableArguments {
     var params = JSONObject()
     let texts: [(String, String?)] = [
       ("payload", command), ("nodes", nodes), ("executor", executor), ("directory", directory),
-      ("stop_signal", stopSignal),
+      ("stop_signal", stopSignal), ("stop_target", stopTarget), ("node", node),
     ]
     for case (let field, let text?) in texts { params[field] = .string(text) }
     if file != nil || command == "-" {
@@ -50,7 +67,9 @@ struct ServiceFields: ParsableArguments {
     }
     if let count { params["count"] = .int(Int64(count)) }
     if let worker { params["worker"] = .bool(worker) }
+    if !workerRunner.isEmpty { params["worker_runners"] = JSON(strings: workerRunner) }
     if let stopGrace { params["stop_grace"] = .double(stopGrace.seconds) }
+    if let healthyAfter { params["healthy_after"] = .double(healthyAfter.seconds) }
     if !arg.isEmpty { params["args"] = .array(arg.map { JSON.string($0) }) }
     if !env.isEmpty {
       params["env_vars"] = .object(try JobFlags.variables(env, over: present["env_vars"]?.objectValue ?? [:]))

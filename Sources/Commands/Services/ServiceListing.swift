@@ -49,6 +49,7 @@ struct ServiceShowCommand: AsyncParsableCommand {
     let answer = try await NodeConnection.open(client).answer(to: "service.get", ["name": .string(name)])
     let service = answer.warnIfIncomplete().result
     if client.json { return StandardStreams.out(json: service) }
+    ServiceProgress.printWarnings(of: service)
     for field in ["name", "state", "reason", "stopped_by", "revision"] + Service.fields {
       guard let value = service[field], value != .null, value.objectValue?.isEmpty != true else { continue }
       let padding = String(repeating: " ", count: max(1, 13 - field.count))
@@ -59,12 +60,15 @@ struct ServiceShowCommand: AsyncParsableCommand {
     if copies.isEmpty { return }
     let rows = copies.map { entry -> [String] in
       let memory = entry["memory_bytes"]?.doubleValue.map { "\(($0 * 10 / 1_048_576).rounded() / 10) MiB" }
-      let usage: [String] = [ShortTime.seconds(entry["uptime_seconds"]), entry[cell: "restarts"], memory ?? "-"]
+      let usage: [String] = [
+        ShortTime.seconds(entry["uptime_seconds"]), entry[cell: "restarts"], memory ?? "-",
+        entry["pid"]?.intValue.map { "\($0)" } ?? "-",
+      ]
       return entry.cells("node", "replica", "state", "revision") + usage
     }
-    let header = ["NODE", "REPLICA", "STATE", "REVISION", "UPTIME", "RESTARTS", "MEMORY"]
+    let header = ["NODE", "REPLICA", "STATE", "REVISION", "UPTIME", "RESTARTS", "MEMORY", "PID"]
     StandardStreams.out("\n")
-    StandardStreams.out(table: Table(header, rightAligned: Set(header.suffix(4)), rows: rows).rendered)
+    StandardStreams.out(table: Table(header, rightAligned: Set(header.suffix(5)), rows: rows).rendered)
     for entry in copies {
       guard let text = entry["last_error"]?.stringValue else { continue }
       let hasRun = entry["restarts"]?.intValue != 0 || entry[cell: "state"] != "starting"

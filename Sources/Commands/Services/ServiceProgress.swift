@@ -15,12 +15,15 @@ struct ServiceProgress: ParsableArguments {
     let node = try NodeConnection.open(client)
     var service = try await node.call(method, .object(params))
     if !noWait { service = try await Self.wait(for: service, at: node) }
+    if ["service.create", "service.update"].contains(method) { Self.printWarnings(of: service) }
+    Self.warn(ofUnreachableIn: [service])
     StandardStreams.out(client.json ? service.pretty() : Self.summary(of: service) + "\n")
     if !noWait { try Self.requireSuccess(of: [service]) }
   }
 
   /// Waits for the changed services of a file, and for those whose earlier change is incomplete.
-  func follow(applied names: [String], changed: Set<String>, _ client: ClientOptions) async throws {
+  /// - Parameter shown: the warnings that were printed already.
+  func follow(applied names: [String], changed: Set<String>, shown: [JSON], _ client: ClientOptions) async throws {
     if noWait || names.isEmpty { return }
     let node = try NodeConnection.open(client)
     var outcomes: [JSON] = []
@@ -29,9 +32,26 @@ struct ServiceProgress: ParsableArguments {
       guard changed.contains(name) || !["running", "stopped"].contains(service[cell: "state"]) else { continue }
       let outcome = try await Self.wait(for: service, at: node)
       if !client.json { StandardStreams.out(Self.summary(of: outcome) + "\n") }
+      Self.printWarnings(of: outcome, except: shown)
       outcomes.append(outcome)
     }
+    Self.warn(ofUnreachableIn: outcomes)
     try Self.requireSuccess(of: outcomes)
+  }
+
+  static func printWarnings(of service: JSON, except shown: [JSON] = []) {
+    for warning in service["warnings"]?.elements ?? [] where !shown.contains(warning) {
+      StandardStreams.error("warning: \(warning.cell)\n")
+    }
+  }
+
+  static func warn(of missing: MissingMembers) {
+    let consequence = "copies there may still run as before"
+    missing.warn(one: consequence, several: consequence)
+  }
+
+  private static func warn(ofUnreachableIn services: [JSON]) {
+    warn(of: MissingMembers(names: Set(services.flatMap { $0["unreachable"]?.elements.map(\.cell) ?? [] }).sorted()))
   }
 
   static func summary(of service: JSON) -> String {
@@ -48,7 +68,7 @@ struct ServiceProgress: ParsableArguments {
       case "failing", "waiting": if lastGood.duration(to: .now) > patience { return service }
       default:
         lastGood = .now
-        let line = summary(of: service)
+        let line = summary(of: service) + (service["reason"]?.stringValue.map { " (\($0.printable()))" } ?? "")
         if line != shown { StandardStreams.error("\(line)\n") }
         shown = line
       }
@@ -72,6 +92,25 @@ struct ServiceProgress: ParsableArguments {
 }
 
 extension NodeConnection {
+  /// Returns the name of the node on which a `one` service runs, and waits while it is starting or moving.
+  func host(of first: JSON) async throws -> JSON {
+    var service = first
+    let name = first[cell: "name"]
+    if first["nodes"] == "all" { throw CommandFailure.usage("--pin: service \(name) runs on all nodes") }
+    while true {
+      let copies = (service["copies"]?.elements ?? []).filter { $0["state"] != "stopping" }
+      let nodes = Set(copies.map { $0[cell: "node"] })
+      if nodes.count == 1, let node = nodes.first { return .string(node) }
+      guard nodes.isEmpty, ["starting", "updating"].contains(service[cell: "state"]) else {
+        throw CommandFailure.failed(
+          "--pin: service \(name) runs on \(nodes.isEmpty ? "no node" : "several nodes"), so it is not pinned",
+          hints: ["name its node with `hero-supervisor service update \(name) --node NAME`"])
+      }
+      try await Task.sleep(for: .milliseconds(100))
+      service = try await poll("service.get", ["name": .string(name)])
+    }
+  }
+
   /// Calls a method that changes nothing, retrying for long enough to outlast a node's restart.
   func poll(_ method: String, _ params: JSON) async throws(CommandFailure) -> JSON {
     let deadline = ContinuousClock.now + .seconds(30)

@@ -96,7 +96,7 @@ struct AdoptedNode {
         "--adopt: the node has its own api.tls, but joining needs a certificate of the cluster's CA",
         hints: ["remove api.tls, or configure the cluster with your own CA"])
     }
-    guard node.auth.openMethods != .always || !node.api.listen.isLoopback || options.api != nil else {
+    guard !node.auth.isOpenToAll || !node.api.listen.isLoopback || options.api != nil else {
       throw .usage("--adopt: auth.open_methods would open the API to other machines; remove it, or pass --api")
     }
     guard options.confine != false || !node.jobs.confines else {

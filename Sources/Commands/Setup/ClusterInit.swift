@@ -43,7 +43,7 @@ struct ClusterInit: AsyncParsableCommand {
     if config != nil, !adopt { throw ValidationError("--config needs --adopt") }
     if adopt, recover != nil { throw ValidationError("--adopt keeps the node's keys; omit --recover") }
     if adopt, options.postgres != nil {
-      throw ValidationError("--adopt keeps the node's store; omit --postgres, and move it with `store export`")
+      throw ValidationError("--adopt keeps the node's store; omit --postgres, and move it with `store move`")
     }
   }
 
@@ -75,7 +75,13 @@ struct ClusterInit: AsyncParsableCommand {
     let recoveryFile = "\(plan.node.dataDirectory)/\(NodePlan.recoveryFile)"
     let storeNote =
       usesSQLite
-      ? "With SQLite, a dead node's jobs wait until it returns; with --postgres, its peers take them over.\n" : ""
+      ? "With SQLite, a dead node's jobs wait until it returns; with --postgres, its peers take them over.\n"
+      : """
+      Running jobs survive a database outage of 7 s, and a silent host's jobs restart after about 15 s. For a managed
+      database, whose failover takes longer, set store.postgres.lease_seconds to 240 on every node; both times then rise
+      to 3 or 4 minutes.
+
+      """
     if options.json {
       var result = plan.summary
       result["token"] = .string(token.text)

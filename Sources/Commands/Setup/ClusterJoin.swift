@@ -56,9 +56,13 @@ struct ClusterJoin: AsyncParsableCommand {
     for shortfall in all.flatMap({ $0.shortfalls(among: all) }) {
       StandardStreams.error("warning: \(shortfall); give both the same executors and jobs.confine\n")
     }
-    if options.json { return StandardStreams.out(json: .object(plan.summary)) }
-    StandardStreams.out(
-      plan.heading + options.startInstructions(for: plan))
+    let advice = FailoverAdvice(isStoreShared: usesPostgres, nodes: max(all.count, 2))
+    if let warning = advice.sizeWarning { StandardStreams.error("warning: \(warning)\n") }
+    if options.json {
+      StandardStreams.error("\(advice.summary)\n")
+      return StandardStreams.out(json: .object(plan.summary))
+    }
+    StandardStreams.out("\(plan.heading)\(advice.summary)\n\(options.startInstructions(for: plan))")
   }
 
   private func readToken() throws(CommandFailure) -> JoinToken {

@@ -7,7 +7,7 @@ import StoreTransfer
 import Terminal
 
 /// `hero-supervisor store …`: the commands for a job store. `export`, `import` and `compact` open the store directly,
-/// while `export --cluster`, `resume` and `confirm-clock` call a running node.
+/// while `export --cluster`, `move`, `resume` and `confirm-clock` call a running node.
 struct StoreCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "store", abstract: "Back up and restore data, or move it to another store.",
@@ -16,9 +16,12 @@ struct StoreCommand: ParsableCommand {
         hero-supervisor store export --output jobs.jsonl
         hero-supervisor store import jobs.jsonl --data-dir /srv/hero
         hero-supervisor store export | hero-supervisor store import --config b.json -
+        hero-supervisor store move --postgres file:postgres.url
         hero-supervisor store confirm-clock
       """,
-    subcommands: [StoreExport.self, StoreImport.self, StoreResume.self, StoreCompact.self, StoreConfirmClock.self])
+    subcommands: [
+      StoreExport.self, StoreImport.self, StoreResume.self, StoreMove.self, StoreCompact.self, StoreConfirmClock.self,
+    ])
 }
 
 /// Selects the store that a node with the same flags would use.

@@ -33,6 +33,8 @@ struct HTTPSource: WorkSource {
 
   var pollsForStops: Bool { true }
 
+  func freeSlot() async { await worker.freeSlot(of: lease) }
+
   func renew(within time: Duration) async throws(WorkSourceError) -> RenewalState {
     do throws(ClientError) {
       let answer = try await client.call("work.renew", ["leases": [.string(lease.text)]], timeout: time)

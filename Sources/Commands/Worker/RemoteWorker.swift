@@ -18,6 +18,9 @@ actor RemoteWorker {
   private let logger: Logger
   /// The jobs that were fetched and are not reported yet.
   private var jobs = 0
+  /// Those of them that only wait to be reported, and take no slot.
+  private var held: Set<WorkLease> = []
+  private var freeSlots: Int { concurrency - jobs + held.count }
   /// How many times `stop` was called: the first call lets running jobs finish, the second kills them.
   private var stopRequests = 0
   /// Whether a job could not start for lack of resources, which pauses fetching briefly.
@@ -76,13 +79,13 @@ actor RemoteWorker {
         await changes.waitUnlessCancelled(while: { stopRequests == 0 }, atMost: Self.retryDelay)
         lacksResources = false
       }
-      await changes.wait(while: { jobs >= concurrency && stopRequests == 0 })
+      await changes.wait(while: { freeSlots <= 0 && stopRequests == 0 })
       if stopRequests > 0 { break }
       defer { isFirst = false }
       let requestedAt = ContinuousClock.now
       do throws(ClientError) {
         // `work.fetch` allows 100 jobs.
-        var params = request(for: min(concurrency - jobs, 100))
+        var params = request(for: min(freeSlots, 100))
         params["wait_seconds"] = .int(Int64(Self.pollSeconds))
         begin(try await call("work.fetch", params, adding: ["features": Self.features]), requestedAt: requestedAt)
         hasWarned = false
@@ -126,6 +129,12 @@ actor RemoteWorker {
     logger.debug("job started", metadata: ["job": "\(source.job.id)"])
     await work.run(source.job, by: source.lease, lasting: source.length, requestedAt: requestedAt, from: source)
     jobs -= 1
+    held.remove(source.lease)
+    changes.resumeAll()
+  }
+
+  func freeSlot(of lease: WorkLease) {
+    held.insert(lease)
     changes.resumeAll()
   }
 
@@ -145,9 +154,14 @@ actor RemoteWorker {
       return
     }
     switch report.end {
-    case .expired, .detached:
-      // Report nothing: the lease expires, as it would for a lost worker.
-      logger.warning("a job may have been killed while this worker stalled", metadata: ["job": "\(lease.job)"])
+    case .fenced, .expired, .detached:
+      do throws(ClientError) {
+        _ = try await node.client.call("work.release", ["lease": .string(lease.text), "fenced": true])
+      } catch {
+        // Release 0.3.0 knows no fence. The lease then expires, as it would for a lost worker.
+        guard error.has(ErrorCode.invalidParams) else { throw error }
+      }
+      logger.warning("a job was killed because its lease was not renewed", metadata: ["job": "\(lease.job)"])
     case .released:
       if case .shortage(let error, _)? = report.obstacle {
         logger.error(
@@ -175,7 +189,7 @@ actor RemoteWorker {
     added["cpu_seconds"] = usage?.cpuSeconds.map { .double($0) }
     added["peak_memory_bytes"] = usage?.peakMemoryBytes.map { .int(Int64($0)) }
     added["masked"] = usage?.masked?.json
-    if fetchesWithFinish, stopRequests == 0, !lacksResources {
+    if fetchesWithFinish, stopRequests == 0, !lacksResources, !held.contains(lease) {
       let requestedAt = ContinuousClock.now
       var next = request(for: 1)
       next["features"] = Self.features

@@ -96,7 +96,7 @@ struct WorkerCommand: AsyncParsableCommand {
       let execution = WorkExecution(
         loop: node.loop, executors: executors, settings: parts.settings, processes: processes,
         launcher: parts.launcher, groups: parts.groups, workspaces: parts.workspaces)
-      await execution.provideFiles { _, lease in lease.map { LeasedFiles($0, client: node.client) } }
+      await execution.provideFiles { _, lease, _ in lease.map { LeasedFiles($0, client: node.client) } }
       // `withheld` are the built-in executors that would bypass the isolation of the configured ones.
       let work = RemoteWorker(
         node, WorkLoop(execution, logger: logger), runner: runner, worker: worker, concurrency: concurrency,

@@ -1,7 +1,7 @@
 // User actions. Each reports its outcome, and is hidden once the node has rejected it as unauthorized.
 
 import {connection, UNAUTHORIZED} from "./connection.js";
-import {ask, notify} from "./dialog.js";
+import {ask, field, notify} from "./dialog.js";
 import {h} from "./dom.js";
 import {count} from "./format.js";
 import {session} from "./session.js";
@@ -50,7 +50,20 @@ export async function stopJob(id) {
   }
 }
 
-export const retryJob = id => perform("job.retry", {job_id: id}, `${id} queued for retry.`);
+export const retryJob = (id, changes = {}) => perform("job.retry", {job_id: id, ...changes}, `${id} queued for retry.`);
+
+/** Confirms a retry, and offers a longer timeout. Returns the further parameters of the call, or null. */
+export async function askRetry(title, text, {needsTimeout = false} = {}) {
+  const input = h("input", {name: "timeout", type: "number", min: 0.001, max: 31536000, step: "any", required: needsTimeout});
+  const hint = `A job whose own timeout is longer keeps it.${needsTimeout ? "" : " Leave empty for no change."}`;
+  const answer = await ask(title, {text, fields: [field("Longer timeout (seconds)", input, hint)], action: "Retry"});
+  if (!answer?.timeout) return answer && {};
+  // An older node would ignore the timeout.
+  const features = await connection.call("node.features", {}).catch(error => ({error}));
+  if (features.retry_timeout) return {timeout: Number(answer.timeout)};
+  notify(features.error?.message ?? "A retry with a timeout needs 0.4.0 or later on every member.", true);
+  return null;
+}
 
 export async function deleteJob(id, isRun) {
   const text = `This permanently deletes the ${isRun ? "run with all its steps" : "job"}, its output and its history.`;

@@ -1,8 +1,8 @@
 // The jobs of one context: an array as a progress bar, a pipeline also as a graph.
 
-import {actionButton, retryJob} from "./actions.js";
+import {actionButton, askRetry, retryJob} from "./actions.js";
 import {connection} from "./connection.js";
-import {ask, notify} from "./dialog.js";
+import {notify} from "./dialog.js";
 import {h, showList} from "./dom.js";
 import {count, digits, state} from "./format.js";
 import {drawGraph, revealCurrent} from "./graph.js";
@@ -93,12 +93,13 @@ function progressBar(context, totals) {
 
 async function retryFailed(context) {
   const text = "Jobs that failed or timed out run again, including those whose dependency failed. Completed jobs are kept.";
-  if (!await ask(`Retry the failed jobs of ${context}?`, {text, action: "Retry"})) return;
+  const changes = await askRetry(`Retry the failed jobs of ${context}?`, text);
+  if (!changes) return;
   // A run's closing job is outside its context, and must be retried too.
   const closing = await connection.call("job.get", [context]).catch(() => null);
-  if (closing?.run?.role === "closing" && closing.completed_at) return retryJob(context);
+  if (closing?.run?.role === "closing" && closing.completed_at) return retryJob(context, changes);
   try {
-    const {ids, refused, more, unreachable} = await connection.call("jobs.retry", {filter: {context_id: context}});
+    const {ids, refused, more, unreachable} = await connection.call("jobs.retry", {filter: {context_id: context}, ...changes});
     const skipped = new Set(refused.map(job => job.id));
     notify(`${count(ids.filter(id => !skipped.has(id)).length, "job")} queued for retry.`);
     if (refused.length) notify(`${count(refused.length, "job")} not retried: ${refused[0].error.message}`, true);

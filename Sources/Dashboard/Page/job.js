@@ -1,6 +1,6 @@
 // One job: what it is, how it ended or why it waits, its output, and what can be done with it.
 
-import {actionButton, deleteJob, perform, retryJob, stopJob} from "./actions.js";
+import {actionButton, askRetry, deleteJob, perform, retryJob, stopJob} from "./actions.js";
 import {describeArtifacts} from "./artifacts.js";
 import {connection} from "./connection.js";
 import {cell, h, showList, table} from "./dom.js";
@@ -111,6 +111,10 @@ function actions(id, {status, isTimed, run}, refresh) {
     status === "created" && actionButton("job.start", "Start", then(startJob)),
     !hasEnded && actionButton("job.stop", "Stop …", then(() => stopJob(id)), {danger: true}),
     hasEnded && actionButton("job.retry", "Retry", then(() => retryJob(id))),
+    status === "timeout" && actionButton("job.retry", "Retry with more time …", then(async () => {
+      const changes = await askRetry(`Retry ${id} with a longer timeout?`, null, {needsTimeout: true});
+      return changes && retryJob(id, changes);
+    })),
     session.may("jobs.create") && h("a", {class: "button", href: again}, "Run again with changes"),
     status !== "running" && actionButton("job.delete", "Delete …", async () => {
       if (await deleteJob(id, run?.role === "closing")) location.hash = "#/jobs";

@@ -22,12 +22,13 @@ const SCHEDULES_PAUSE_MS = 30000;
 
 export function show(main, {query}, signal, report) {
   const summary = h("p", {class: "summary", role: "status"}, "Loading …");
+  const failover = h("p", {class: "failover", hidden: true});
   const problems = shortList("problems", SHOWN_PROBLEMS, ({text, href, detail}) => `${text} ${href ?? detail}`, problemItem);
   const open = h("section", {"aria-label": "Problems", hidden: true}, h("h2", {}, "Problems"), problems.element);
   const trouble = h("div", {class: "trouble"}, open);
   const [nodes, hooks, news, totals] = [new Nodes(), new Webhooks(), new News(), new Totals()];
-  main.append(h("div", {class: "headline"}, h("h1", {}, "Overview"), summary), totals.element, nodes.slots, trouble,
-    nodes.element, hooks.element);
+  main.append(h("div", {class: "headline"}, h("h1", {}, "Overview"), summary), failover, totals.element, nodes.slots,
+    trouble, nodes.element, hooks.element);
 
   if (session.may("jobs.query")) {
     trouble.append(totals.failures);
@@ -92,6 +93,7 @@ export function show(main, {query}, signal, report) {
     const words = summarize(members, status, found.length > 0);
     if (summary.textContent !== words) summary.textContent = words;
     summary.classList.toggle("well", !found.length);
+    showFailover(failover, status.failover ?? {});
     nodes.show(members, slots, runners, query, refresh);
     news.add(members.map(changeOf));
   }
@@ -109,6 +111,15 @@ function summarize(members, {node, runners}, hasProblems) {
   const alive = members.filter(member => member.state === "alive").length;
   const nodes = members.length > 1 ? `${alive} of ${members.length} nodes are alive` : `${node} is alive`;
   return `${nodes}, with ${count(runners.total, "runner")}.${hasProblems ? "" : " No problems detected."}`;
+}
+
+/** Says what a failure costs. The node's text has commands between backticks. */
+function showFailover(element, {summary, size_warning}) {
+  const text = [summary, size_warning].filter(Boolean).join(" ");
+  element.hidden = !text;
+  // Redrawing would end a selection of the command.
+  if (element.textContent === text.replaceAll("`", "")) return;
+  element.replaceChildren(...text.split("`").map((part, index) => index % 2 ? h("code", {}, part) : part));
 }
 
 const problemItem = ({text, detail, at, href, isSevere}) => h("li", {class: isSevere && "severe"},

@@ -2,7 +2,7 @@
 
 import {count, jobAddress, serviceAddress, someOf} from "./format.js";
 
-const BAD_RUNS = {failed: "failed", timeout: "timed out", missed: "was missed", refused: "was refused"};
+const BAD_RUNS = {failed: "failed", timeout: "timed out", missed: "was missed", lost: "was lost", refused: "was refused"};
 
 /**
  * The worst first. Each has a `text`, a `detail`, perhaps the time `at` which it began, an `href` to look at, and
@@ -36,16 +36,23 @@ export function describeProblem({kind, subject, since, cause, remedy, reported_b
   const known = {
     address_shared: {text: `${subject} shares its address with another node`, isSevere: true},
     certificate_expiring: {text: `A certificate of ${subject} needs renewal`},
+    connections_low: {text: "The database is running out of connections"},
     database_unavailable: {text: `The database is unavailable to ${someOf(nodes)}`, isSevere: true},
+    dependency_missing: {text: `Jobs of ${subject} wait for a job that does not exist`},
     disk_low: {text: `Disk space is low on ${subject}`},
+    lease_too_short: {text: "Running work was killed when a node lost the database"},
     node_alone: {text: `${subject} has no peers`},
     node_fails_jobs: {text: `${subject} fails jobs that succeed elsewhere`},
     node_unhealthy: {text: `${subject} is unhealthy`, isSevere: true},
     queue_unserved: {text: `Nothing can run the jobs of ${subject}`, isSevere: true, href: "#/runners"},
     records_set_aside: {text: `${subject} has set outdated definitions aside`},
+    run_lost: {text: `Run ${subject} is on a lost node`, href: "#/schedules"},
+    run_out_of_order: {text: `Run ${subject} follows a later run`, href: jobAddress(subject)},
     schedule_failing: {text: `Schedule ${subject} is failing`, isSevere: true, href: "#/schedules"},
     service_failing: {text: `Service ${subject} is failing`, isSevere: true, href: serviceAddress(subject)},
+    service_access_lost: {text: `Service ${subject} has lost access to a file`, href: serviceAddress(subject)},
     service_halted: {text: `The update of service ${subject} has halted`, href: serviceAddress(subject)},
+    state_unreadable: {text: `The stored state of ${subject} cannot be read`, isSevere: true},
     service_unplaced: {text: `No node can run service ${subject}`, isSevere: true, href: serviceAddress(subject)},
     webhook_failing: {text: `Webhook ${subject} is failing on ${someOf(nodes)}`},
   };

@@ -8,7 +8,7 @@ import {watchCluster} from "./feed.js";
 import {ago, ownerNote, state} from "./format.js";
 import {keepFresh} from "./refresh.js";
 import {address, pageOf, showLinks} from "./route.js";
-import {changeSettings} from "./runnersettings.js";
+import {changeDefaults, changeSettings} from "./runnersettings.js";
 
 const NAMES = new Intl.Collator(undefined, {numeric: true});
 
@@ -26,7 +26,8 @@ export function show(main, {query}, signal, report) {
   const pace = new Pace();
   const pages = h("nav", {class: "pages", "aria-label": "Pages"});
   main.append(h("h1", {}, "Runners"),
-    h("div", {class: "bar"}, form, actionButton("register_runner", "Register a runner …", () => register(refresh))),
+    h("div", {class: "bar"}, form, actionButton("register_runner", "Register a runner …", () => register(refresh)),
+      actionButton("runner.set_defaults", "Defaults for new runners …", changeDefaults)),
     gaps, none, runners, pages);
 
   const refresh = keepFresh(async () => {

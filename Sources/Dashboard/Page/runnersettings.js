@@ -1,4 +1,4 @@
-// The dialog for a runner's settings, which override its configuration at run time.
+// The dialogs for a runner's settings, which override its configuration at run time, and for those of new runners.
 
 import {perform} from "./actions.js";
 import {connection} from "./connection.js";
@@ -72,6 +72,30 @@ export async function changeSettings(name, owner) {
   const changes = changesOf(answer, settings);
   if (!Object.keys(changes).length) return false;
   return perform("runner.update", {name, ...changes}, `${name} updated.`);
+}
+
+const WORKERS = {
+  "": "Not set", local: "On the owner", cluster: "On all nodes", remote: "On remote workers", both: "On workers and the owner",
+};
+
+/** Asks for the defaults of new runners, and sets them. */
+export async function changeDefaults() {
+  const defaults = await connection.call("runner.defaults").catch(error => notify(error.message, true));
+  if (!defaults) return;
+  const options = Object.entries(WORKERS).map(([value, words]) =>
+    h("option", {value, selected: value === (defaults.workers ?? "")}, words));
+  const answer = await ask("Defaults for new runners", {
+    text: "Existing runners keep their settings. Once a default is set, nodes older than 0.4.0 cannot join.",
+    fields: [
+      defaults.owner && h("p", {class: "warning"}, applyWarning(defaults.owner)),
+      field("Jobs run", h("select", {name: "workers"}, options)),
+      field("Concurrency", h("input", {name: "concurrency", type: "number", min: 1, max: 10000, value: defaults.concurrency ?? ""})),
+    ],
+    action: "Save",
+  });
+  if (!answer) return;
+  const params = {workers: answer.workers || null, concurrency: Number(answer.concurrency) || null};
+  await perform("runner.set_defaults", params, "Defaults saved.");
 }
 
 /** Returns only the changed settings, so that the others keep following the configuration. */

@@ -12,7 +12,7 @@ import {session} from "./session.js";
 
 const RUNS = 20;
 /** So that outcomes differ by more than their colour. */
-const SIGNS = {completed: "✓", failed: "✕", timeout: "✕", refused: "!", missed: "!", skipped: "–", running: "▸"};
+const SIGNS = {completed: "✓", failed: "✕", timeout: "✕", refused: "!", missed: "!", lost: "!", skipped: "–", running: "▸"};
 
 export function show(main, {query}, signal, report) {
   const none = h("p", {class: "none", hidden: true}, "No schedules yet. Create one to run a recurring job.");

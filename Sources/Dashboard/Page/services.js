@@ -10,6 +10,7 @@ import {address, pageOf, showLinks} from "./route.js";
 import {plainText} from "./terminal.js";
 
 const LOG_LINES = 200;
+const SIGNALS = ["HUP", "USR1", "USR2", "WINCH", "TTIN", "TTOU", "INT", "QUIT", "TERM", "KILL"];
 const COLUMNS = ["Service", "Command", "State", "Ready", "Restarts", "Memory", ""];
 
 export function show(main, {name, query}, signal, report) {
@@ -34,13 +35,15 @@ function showAll(main, query, signal, report) {
 function showOne(main, name, signal, report) {
   const summary = table("Service", COLUMNS);
   const reason = h("pre", {class: "reason error", hidden: true, tabindex: 0});
-  const copies = table("Copies", ["Node", "Replica", "State", "Revision", "Uptime", "Restarts", "Memory"]);
-  main.append(h("h1", {}, name), reason, summary, h("h2", {}, "Copies"), copies, followLog(name, signal, report));
+  const copies = table("Copies", ["Node", "Replica", "State", "Revision", "Uptime", "Restarts", "Memory", "PID"]);
+  const warnings = h("div");
+  main.append(h("h1", {}, name), reason, warnings, summary, h("h2", {}, "Copies"), copies, followLog(name, signal, report));
   const refresh = keepFresh(async () => {
     const service = await connection.call("service.get", {name});
     const text = plainReason(service.reason ?? "");
     reason.hidden = !text;
     if (reason.textContent !== text) reason.textContent = text;
+    showList(warnings, service.warnings ?? [], warning => warning, warning => h("p", {class: "warning"}, warning));
     showServices(summary, [service], refresh);
     showList(copies.tBodies[0], service.copies, ({node, replica}) => `${node} ${replica}`, copyRow);
   }, signal, report, PROMPTLY);
@@ -74,10 +77,11 @@ const memory = bytes => cell("memory", bytes ? size(bytes) : "");
 
 function row(service, refresh) {
   const {name, runner, copies, unreachable} = service;
+  const runners = [runner, ...service.worker_runners ?? []].map(each => h("a", {href: address("jobs", {runner: each})}, each));
   const total = key => copies.reduce((sum, copy) => sum + (copy[key] ?? 0), 0);
   return h("tr", {},
     h("th", {scope: "row"}, h("a", {href: serviceAddress(name)}, name), " ",
-      h("small", {}, "of ", h("a", {href: address("jobs", {runner})}, runner)), ownerNote(service)),
+      h("small", {}, "of ", ...runners.flatMap((link, index) => index ? [", ", link] : [link]), service.node && `, pinned to ${service.node}`), ownerNote(service)),
     command(service.payload),
     cell("", state(service.state), unreachable && h("div", {class: "warning"}, `Omits copies on ${unreachable.join(", ")}`)),
     cell("ready", `${service.ready} of ${service.desired}`), number("restarts", total("restarts")), memory(total("memory_bytes")),
@@ -87,7 +91,15 @@ function row(service, refresh) {
 const copyRow = copy => h("tr", {},
   h("th", {scope: "row"}, copy.node), cell("replica", copy.replica), cell("", state(copy.state)), cell("revision", copy.revision),
   cell("uptime", copy.uptime_seconds === null ? "" : span(copy.uptime_seconds)), number("restarts", copy.restarts),
-  memory(copy.memory_bytes));
+  memory(copy.memory_bytes), cell("pid", copy.pid ?? ""));
+
+const signalButton = name => actionButton("service.signal", "Signal …", async () => {
+  const choice = h("select", {name: "signal"}, ...SIGNALS.map(signal => h("option", {}, signal)));
+  const answer = await ask(`Signal ${name}?`, {action: "Signal", fields: [field("Signal for the main process of each copy", choice)]});
+  if (!answer) return;
+  await perform("service.signal", {name, signal: answer.signal}, ({signalled, failed}) =>
+    [`Sent ${answer.signal} to ${signalled.length} of the copies of ${name}.`, ...failed.map(({node, reason}) => `Not on ${node}: ${reason}.`)].join(" "));
+}, {label: `Signal ${name}`});
 
 function buttons({name, count, stopped_by: stoppedBy}, refresh) {
   const button = (action, done, question) => {
@@ -102,6 +114,7 @@ function buttons({name, count, stopped_by: stoppedBy}, refresh) {
     button("Scale", "scaled", {fields: [field("Copies on each node", input)]}),
     stoppedBy ? button("Start", "started") : [
       button("Restart", "is restarting", {text: "Its copies are replaced one at a time."}),
+      signalButton(name),
       button("Stop", "stopped", {text: "All copies stop until you start the service.", danger: true}),
     ],
   ];

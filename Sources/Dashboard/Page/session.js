@@ -1,46 +1,8 @@
 // Who uses the page, and what the node lets them do.
 
+import {access} from "./access.js";
 import {connection, UNAUTHORIZED} from "./connection.js";
 import {endLogin, resumeLogin, startLogin} from "./login.js";
-
-/**
- * The scopes besides admin that may call each method (docs/reference/api.md). `open` methods are offered without
- * a key; `wholeCluster` methods need a key that is not limited to some runners. `also` is a second required scope.
- */
-const actions = {
-  "register_runner": {scopes: ["register"]},
-  "start_runner": {scopes: ["register"], open: true},
-  "stop_runner": {scopes: ["register"], open: true},
-  "runner.update": {scopes: ["register"]},
-  "runner.pause": {scopes: ["register"]},
-  "runner.resume": {scopes: ["register"]},
-  "jobs.create": {scopes: ["user"]},
-  "job.start": {scopes: ["user"]},
-  "job.stop": {scopes: ["user"]},
-  "job.retry": {scopes: ["user"]},
-  "jobs.retry": {scopes: ["user"]},
-  "job.delete": {scopes: ["user"]},
-  "template.run": {scopes: ["user"]},
-  "schedule.create": {scopes: ["user"]},
-  "schedule.update": {scopes: ["user"]},
-  "schedule.pause": {scopes: ["user"]},
-  "schedule.resume": {scopes: ["user"]},
-  "schedule.trigger": {scopes: ["user"]},
-  "schedule.delete": {scopes: ["user"]},
-  "service.scale": {scopes: ["register"], also: "user"},
-  "service.restart": {scopes: ["register"], also: "user"},
-  "service.start": {scopes: ["register"], also: "user"},
-  "service.stop": {scopes: ["register"], also: "user"},
-  "node.drain": {scopes: []},
-  "runner.move": {scopes: []},
-  "cluster.forget": {scopes: []},
-  "key.list": {scopes: []},
-  "jobs.query": {scopes: ["user", "read"], open: true},
-  "cluster.problems": {scopes: ["user", "read"], open: true},
-  "schedule.list": {scopes: ["user", "read"], open: true},
-  "get_all_runner_status": {scopes: ["user", "read", "register"], open: true},
-  "cluster.members": {scopes: ["user", "read", "register"], open: true, wholeCluster: true},
-};
 
 class Session {
   /** The result of `key.current`: the key's name, scopes and runners. Null if the user must log in first. */
@@ -137,9 +99,9 @@ class Session {
 
   /** Whether to offer what this method does. */
   may(method) {
-    const {scopes, also, open, wholeCluster} = actions[method];
+    const {scopes, also, open, allRunners} = access[method];
     const holder = this.holder;
-    if (!holder || this.#refused.has(method) || (wholeCluster && holder.runners)) return false;
+    if (!holder || this.#refused.has(method) || (allRunners && holder.runners)) return false;
     if (!holder.name) return Boolean(open);
     const has = scope => holder.scopes.includes(scope);
     return has("admin") || (scopes.some(has) && (!also || has(also)));

@@ -1,3 +1,4 @@
+import EventLoop
 import JobModel
 
 extension Assignment {
@@ -15,5 +16,14 @@ extension Assignment {
   }
 
   /// `nil` if there is nothing to mask.
-  var mask: OutputMask? { secrets.isEmpty ? nil : OutputMask(MaskPatterns(secrets: secrets.values)) }
+  func makeMask() async -> OutputMask? { await OutputMask.make(for: Array(secrets.values)) }
+}
+
+extension OutputMask {
+  /// Returns `nil` without secrets. Each secret has dozens of escaped forms, so long ones are prepared off the loop.
+  static func make(for secrets: [String]) async -> OutputMask? {
+    if secrets.isEmpty { return nil }
+    if secrets.reduce(0, { $0 + $1.utf8.count }) <= 256 { return OutputMask(MaskPatterns(secrets: secrets)) }
+    return OutputMask(await SideThreads.files.run { MaskPatterns(secrets: secrets) })
+  }
 }

@@ -23,6 +23,12 @@ package final class Attempt: @unchecked Sendable {
   var state = State.preparing
   /// Set once it was told to stop, which also ends the transfer of its files.
   private(set) var stopReason: String?
+  /// Set once a lease under which it ran has run out.
+  private(set) var fenceReason: String?
+  /// Whether the guard process may have killed it. Set when its process has ended.
+  var mayBeKilledByGuard = false
+  /// Ends the work that follows the process, such as the search for artifacts.
+  var onStop: (() -> Void)?
   /// When the guard process kills a leased job. Tell the guard before moving it.
   var deadline: ContinuousClock.Instant? {
     willSet { if process != nil { wasExtendedLate = hasMissedDeadline } }
@@ -61,9 +67,20 @@ package final class Attempt: @unchecked Sendable {
   /// - Parameter kills: skips the grace period.
   package func stop(_ reason: String, kills: Bool = false) {
     stopReason = stopReason ?? reason
+    onStop?()
     switch state {
     case .preparing: state = .cancelled(reason)
     case .running(let process): process.assumeIsolated { if kills { $0.kill(reason) } else { $0.stop(reason) } }
+    case .cancelled, .exited: break
+    }
+  }
+
+  /// Kills the job because a lease has run out. A job that has exited keeps its result, and still uploads its files.
+  package func fence(_ reason: String) {
+    fenceReason = fenceReason ?? reason
+    switch state {
+    case .preparing: stop(reason)
+    case .running(let process): process.assumeIsolated { if !$0.hasSucceeded { $0.kill(reason) } }
     case .cancelled, .exited: break
     }
   }

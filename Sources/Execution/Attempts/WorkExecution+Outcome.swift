@@ -26,7 +26,7 @@ extension WorkExecution {
     case .finished(let outcome): return outcome
     case .aborted(let reason), .interrupted(let reason): return WorkOutcome(.error(reason))
     case .released: return report.summary.map { WorkOutcome(.error($0)) }
-    case .expired, .detached: return nil
+    case .fenced, .expired, .detached: return nil
     }
   }
 

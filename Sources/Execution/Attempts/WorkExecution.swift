@@ -16,7 +16,7 @@ public actor WorkExecution {
   package nonisolated let health: StartHealth
   /// The attempts of other owners.
   private var leased: [WorkLease: Attempt] = [:]
-  private var fileProvider: FileProvider = { _, _ in nil }
+  private var fileProvider: FileProvider = { _, _, _ in nil }
 
   /// How long a job must live before its process and output are stored, which saves short jobs the writes.
   private static var timeUntilRecorded: Duration { .milliseconds(50) }
@@ -46,7 +46,7 @@ public actor WorkExecution {
       workspaces: workspaces)
   }
 
-  package typealias FileProvider = @Sendable (JobID, WorkLease?) -> (any AttemptFiles)?
+  package typealias FileProvider = @Sendable (JobID, WorkLease?, _ attempt: Int?) -> (any AttemptFiles)?
 
   /// Sets where attempts get their inputs and leave their artifacts.
   package func provideFiles(by provider: @escaping FileProvider) { fileProvider = provider }
@@ -81,8 +81,9 @@ public actor WorkExecution {
       group = try await making.value.get()
       let payloadFile = try await workspace.write(payload: assignment.job.payload)
       if assignment.job.features.contains(.files) {
-        files = await stage(assignment.job, attempt, in: workspace, executor)
+        files = await stage(assignment, attempt, in: workspace, executor)
       }
+      let mask = await assignment.makeMask()
       // Do not suspend between these checks and the launch: a cancelled attempt counts as quiescent.
       if case .cancelled(let reason) = attempt.state {
         report = AttemptReport(.released, summary: reason)
@@ -92,14 +93,16 @@ public actor WorkExecution {
         report = .notStarted(
           "cannot provide the inputs: \(error.reason)", error.fault, summary: "cannot provide the inputs")
       } else {
-        let process = try launch(attempt, assignment, by: executor, in: workspace, payloadFile, group)
+        let process = try launch(attempt, assignment, by: executor, in: workspace, payloadFile, group, mask)
         source.noteLaunch(after: begun.duration(to: .now))
         let staged = try? files?.get()
         for warning in staged?.warnings ?? [] { await process.warn(warning) }
         report = try await supervise(process, attempt, assignment, stdin: staged?.stdin, by: executor, for: source)
         await health.noteStart(by: attempt.executor, at: begun)
-        if mayBeKilledByGuard(attempt, report.end) { (report.end, report.summary) = (.expired, nil) }
-        await staged?.collect(after: &report, mask: assignment.mask)
+        if let reason = fenceReason(of: attempt, report.end, source) {
+          (report.end, report.summary) = (.fenced, reason)
+        }
+        await staged?.collect(after: &report, mask: mask, timeoutSeconds: assignment.timeoutSeconds)
       }
     } catch {
       report = Self.report(error, of: executor, assignment.job)
@@ -135,10 +138,12 @@ public actor WorkExecution {
     let lacksSpace: Bool
   }
 
-  private func stage(_ job: Job, _ attempt: Attempt, in workspace: Workspace, _ executor: ProcessExecutor) async
+  private func stage(_ assignment: Assignment, _ attempt: Attempt, in workspace: Workspace, _ executor: ProcessExecutor)
+    async
     -> Result<WorkspaceFiles, InputFailure>
   {
-    let service = fileProvider(job.id, attempt.lease)
+    let job = assignment.job
+    let service = fileProvider(job.id, attempt.lease, assignment.attempt)
     do {
       return .success(
         try await WorkspaceFiles(for: job, attempt, in: workspace.path, by: executor, from: service, on: loop))
@@ -173,7 +178,7 @@ public actor WorkExecution {
 
   private func launch(
     _ attempt: Attempt, _ assignment: Assignment, by executor: ProcessExecutor, in workspace: Workspace,
-    _ payloadFile: String?, _ group: ControlGroups.Group?
+    _ payloadFile: String?, _ group: ControlGroups.Group?, _ mask: OutputMask?
   ) throws(UVError) -> JobProcess {
     let job = assignment.job
     var order = executor.order(
@@ -194,7 +199,7 @@ public actor WorkExecution {
       order, job: job.id, in: workspace.path,
       readsInput: executor.configuration.payload == .stdin || job.attachments.stdin != nil, by: launcher,
       from: processes.pool, group: group, maxOutputBytes: settings.maxOutputBytes, killGrace: settings.killGrace,
-      on: loop, mask: assignment.mask, onExec: assignment.onExec)
+      on: loop, mask: mask, onExec: assignment.onExec)
     attempt.state = .running(process)
     if let lease = attempt.lease, let leaseEnd {
       processes.assumeIsolated { $0.add(process.pid, under: lease, until: leaseEnd) }
@@ -222,6 +227,7 @@ public actor WorkExecution {
     let ending = await process.run(
       input: executor.configuration.payload == .stdin ? Array(job.payload.utf8) : nil, inputFile: stdin,
       timeout: seconds > 0 ? .milliseconds(Int64((seconds * 1000).rounded(.up))) : nil)
+    attempt.mayBeKilledByGuard = attempt.hasMissedDeadline || isFenced
     let spooling = recording.cancel()
     await processes.clear(after: process, of: job.id)
     attempt.state = .exited(process)
@@ -285,11 +291,21 @@ public actor WorkExecution {
   /// Kills a job without a grace period.
   public func kill(_ lease: WorkLease, _ reason: String) async { leased[lease]?.stop(reason, kills: true) }
 
+  func fence(_ lease: WorkLease, _ reason: String) { leased[lease]?.fence(reason) }
+
+  /// Whether a leased job has a process, or may yet get one.
+  func isExecuting(_ lease: WorkLease) -> Bool { leased[lease]?.isQuiescent == false }
+
+  /// Whether that holds for any leased job.
+  package var isExecutingLeases: Bool { leased.values.contains { !$0.isQuiescent } }
+
   /// Whether the node's lease on a shared store has run out, so that no job may run here.
   private var isFenced: Bool { processes.assumeIsolated { $0.isPastKillDeadline } }
 
-  /// Whether a failure may be the guard's doing, and not the job's.
-  private func mayBeKilledByGuard(_ attempt: Attempt, _ end: AttemptEnd) -> Bool {
-    !end.isSuccess && attempt.lease != nil && (attempt.hasMissedDeadline || isFenced)
+  /// Returns why an attempt was killed, if its failure may be due to the end of a lease and not the job's own.
+  private func fenceReason(of attempt: Attempt, _ end: AttemptEnd, _ source: any WorkSource) -> String? {
+    if case .interrupted = end, attempt.stopReason == nil, let reason = attempt.fenceReason { return reason }
+    guard !end.isSuccess, attempt.mayBeKilledByGuard else { return nil }
+    return attempt.fenceReason ?? (attempt.hasMissedDeadline ? source.lapseReason : "the lease of its node is over")
   }
 }

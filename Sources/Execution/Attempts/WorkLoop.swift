@@ -6,15 +6,28 @@ import Logging
 /// renews the lease and repeats failed calls.
 ///
 /// A lease is timed on a monotonic clock from the moment its fetch or renewal request was sent, so it ends here no
-/// later than at the owner. If 90% of the lease elapses without a successful renewal, the job is killed.
+/// later than at the owner. If 90% of the lease elapses without a successful renewal, the lease *lapses*: the job is
+/// killed unless it has exited. Either way its report is held and repeated, because an owner that returns resumes the
+/// lease.
 package actor WorkLoop {
   nonisolated let loop: EventLoop
   package nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   package nonisolated let execution: WorkExecution
   private let logger: Logger
-  /// The leases in force.
+  /// The leases that are in force or have lapsed.
   private var terms: [WorkLease: Term] = [:]
-  private var takesLeases = true
+  /// The lapsed leases that take no slot.
+  private var slotless: Set<WorkLease> = []
+  /// When this process began to stop.
+  private var declinedAt: ContinuousClock.Instant?
+  /// Cleared when this process no longer waits for anything but its jobs' processes.
+  private var holdsReports = true
+  private var isFenced = false
+  private var fenceEnd: ContinuousClock.Instant?
+
+  /// Further held reports keep their slots, which bounds the memory without losing one.
+  private static var maximumSlotless: Int { 256 }
+  private static var longestHold: Duration { .seconds(86_400) }
 
   private struct Term {
     let length: Duration
@@ -22,6 +35,7 @@ package actor WorkLoop {
     var requestedAt: ContinuousClock.Instant
     /// When to renew early, in order to learn of a stop.
     var poll: ContinuousClock.Instant?
+    var lapsedAt: ContinuousClock.Instant?
 
     var renewal: ContinuousClock.Instant { min(requestedAt + length / 3, poll ?? end) }
     /// The pause after a failed call.
@@ -44,7 +58,7 @@ package actor WorkLoop {
   /// Executes a job that this process owns, which needs no renewals.
   package func run(_ attempt: Attempt, from source: any WorkSource) async { await execution.run(attempt, from: source) }
 
-  /// Executes a leased job. Returns when its owner has the report, or the lease is lost.
+  /// Executes a leased job. Returns when its owner has accepted or refused the report, or the report is given up.
   /// - Parameter requestedAt: when the request that fetched it was sent.
   package func run(
     _ job: Job, by lease: WorkLease, lasting length: Duration, requestedAt: ContinuousClock.Instant,
@@ -57,12 +71,13 @@ package actor WorkLoop {
     guard let term = terms[lease] else { return }
     let renewer = DelayedTask(after: term.renewal - .now, on: loop) { await self.keepRenewing(lease, at: source) }
     let retrying = Retrying(base: source, payload: job.payload, lease: lease, work: self)
-    if takesLeases {
+    if declinedAt == nil, term.lapsedAt == nil, !isFenced, requestedAt >= fenceEnd ?? requestedAt {
       await execution.run(job, by: lease, until: term.guardDeadline, from: retrying, holding: resources)
     } else {
       try? await retrying.finish(AttemptReport(.released))
     }
     terms[lease] = nil
+    slotless.remove(lease)
     await renewer.cancel()?.value
   }
 
@@ -76,15 +91,26 @@ package actor WorkLoop {
   }
 
   /// Releases the leased jobs that arrive from now on, since a fetch in flight cannot be taken back.
-  package func declineLeases() { takesLeases = false }
+  package func declineLeases() { declinedAt = declinedAt ?? .now }
 
   /// Ends all leased jobs, which are then reported as interrupted.
   /// - Parameter kills: skips the grace period.
   package func interruptLeasedJobs(_ reason: String, kills: Bool) async {
-    for lease in terms.keys {
+    holdsReports = false
+    for (lease, term) in terms {
+      if term.lapsedAt != nil { await lose(lease) }
       if kills { await execution.kill(lease, reason) } else { await execution.stop(lease, reason) }
     }
   }
+
+  /// Kills the leased jobs that still run, because this node has lost its lease on a shared store. Their owners may give
+  /// them to other nodes, so none starts that was requested before `endFence`.
+  package func fence(_ reason: String) {
+    isFenced = true
+    for lease in terms.keys { execution.assumeIsolated { $0.fence(lease, reason) } }
+  }
+
+  package func endFence() { (isFenced, fenceEnd) = (false, .now) }
 
   /// Kills all leased jobs, and stops trying to reach their owners.
   package func abandonLeases() async { for lease in terms.keys { await lose(lease) } }
@@ -95,10 +121,33 @@ package actor WorkLoop {
     await execution.kill(lease, "its lease is over")
   }
 
+  private func lapse(_ lease: WorkLease, at source: any WorkSource) async {
+    guard let term = terms[lease], term.lapsedAt == nil else { return }
+    guard holdsReports else { return await lose(lease) }
+    terms[lease]?.lapsedAt = .now
+    logger.warning(
+      "lost the lease on a job; its report is kept until its owner responds", metadata: ["job": "\(lease.job)"])
+    await execution.fence(lease, source.lapseReason)
+  }
+
+  /// Frees the slot of a lapsed lease, or gives up its report. A process that is stopping waits for one more period.
+  private func hold(_ lease: WorkLease, _ term: Term, since lapse: ContinuousClock.Instant, at source: any WorkSource)
+    async
+  {
+    let end = declinedAt.map { max($0, lapse) + term.length } ?? lapse + Self.longestHold
+    if end <= .now { return await lose(lease) }
+    guard slotless.count < Self.maximumSlotless, await !execution.isExecuting(lease), terms[lease] != nil else {
+      return
+    }
+    if slotless.insert(lease).inserted { await source.freeSlot() }
+  }
+
   // MARK: Renewals
 
+  /// A lapsed lease is renewed too, since the upload of its files may take longer than the owner's new period.
   private func keepRenewing(_ lease: WorkLease, at source: any WorkSource) async {
     while !Task.isCancelled, let term = terms[lease] {
+      if let lapse = term.lapsedAt { await hold(lease, term, since: lapse, at: source) }
       let rest = term.renewal - .now
       if rest > .zero { try? await loop.sleep(for: rest) } else { await renew(lease, at: source) }
     }
@@ -107,13 +156,13 @@ package actor WorkLoop {
   /// A renewal that crosses the job's report would find the lease over.
   private func endPolling(_ lease: WorkLease) { terms[lease]?.poll = nil }
 
-  /// Tries once to renew a lease. After a failure it pauses, unless the lease has run out.
+  /// Tries once to renew a lease, and pauses after a failure.
   private func renew(_ lease: WorkLease, at source: any WorkSource) async {
-    guard let end = terms[lease]?.end, let pause = terms[lease]?.retryDelay else { return }
+    guard let term = terms[lease] else { return }
     let sentAt = ContinuousClock.now
-    let time = max(end - sentAt, .milliseconds(100))
+    let time = term.lapsedAt == nil ? max(term.end - sentAt, .milliseconds(100)) : min(term.length, .seconds(10))
     // The job must end in time even if the call does not.
-    let expiry = DelayedTask(after: time, on: loop) { await self.lose(lease) }
+    let expiry = DelayedTask(after: time, on: loop) { await self.lapse(lease, at: source) }
     defer { expiry.cancel() }
     do throws(WorkSourceError) {
       let state = try await source.renew(within: time)
@@ -121,27 +170,35 @@ package actor WorkLoop {
       terms[lease]?.requestedAt = sentAt
       let poll = state == .stop || terms[lease]?.poll == nil ? nil : nextPoll
       terms[lease]?.poll = poll
-      if let term = terms[lease] { await execution.extend(lease, until: term.guardDeadline) }
+      if let term = terms[lease], term.lapsedAt == nil { await execution.extend(lease, until: term.guardDeadline) }
       if state == .stop { await execution.stop(lease, "stopped") }
     } catch {
       guard !Task.isCancelled else { return }
-      guard end > .now else { return await lose(lease) }
+      if terms[lease]?.lapsedAt != nil {
+        if case .refused = error { return await lose(lease) }
+        try? await loop.sleep(for: term.retryDelay)
+        return
+      }
+      guard term.end > .now else { return await lapse(lease, at: source) }
       logger.warning("cannot renew a lease, trying again", metadata: ["job": "\(lease.job)", "reason": "\(error)"])
-      try? await loop.sleep(for: min(end - .now, pause))
+      try? await loop.sleep(for: min(term.end - .now, term.retryDelay))
     }
   }
 
   // MARK: Retries
 
-  /// Repeats a call after transient errors, for as long as the lease is in force.
+  /// Repeats a call after transient errors, for as long as the lease is in force or its report is held.
   private func insist(
     _ lease: WorkLease, _ failure: Logger.Message, _ call: @Sendable () async throws(WorkSourceError) -> Void
   ) async throws(WorkSourceError) {
     while let term = terms[lease] {
       do throws(WorkSourceError) { return try await call() } catch {
         if Task.isCancelled { throw error }
-        logger.warning(failure, metadata: ["job": "\(lease.job)", "reason": "\(error)"])
-        guard case .transient = error else { throw error }
+        let isTransient = if case .transient = error { true } else { false }
+        logger.log(
+          level: isTransient && term.lapsedAt != nil ? .debug : .warning, failure,
+          metadata: ["job": "\(lease.job)", "reason": "\(error)"])
+        guard isTransient else { throw error }
         try? await loop.sleep(for: term.retryDelay)
       }
     }
@@ -155,6 +212,7 @@ package actor WorkLoop {
 
     func fetch() async -> Assignment? { await base.fetch() }
     func expectedPayload() async -> String? { payload }
+    var lapseReason: String { base.lapseReason }
     func noteLaunch(after time: Duration) { base.noteLaunch(after: time) }
 
     func renew(within time: Duration) async throws(WorkSourceError) -> RenewalState {

@@ -15,6 +15,11 @@ package protocol WorkSource: Sendable {
   /// Records how the attempt ended, or releases the job. It is called again after a transient error.
   func finish(_ report: AttemptReport) async throws(WorkSourceError)
 
+  /// Why the job was killed if its lease runs out, for its history.
+  var lapseReason: String { get }
+  /// Frees the slot of an attempt that has no process left, and waits to be reported.
+  func freeSlot() async
+
   /// Notes that a launcher has the job, this long after `fetch` returned.
   func noteLaunch(after time: Duration)
   /// Notes that the job is not a short one, so that its process may have to be found after a crash.
@@ -24,6 +29,8 @@ package protocol WorkSource: Sendable {
 extension WorkSource {
   package func expectedPayload() async -> String? { nil }
   package var pollsForStops: Bool { false }
+  package var lapseReason: String { "its lease is over" }
+  package func freeSlot() async {}
   package func noteLaunch(after time: Duration) {}
   package func noteRunning(_ pid: Int32) async {}
 }
@@ -51,6 +58,8 @@ package struct Assignment: Sendable {
   /// The largest standard output that becomes the result. `nil` keeps all output in memory, for an owner that could not
   /// serve it from pieces.
   package var maxResultBytes: Int?
+  /// The attempt's number, if no lease identifies it.
+  package var attempt: Int?
   /// The values of the job's `secret_env`. They are kept apart from the job, which is stored and shown.
   package var secrets: [VariableName: String] = [:]
 

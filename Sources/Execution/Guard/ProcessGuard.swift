@@ -72,7 +72,11 @@ public actor ProcessGuard {
     guardProcess?.stdin?.write(Array("*\(pid)\n".utf8))
   }
 
-  /// How long to wait for EOF on a job's output pipes after its launcher has finished with it.
+  /// Frees a launcher from the node's lease, unless it has finished.
+  func exempt(ifRunning pid: Int32) { if launchers.contains(pid) { addExempt(pid) } }
+
+  /// How long to wait for EOF on a job's output pipes after its launcher has finished with it. What the pipes hold is
+  /// read in any case; only a process outside the job can write more.
   private static var outputTimeout: Duration { .milliseconds(50) }
 
   /// Cleans up after a launcher has finished with a job: kills surviving processes and closes `process`.
@@ -90,7 +94,10 @@ public actor ProcessGuard {
       // The descendants of a killed launcher have been reparented to this process.
       mayHaveSurvivors = true
       await killOrphans()
-      _ = await process.outputEnded(within: Self.outputTimeout)
+      if await !process.outputEnded(within: Self.outputTimeout) {
+        logger.warning(
+          "a process outside the job holds its output open; later output is not recorded", metadata: ["job": "\(job)"])
+      }
     }
     await process.close()
   }
@@ -107,6 +114,9 @@ public actor ProcessGuard {
   /// Whether the kill deadline has passed, so that no job may start. After a stall, the node may try to start a job
   /// before it has noticed that its lease expired.
   package var isPastKillDeadline: Bool { killDeadline.map { $0 <= .now } ?? false }
+
+  /// Whether any job or service would be killed at that deadline.
+  package var guardsFencedWork: Bool { !launchers.isSubset(of: exempt) }
 
   /// Sets or clears the deadline of the leased job that is being launched.
   func setLaunchDeadline(to end: ContinuousClock.Instant?) { send(end, of: GuardOrders.unreported) }

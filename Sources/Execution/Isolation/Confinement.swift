@@ -5,7 +5,7 @@ import JobModel
 /// Keeps jobs of the node's own user from the node's files. `Sources/C/CLauncher/confinement.c` applies it.
 package struct Confinement: Sendable {
   /// Absolute paths that jobs may neither read nor change.
-  private let privatePaths: [String]
+  let privatePaths: [String]
 
   init(hiding paths: [String]) {
     // A path such as /dev/stdout would name another file in the launcher.
@@ -25,6 +25,9 @@ package struct Confinement: Sendable {
     default: "a system call filter blocks Landlock; allow the three landlock_* calls"
     }
   }
+
+  /// Whether the kernel keeps a confined process from signalling those of another job.
+  static var blocksSignals: Bool { hero_landlock_version() >= 6 }
 
   /// Returns the launcher's paths for one job, each after its letter (`MOUNT_*` in launcher.h).
   func order(payloadFile: String?) -> [String] {

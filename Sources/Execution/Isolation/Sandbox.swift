@@ -94,7 +94,7 @@ struct Sandbox: Sendable {
     path == directory || directory != "/" && path.utf8.starts(with: "\(directory)/".utf8)
   }
 
-  private static func realPath(_ path: String) -> String? {
+  static func realPath(_ path: String) -> String? {
     guard let resolved = realpath(path, nil) else { return nil }
     defer { free(resolved) }
     return String(cString: resolved)

@@ -34,6 +34,9 @@ final class ExecPipe: @unchecked Sendable {
     }
   }
 
+  /// Calls the body of `wait` now if it is due.
+  func readWhatIsLeft() { pipe.readWhatIsLeft() }
+
   func close() {
     closeDescriptor()
     pipe.close()

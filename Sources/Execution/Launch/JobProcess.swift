@@ -116,7 +116,7 @@ package actor JobProcess {
     collect(streams.stdout, isStderr: false)
     collect(streams.stderr, isStderr: true)
     if let timeout, cause == nil {
-      timer.schedule(after: timeout) { [unowned self] in self.assumeIsolated { $0.end(.timedOut) } }
+      timer.schedule(after: timeout) { [unowned self] in self.assumeIsolated { $0.timeOut() } }
     }
     if let input, !input.isEmpty { streams.stdin?.write(input) }
     if let inputFile {
@@ -150,10 +150,19 @@ package actor JobProcess {
     return status.signal != 0 ? .signalled(status.signal) : .exited(status.code)
   }
 
-  /// After `run`: waits for EOF on both output streams.
+  /// After `run`: reads all that the pipes hold, and waits for EOF on both.
   /// - Returns: `false` on timeout; a process that is not a descendant of the launcher may still hold a pipe open.
   func outputEnded(within time: Duration) async -> Bool {
-    await outputWaiters.waitUnlessCancelled(while: { openStreams > 0 }, atMost: time)
+    readWhatIsLeft()
+    if await outputWaiters.waitUnlessCancelled(while: { openStreams > 0 }, atMost: time) { return true }
+    // A busy node sees the timeout before it polls the pipes.
+    readWhatIsLeft()
+    return openStreams == 0
+  }
+
+  private func readWhatIsLeft() {
+    for stream in [streams.stdout, streams.stderr] { stream?.readWhatIsLeft() }
+    execPipe?.readWhatIsLeft()
   }
 
   /// Releases all resources. Must be the last call.
@@ -179,6 +188,12 @@ package actor JobProcess {
     killAll()
   }
 
+  /// Whether the job has exited with status 0. A node that was paused sees its timers before it sees that.
+  var hasSucceeded: Bool {
+    guard case .ended(let status, _)? = launcher?.report(command: command) else { return false }
+    return status.signal == 0 && status.code == 0
+  }
+
   private func killAll() {
     // SIGQUIT tells the launcher to kill every process of the job.
     launcher?.kill(SIGQUIT)
@@ -194,6 +209,12 @@ package actor JobProcess {
   /// How long to wait after SIGQUIT before killing the launcher itself, which spends up to three seconds on killing the
   /// job's processes.
   private static var launcherKillTimeout: Duration { .seconds(5) }
+
+  private func timeOut() {
+    guard case .ended? = launcher?.report(command: command) else { return end(.timedOut) }
+    // The job has exited, but a busy node sees its timers first. The timeout counts only if the launcher never finishes.
+    timer.schedule(after: Self.launcherKillTimeout) { [unowned self] in self.assumeIsolated { $0.end(.timedOut) } }
+  }
 
   private func end(_ cause: JobEnding) {
     guard self.cause == nil else { return }
@@ -310,12 +331,11 @@ package actor JobProcess {
   /// Before `run`: adds a line to the job's standard error.
   func warn(_ text: String) { capture(masked: Array("hero-supervisor: warning: \(text)\n".utf8), isStderr: true) }
 
-  /// Closes standard input. Errors are ignored, since the child need not read its input.
   /// Copies a file to standard input as fast as the job reads it.
   private func feed(_ file: OpenFile) async {
     var offset = 0
     while let stdin = streams.stdin, (try? await stdin.drained()) != nil {
-      guard let bytes = try? await loop.blocking({ [offset] in try file.read(Chunk.bytes, at: offset) }) else {
+      guard let bytes = try? await SideThreads.files.run({ [offset] in try file.read(Chunk.bytes, at: offset) }) else {
         if !stdin.isClosed { kill("cannot read its standard input") }
         return
       }
@@ -326,6 +346,7 @@ package actor JobProcess {
     }
   }
 
+  /// Closes standard input. Errors are ignored, since the child need not read its input.
   private func endInput() async {
     try? await streams.stdin?.shutdownWrite()
     streams.stdin?.close()

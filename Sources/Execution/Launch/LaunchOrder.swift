@@ -36,6 +36,8 @@ package struct LaunchOrder: Sendable {
   var stopSignal: Int32?
   /// Whether only the main process's group gets that signal. The kill after the grace period still reaches all.
   var stopsOnlyMainGroup = false
+  /// Whether only the main process gets it. The others are killed when that exits.
+  var stopsOnlyMainProcess = false
 
   package static let version: UInt64 = 8
   /// The header consists of 28 fields of 64 bits.
@@ -71,6 +73,7 @@ package struct LaunchOrder: Sendable {
     if confinement != nil { flags |= 512 }
     if startDirectory != nil { flags |= 1024 }
     if stopsOnlyMainGroup { flags |= 2048 }
+    if stopsOnlyMainProcess { flags |= 4096 }
     if let stopSignal { flags |= UInt64(stopSignal.magnitude) << 32 }
     if let sandbox { flags |= 16 | (sandbox.hasUserNamespace ? 32 : 0) | (sandbox.hasNetwork ? 64 : 0) }
     return flags

@@ -1,5 +1,4 @@
 import EventLoop
-import Glibc
 import JobModel
 
 /// How a service's program or check ended.
@@ -8,12 +7,21 @@ struct CopyEnd: Sendable {
   private var ending: JobEnding?
   let reason: String
   private var output = ""
+  /// A likely cause and its remedy.
+  var advice: String?
+
+  /// For a program that exits with status 0 before it is healthy.
+  static let earlyExitAdvice =
+    "it exited before it became healthy: if it daemonizes, keep it in the foreground; if it needs an open standard "
+    + "input, run `tail -f /dev/null | PROGRAM`; if it ends after a short batch, run it in a loop or as a schedule"
 
   init(reason: String) { self.reason = reason }
 
   init(_ ending: JobEnding, of program: CopyProgram, output: String = "") {
     self.ending = ending
-    self.output = output
+    // The end of a long output begins in the middle of a line.
+    let rest = output.hasPrefix("…") ? output.drop { $0 != "\n" }.dropFirst() : ""
+    self.output = rest.isEmpty ? output : String(rest)
     switch ending {
     case .stopped(let text): reason = text
     case .lost: reason = "its launcher was killed"
@@ -26,17 +34,11 @@ struct CopyEnd: Sendable {
     }
   }
 
-  /// The reason with the last lines of output.
-  var explanation: String { output.isEmpty ? reason : "\(reason): \(output)" }
+  /// The reason with the advice and the last lines of output.
+  var explanation: String { reason + (advice.map { " (\($0))" } ?? "") + (output.isEmpty ? "" : ": \(output)") }
   var isSuccess: Bool { ending == .exited(0) }
 
   var isShortage: Bool {
     if case .notStarted(let error)? = ending { error.isShortage } else { false }
-  }
-
-  /// Whether it neither succeeded nor was ended by kill(1), which a shell reports as 128 plus the signal.
-  var isError: Bool {
-    let signals: [Int32] = [SIGTERM, SIGKILL]
-    return !isSuccess && !signals.contains { ending == .signalled($0) || ending == .exited(128 + Int64($0)) }
   }
 }

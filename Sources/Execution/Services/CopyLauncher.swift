@@ -12,11 +12,12 @@ struct CopyLauncher: Sendable {
 
   /// What one start of a program shares with its checks.
   struct Setup: Sendable {
-    let program: CopyProgram
+    var program: CopyProgram
     let executor: ProcessExecutor
     let workspace: Workspace
     let group: ControlGroups.Group?
     let order: LaunchOrder
+    let payloadFile: String?
     let mask: OutputMask?
 
     var input: [UInt8]? { executor.configuration.payload == .stdin ? Array(program.job.payload.utf8) : nil }
@@ -33,9 +34,16 @@ struct CopyLauncher: Sendable {
   func prepare(_ program: CopyProgram, credentials: WorkerCredentials?, holding resources: NodeResources?)
     async throws(Failure) -> Setup
   {
-    let job = program.job
+    var job = program.job
     guard case .process(let executor)? = executors[job.executor] else {
       throw Failure(reason: "this node has no executor \"\(job.executor)\" that runs a program")
+    }
+    // An earlier revision may have an executor that the runner has lost since.
+    guard executors.permits(job.executor, allowed: program.allowedExecutors()) else {
+      throw Failure(reason: "runner \(job.runner) may not use executor \(job.executor)")
+    }
+    if program.stopsOnlyMainProcess, executor.configuration.runsShellScripts {
+      job = job.replacingPayload(with: PlainCommand.withExec(job.payload))
     }
     var assignment = Assignment(job)
     if let refusal = assignment.loadSecrets(from: settings.secrets) {
@@ -63,9 +71,12 @@ struct CopyLauncher: Sendable {
         wrapperEnvironment: { settings.environment(of: executor).map { "\($0.key)=\($0.value)" } }, by: launcher,
         groupBoundsProcesses: groups?.boundsProcesses ?? false)
       order.startDirectory = program.directory
+      let mask = await OutputMask.make(for: masked)
+      var started = program
+      started.job = job
       return Setup(
-        program: program, executor: executor, workspace: workspace, group: group, order: order,
-        mask: masked.isEmpty ? nil : OutputMask(MaskPatterns(secrets: masked)))
+        program: started, executor: executor, workspace: workspace, group: group, order: order,
+        payloadFile: payloadFile, mask: mask)
     } catch {
       await workspace.remove(group)
       throw Failure(reason: executor.describeLaunchFailure(error))
@@ -77,11 +88,29 @@ struct CopyLauncher: Sendable {
     order.stopSignal = setup.program.stopSignal
     // A worker lets its jobs finish, and they run in sessions of their own.
     order.stopsOnlyMainGroup = setup.program.workerAccess != nil
+    order.stopsOnlyMainProcess = setup.program.stopsOnlyMainProcess
     return try spawn(order, setup, in: setup.group, readsInput: setup.input != nil, grace: setup.program.stopGrace)
   }
 
   /// Runs a check, which cancellation kills.
-  func run(_ check: CopyProgram.Check, _ setup: Setup) async -> CopyEnd {
+  /// - Returns: `nil` if the runner's executors forbid it.
+  func run(_ check: CopyProgram.Check, _ setup: Setup) async -> CopyEnd? {
+    var program = setup.program
+    let job = program.job
+    guard let executor = executors.checker(of: job, allowed: program.allowedExecutors()) else { return nil }
+    if executor == job.executor { return await execute(check, setup) }
+    program.job = job.replacingPayload(with: "", executor: executor)
+    do throws(Failure) {
+      let separate = try await prepare(program, credentials: nil, holding: nil)
+      let end = await execute(check, separate)
+      await separate.workspace.remove(separate.group)
+      return end
+    } catch {
+      return CopyEnd(reason: error.reason)
+    }
+  }
+
+  private func execute(_ check: CopyProgram.Check, _ setup: Setup) async -> CopyEnd {
     var order = setup.order
     order.command = ["/bin/sh", "-c", check.command]
     var group: ControlGroups.Group?
@@ -103,6 +132,7 @@ struct CopyLauncher: Sendable {
       end = CopyEnd(.notStarted(error), of: setup.program)
     }
     if let group { await workspaces.remove([], group) }
+    if !end.isSuccess { end.advice = setup.executor.limitation(ofCheck: check.command) }
     return end
   }
 
@@ -124,5 +154,13 @@ struct CopyLauncher: Sendable {
       maxOutputBytes: 1000, killGrace: grace, on: workspaces.loop, mask: setup.mask)
     processes.assumeIsolated { isExclusive ? $0.add(process.pid) : $0.addExempt(process.pid) }
     return process
+  }
+}
+
+extension Job {
+  fileprivate func replacingPayload(with payload: String, executor other: ExecutorName? = nil) -> Job {
+    Job(
+      id: id, callerID: callerID, contextID: contextID, payload: payload, runner: runner, executor: other ?? executor,
+      timeoutSeconds: timeoutSeconds, environment: environment, options: options)
   }
 }

@@ -3,7 +3,7 @@ import JobModel
 
 /// What one copy of a service runs on this machine.
 package struct CopyProgram: Sendable {
-  /// A command that tells whether the copy works. It runs through `/bin/sh` with the copy's isolation and variables.
+  /// A command that tells whether the copy works. It runs through `/bin/sh`; see `Executors.checker`.
   package struct Check: Sendable {
     package var command: String
     package var interval: Duration
@@ -26,12 +26,18 @@ package struct CopyProgram: Sendable {
   /// Where the program starts, if not in its workspace. It grants no access.
   package var directory: String?
   package var stopSignal: Int32 = SIGTERM
+  /// Whether only the main process gets the stop signal.
+  package var stopsOnlyMainProcess = false
   package var stopGrace: Duration = .seconds(10)
   package var check: Check?
+  /// Returns the runner's current executors; `nil` for the default ones.
+  package var allowedExecutors: @Sendable () -> Set<ExecutorName>? = { nil }
   /// Whether the copy must end with the node's lease on a shared store, since another node then starts it.
   package var isExclusive = false
   /// For a worker: issues the credentials of each process.
   package var workerAccess: (any WorkerAccess)?
+  /// The further runners for which those are valid.
+  package var workerRunners: [RunnerName] = []
 
   package init(service: String, replica: Int, job: Job) {
     self.service = service

@@ -16,8 +16,14 @@ package struct CopyStatus: Hashable, Sendable {
   /// When the current process started.
   package var started: ContinuousClock.Instant?
   package var restarts = 0
-  /// The starts in a row that did not last.
+  /// The recent failures; see `RestartPolicy`.
   package var failures = 0
+  /// All failures since the copy was made.
+  package var totalFailures = 0
+  /// Since when it has been healthy without a failure or a failed check. An exit with status 0 is neither.
+  package var healthySince: ContinuousClock.Instant?
+  /// The files that were replaced since its confined process started, and which that can no longer open.
+  package var lostPaths: [String] = []
   /// Whether any of its processes became healthy.
   package var wasHealthy = false
   /// How the last process ended, with its last error lines, masked.

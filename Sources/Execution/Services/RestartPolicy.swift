@@ -1,30 +1,40 @@
+import EventLoop
+
 /// Decides when a copy starts again, and counts the failures that make a crash loop.
 struct RestartPolicy {
   /// No process is healthy earlier, which bounds the rate of immediate restarts.
   static let timeUntilHealthy = Duration.seconds(1)
-  /// A healthy process that fails earlier still counts towards a crash loop.
-  static let timeUntilSteady = Duration.seconds(10)
+  /// Failures of healthy processes count together if they lie within this time.
+  private static let window = Duration.seconds(300)
+  private static let shortestRecovery = Duration.seconds(10)
 
-  private enum Progress { case starting, healthy, steady }
-
-  private var progress = Progress.starting
+  private(set) var isHealthy = false
   private var failedStarts = 0
-  private var earlyErrors = 0
+  /// When healthy processes have failed, within `window` of the last one.
+  private var crashes: [ContinuousClock.Instant] = []
+  private var pause = RetryDelay(from: .milliseconds(250), upTo: .seconds(30))
 
-  var failures: Int { failedStarts + earlyErrors }
+  /// Crashes stop counting once the copy has lasted twice as long as it did between the last three.
+  func failures(at now: ContinuousClock.Instant) -> Int {
+    guard let last = crashes.last else { return failedStarts }
+    let latest = crashes.suffix(3)
+    let longestGap = zip(latest, latest.dropFirst()).map { $0.duration(to: $1) }.max() ?? .zero
+    return failedStarts + (last.duration(to: now) < max(Self.shortestRecovery, longestGap * 2) ? crashes.count : 0)
+  }
 
-  mutating func noteHealthy() { (progress, failedStarts) = (.healthy, 0) }
-  mutating func noteSteady() { (progress, earlyErrors) = (.steady, 0) }
+  mutating func noteHealthy() {
+    (isHealthy, failedStarts) = (true, 0)
+    pause.reset()
+  }
 
   /// Returns the delay before the next start.
-  /// - Parameter isError: whether the program failed by itself, as opposed to finishing or being killed.
-  mutating func noteEnd(isError: Bool) -> Duration {
-    defer { progress = .starting }
-    guard progress == .starting else {
-      earlyErrors = progress == .healthy && isError ? earlyErrors + 1 : 0
-      return .zero
+  /// - Parameter isError: `false` for exit status 0, with which a healthy program may recycle itself.
+  mutating func noteEnd(isError: Bool, at now: ContinuousClock.Instant) -> Duration {
+    guard exchange(&isHealthy, with: false) else {
+      failedStarts += 1
+      return pause.next()
     }
-    failedStarts += 1
-    return min(.milliseconds(125 << min(failedStarts, 8)), .seconds(30))
+    if isError { crashes = crashes.filter { $0.duration(to: now) <= Self.window } + [now] }
+    return .zero
   }
 }

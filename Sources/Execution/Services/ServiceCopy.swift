@@ -1,13 +1,14 @@
 import EventLoop
 import JobModel
+import Logging
 
 /// Keeps one copy of a service running on this machine, from `start` until `stop`.
 package actor ServiceCopy {
   nonisolated let loop: EventLoop
   package nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
-  package nonisolated let program: CopyProgram
-  package private(set) var status = CopyStatus()
-
+  private var program: CopyProgram
+  private var facts = CopyStatus()
+  private let logger: Logger
   private let launcher: CopyLauncher
   private let logs: ServiceLogs
   private let logName: String
@@ -15,6 +16,7 @@ package actor ServiceCopy {
   private var resources: NodeResources?
   private var policy = RestartPolicy()
   private var process: JobProcess?
+  private var running: CopyLauncher.Setup?
   private var stdout = LineAssembler()
   private var stderr = LineAssembler()
   private var isStopping = false
@@ -22,15 +24,21 @@ package actor ServiceCopy {
   private var keeping: Task<Void, Never>?
   /// Removes the previous workspace while the next process starts.
   private var removal: Task<Void, Never>?
-  private var steadiness: Task<Void, Never>?
 
-  package init(_ program: CopyProgram, execution: WorkExecution, logs: ServiceLogs, logName: String) {
+  package init(_ program: CopyProgram, execution: WorkExecution, logs: ServiceLogs, logName: String, logger: Logger) {
+    self.logger = logger
     loop = execution.loop
     self.program = program
     launcher = execution.copyLauncher
     self.logs = logs
     self.logName = logName
     stopRequests = Waiters(on: execution.loop)
+  }
+
+  package var status: CopyStatus {
+    var current = facts
+    current.failures = policy.failures(at: .now)
+    return current
   }
 
   package func start(holding resources: NodeResources? = nil) {
@@ -54,8 +62,33 @@ package actor ServiceCopy {
 
   /// The resident memory of its processes; `nil` if none runs.
   package func memoryBytes() async -> Int? {
-    guard let pid = status.launcher else { return nil }
+    guard let pid = facts.launcher else { return nil }
     return try? await loop.blocking { ProcessTable.residentBytes(below: pid) }
+  }
+
+  /// `nil` if none runs.
+  package func mainProcess() async -> MainProcess? {
+    guard let pid = facts.launcher, let running else { return nil }
+    let (isSandboxed, file) = (running.executor.isSandboxed, running.payloadFile)
+    let found = try? await loop.blocking { MainProcess(launcher: pid, isSandboxed: isSandboxed, payloadFile: file) }
+    return facts.launcher == pid ? found : nil
+  }
+
+  /// Sends a signal to the main process.
+  /// - Returns: that process, or why it got no signal.
+  package func send(_ signal: Int32, named name: String) async -> (pid: Int32?, refusal: String?) {
+    guard let main = await mainProcess() else { return (nil, "it has no process") }
+    // The main process may have ended, and another child would then be listed first.
+    if isStopping || facts.state == .stopping { return (nil, "it is stopping") }
+    if let refusal = main.send(signal) { return (nil, refusal) }
+    note("sent \(name)")
+    return (main.pid, nil)
+  }
+
+  /// Lets the copy outlast the node's lease from now on, without a restart.
+  package func releaseFromLease() {
+    program.isExclusive = false
+    if let pid = facts.launcher { launcher.processes.assumeIsolated { $0.exempt(ifRunning: pid) } }
   }
 
   private func keepRunning() async {
@@ -67,15 +100,22 @@ package actor ServiceCopy {
       }
       let isFenced = launcher.isFenced(program)
       if isFenced { policy.noteHealthy() }
-      let delay = policy.noteEnd(isError: end.isError && !isFenced)
-      let cause = isFenced ? CopyEnd(reason: "the node's lease expired") : end
-      status.lastError = cause.explanation
+      var cause = isFenced ? CopyEnd(reason: "the node's lease expired") : end
+      if cause.isSuccess, !policy.isHealthy { cause.advice = CopyEnd.earlyExitAdvice }
+      let isFailure = !isFenced && !(end.isSuccess && policy.isHealthy)
+      let delay = policy.noteEnd(isError: isFailure, at: .now)
+      if isFailure { facts.totalFailures += 1 }
+      if isFailure || isFenced { facts.healthySince = nil }
+      facts.lastError = cause.explanation
+      logger.log(
+        level: isFailure ? .warning : .info, "service copy exited",
+        metadata: ["service": "\(program.service)", "replica": "\(program.replica)", "reason": "\(cause.reason)"])
       note(delay > .zero ? "\(cause.reason); restarting in \(delay / Duration.seconds(1)) s" : cause.reason)
       if delay > .zero || isFenced { enter(.backoff) }
       await pause(for: delay)
       while !isStopping, launcher.isFenced(program) { await pause(for: .milliseconds(250)) }
       if isStopping { break }
-      status.restarts += 1
+      facts.restarts += 1
       enter(.starting)
     }
     await removal?.value
@@ -88,7 +128,8 @@ package actor ServiceCopy {
   }
 
   private func runOnce() async -> CopyEnd {
-    let credentials = await program.workerAccess?.issue(service: program.service, runner: program.job.runner)
+    let credentials = await program.workerAccess?.issue(
+      service: program.service, runners: [program.job.runner] + program.workerRunners)
     defer { if let credentials { program.workerAccess?.revoke(credentials) } }
     do throws(CopyLauncher.Failure) {
       let setup = try await launcher.prepare(program, credentials: credentials, holding: resources)
@@ -106,32 +147,42 @@ package actor ServiceCopy {
   private func supervise(_ setup: CopyLauncher.Setup) async -> CopyEnd {
     guard !isStopping else { return CopyEnd(reason: "stopped") }
     let process: JobProcess
-    do throws(UVError) { process = try launcher.launch(setup) } catch {
+    do throws(UVError) { process = try launcher.launch(current(setup)) } catch {
       return CopyEnd(.notStarted(error), of: program)
     }
     self.process = process
-    status.launcher = process.pid
-    status.started = .now
+    running = setup
+    facts.launcher = process.pid
+    facts.started = .now
     note("starting")
     await process.forwardOutput { bytes, isStderr in self.assumeIsolated { $0.receive(bytes, isStderr: isStderr) } }
     let watching = Task(executorPreference: loop) { await self.watchHealth(setup) }
+    let access = setup.executor.confinement.map { rules in
+      Task(executorPreference: loop) { await self.watchAccess(under: rules) }
+    }
     let end = await launcher.wait(for: process, setup, input: setup.input)
     self.process = nil
-    status.launcher = nil
-    status.started = nil
+    running = nil
+    facts.lostPaths = []
+    facts.launcher = nil
+    facts.started = nil
     log(stdout.finish(), .stdout)
     log(stderr.finish(), .stderr)
     watching.cancel()
-    steadiness?.cancel()
+    access?.cancel()
     await watching.value
-    await steadiness?.value
+    await access?.value
     return end
   }
 
-  private func enter(_ state: CopyStatus.State) {
-    status.state = state
-    status.failures = policy.failures
+  /// `releaseFromLease` may have been called since the setup was made.
+  private func current(_ setup: CopyLauncher.Setup) -> CopyLauncher.Setup {
+    var setup = setup
+    setup.program.isExclusive = program.isExclusive
+    return setup
   }
+
+  private func enter(_ state: CopyStatus.State) { facts.state = state }
 
   // MARK: Health
 
@@ -148,34 +199,53 @@ package actor ServiceCopy {
       return
     }
     var schedule = CheckSchedule(check)
+    var (hasSkipped, hasAdvised) = (false, false)
     while await survives(delay) {
-      let uptime = status.uptime ?? .zero
-      let end = await launcher.run(check, setup)
+      let uptime = facts.uptime ?? .zero
+      guard let end = await launcher.run(check, current(setup)) else {
+        if !exchange(&hasSkipped, with: true) {
+          note("the check is skipped, as the runner may run only fixed programs")
+        }
+        if facts.state == .starting { becomeHealthy() }
+        delay = check.interval
+        continue
+      }
       if isStopping || Task.isCancelled { return }
       // A node that cannot start the check could not start a successor either.
       if end.isShortage { continue }
       delay = schedule.note(passed: end.isSuccess, uptime: uptime)
+      if !end.isSuccess { facts.healthySince = nil }
       if schedule.needsRestart {
         enter(.stopping)
         await process?.stop("the check failed \(schedule.failures) times (\(end.explanation))")
         return
       }
-      if schedule.failures > 0 { note("the check failed: \(end.explanation)") }
-      if end.isSuccess, status.state == .starting { becomeHealthy() }
+      // Advice does not wait for the end of the start period.
+      let advises = end.advice != nil && !exchange(&hasAdvised, with: true)
+      if schedule.failures > 0 || advises { note("the check failed: \(end.explanation)") }
+      if end.isSuccess { becomeHealthy() }
     }
   }
 
   private func becomeHealthy() {
     policy.noteHealthy()
-    status.wasHealthy = true
+    facts.wasHealthy = true
     enter(.healthy)
-    steadiness = Task(executorPreference: loop) { await self.becomeSteady() }
+    if facts.healthySince == nil { facts.healthySince = .now }
   }
 
-  private func becomeSteady() async {
-    guard await survives(RestartPolicy.timeUntilSteady) else { return }
-    policy.noteSteady()
-    status.failures = policy.failures
+  private func watchAccess(under confinement: Confinement) async {
+    guard var entries = try? await loop.blocking({ GrantedEntries(confinement) }) else { return }
+    while await survives(.seconds(TestDelays.capped(5))) {
+      let refreshed = try? await loop.blocking { [entries] in
+        var next = entries
+        next.refresh()
+        return next
+      }
+      guard let refreshed, !Task.isCancelled else { continue }
+      entries = refreshed
+      facts.lostPaths = entries.replaced.sorted()
+    }
   }
 
   // MARK: Output
@@ -184,7 +254,8 @@ package actor ServiceCopy {
     if isStderr { log(stderr.pass(bytes), .stderr) } else { log(stdout.pass(bytes), .stdout) }
   }
 
-  private func note(_ event: String) { log(Array("\(event)\n".utf8), .event) }
+  /// Adds a line to the service's log.
+  package func note(_ event: String) { log(Array("\(event)\n".utf8), .event) }
 
   private func log(_ lines: [UInt8], _ stream: ServiceLogLine.Stream) {
     guard !lines.isEmpty else { return }

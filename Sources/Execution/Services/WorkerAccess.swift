@@ -17,6 +17,6 @@ package struct WorkerCredentials: Sendable {
 
 /// Admits the processes of worker services to the jobs of their runners.
 package protocol WorkerAccess: Sendable {
-  func issue(service: String, runner: RunnerName) async -> WorkerCredentials
+  func issue(service: String, runners: [RunnerName]) async -> WorkerCredentials
   func revoke(_ credentials: WorkerCredentials)
 }

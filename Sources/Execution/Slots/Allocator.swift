@@ -1,3 +1,4 @@
+import EventLoop
 import JobModel
 
 /// Divides a node's slots and resources. What becomes free goes to the waiting runner that fits and has the fewest
@@ -7,7 +8,7 @@ import JobModel
 /// named resources, memory, then CPUs and a slot. A stage is reserved only when the earlier ones are free, so that a
 /// wait for a GPU idles no CPU.
 package struct Allocator: Sendable {
-  static let patience = Duration.seconds(10)
+  static let patience = Duration.seconds(TestDelays.capped(10))
 
   /// The configured cap for all jobs.
   package let limit: Int?

@@ -69,9 +69,7 @@ package final class Workspace: Sendable {
     if payload.utf8.count <= Self.smallPayloadBytes {
       try await workspaces.changes.run { [self] () throws(UVError) in try write(payload, in: directory) }
     } else {
-      do { try await workspaces.loop.blocking { try self.write(payload, in: directory) } } catch {
-        throw error as? UVError ?? UVError(errno: EIO, operation: "write \(path)")
-      }
+      try await SideThreads.files.run { [self] () throws(UVError) in try write(payload, in: directory) }
     }
     return file
   }

@@ -7,6 +7,8 @@ import JobModel
 struct WorkspaceFiles: Sendable {
   /// How long a download is repeated, which covers the restart of a node.
   private static let patience = Duration.seconds(300)
+  /// A very short timeout must not fail an ordinary search.
+  private static let leastSearchTime = Duration.seconds(2)
   /// How many of the entries that were left out a job's error names.
   private static let namedProblems = 20
 
@@ -30,7 +32,7 @@ struct WorkspaceFiles: Sendable {
     guard let service else { throw FileError("this program cannot transfer files") }
     if let reason = executor.refusalOfStdin(of: job) { throw FileError("stdin \(reason)") }
     (self.job, self.attempt, self.service, self.loop, account) = (job, attempt, service, loop, executor.account)
-    root = try await loop.blocking { try OpenFile(path, flags: O_RDONLY | O_DIRECTORY | O_NOFOLLOW) }
+    root = try await SideThreads.files.run { try OpenFile(path, flags: O_RDONLY | O_DIRECTORY | O_NOFOLLOW) }
     guard job.attachments.hasInputs else { return }
     let groups = try await insisting { try await service.inputs() }
     warnings = groups.compactMap(\.warning)
@@ -42,19 +44,19 @@ struct WorkspaceFiles: Sendable {
     var stdin: OpenFile?
     for group in groups {
       if group.isUnreadable {
-        try await loop.blocking { for file in group.tree.files { try writer.makeUnreadable(file.path) } }
+        try await SideThreads.files.run { for file in group.tree.files { try writer.makeUnreadable(file.path) } }
         continue
       }
       func fetch(_ names: [String]) async throws -> [[UInt8]] {
         try await insisting { try await service.chunks(names, from: group.source) }
       }
       guard group.source == InputGroup.stdin else {
-        try await writer.write(group.tree, on: loop, fetch: fetch)
+        try await writer.write(group.tree, fetch: fetch)
         continue
       }
-      let file = try await loop.blocking { try root.makeTemporary() }
+      let file = try await SideThreads.files.run { try root.makeTemporary() }
       for place in group.tree.files.places {
-        for data in try await fetch([place.name]) { try await loop.blocking { try file.append(data[...]) } }
+        for data in try await fetch([place.name]) { try await SideThreads.files.run { try file.append(data[...]) } }
       }
       stdin = file
     }
@@ -62,11 +64,16 @@ struct WorkspaceFiles: Sendable {
   }
 
   /// Uploads the artifacts that exist. A problem with one fails a job that succeeded; any other job keeps its error.
-  func collect(after report: inout AttemptReport, mask: OutputMask?) async {
+  /// - Parameter timeoutSeconds: the job's, or 0. The search for patterns may use that much time again.
+  func collect(after report: inout AttemptReport, mask: OutputMask?, timeoutSeconds: Double) async {
     guard case .finished(var outcome) = report.end, !job.attachments.artifacts.isEmpty else { return }
+    let searchTime = timeoutSeconds > 0 ? max(Duration.seconds(timeoutSeconds), Self.leastSearchTime) : nil
+    let uploading = Task(executorPreference: loop) { try await upload(searchTime: searchTime) }
+    attempt.onStop = { uploading.cancel() }
+    defer { attempt.onStop = nil }
     let problem: String
     do {
-      guard let missing = try await upload().first, outcome.isSuccess else { return }
+      guard let missing = try await uploading.value.first, outcome.isSuccess else { return }
       problem = "artifact \"\(missing)\" does not exist"
     } catch {
       if let reason = attempt.stopReason {
@@ -91,15 +98,16 @@ struct WorkspaceFiles: Sendable {
   }
 
   /// Returns the paths that do not exist. If an entry cannot be collected, uploads the others before it throws.
-  private func upload() async throws -> [String] {
+  private func upload(searchTime: Duration?) async throws -> [String] {
     let limits = try await insisting(isUpload: true) { try await service.limits() }
-    let (scan, missing) = try await loop.blocking {
+    let (scan, missing) = try await SideThreads.files.runCancellable { cancellation in
       var scan = FileScan(limits: limits)
       let workspace = FileScan.Root(root, named: "the workspace", owner: account?.uid)
-      let missing = job.attachments.artifacts.filter { !scan.add(artifact: $0, in: workspace) }
+      let missing = try scan.add(
+        artifacts: job.attachments.artifacts, in: workspace, searchTime: searchTime, until: cancellation)
       return (scan, missing)
     }
-    _ = try await scan.upload(to: self, on: loop)
+    _ = try await scan.upload(to: self)
     var failures = Array(scan.problems.prefix(Self.namedProblems))
     if scan.problems.count > failures.count { failures.append("left out \(scan.problems.count - failures.count) more") }
     guard failures.isEmpty else { throw FileError(failures.joined(separator: "\n")) }

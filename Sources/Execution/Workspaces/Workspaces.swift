@@ -28,8 +28,8 @@ public actor Workspaces {
   private var lastSweepEnd: ContinuousClock.Instant?
   private var isClosed = false
 
-  /// The longest that a removal may occupy a thread of the pool at a stretch. A large tree is removed in several such
-  /// slices, because other work, including the store's, needs those threads too.
+  /// The longest that a removal may run at a stretch. A large tree is removed in several such slices, so that other
+  /// removals get their turn.
   private static var slice: Duration { .milliseconds(100) }
   /// Whether a slice of a removal is under way. Only one runs at a time.
   private var isRemoving = false
@@ -121,7 +121,7 @@ public actor Workspaces {
       )
     }
     if !renamed.isEmpty { hasStrays = true }
-    if !isGroupGone { try? await loop.blocking { group?.close() } }
+    if !isGroupGone { await SideThreads.files.run { group?.close() } }
     var rest: [FileName] = []
     for (name, outcome) in zip(names, outcomes) {
       if outcome.isOutOfTime { rest.append(name) } else { recordOutcome(name, outcome) }
@@ -138,13 +138,12 @@ public actor Workspaces {
       let part = rest
       await sliceEnds.wait(while: { isRemoving })
       isRemoving = true
-      let outcomes = try? await loop.blocking {
+      let outcomes = await SideThreads.files.run {
         let end = min(deadline, ContinuousClock.now + Self.slice)
         return part.map { TreeRemoval.run($0, in: directory, isFile: $0 != part.last, until: end) }
       }
       isRemoving = false
       sliceEnds.resumeAll()
-      guard let outcomes else { break }
       rest = []
       for (name, outcome) in zip(part, outcomes) {
         if outcome.isOutOfTime && !isClosed && ContinuousClock.now < deadline {

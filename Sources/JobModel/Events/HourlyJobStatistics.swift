@@ -1,4 +1,4 @@
-import Cluster
+import Wire
 
 /// The job statistics of one minute.
 public struct JobMinute: Hashable, Sendable {

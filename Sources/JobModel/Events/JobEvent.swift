@@ -1,5 +1,5 @@
-import Cluster
 import ExactText
+import Wire
 
 /// An entry in a job's history, which also appears in the cluster's event stream.
 public struct JobEvent: Hashable, Sendable {
@@ -50,7 +50,7 @@ public struct JobEvent: Hashable, Sendable {
   /// Which attempt it is about; 0 before the first.
   public let attempt: Int
   /// A one-line explanation; may be empty.
-  public let reason: String
+  public private(set) var reason: String
   /// The requesting API key, as the audit log names it; empty for a node's own actions.
   public let who: String
   /// What the attempt consumed, if this event ends one.
@@ -63,6 +63,7 @@ public struct JobEvent: Hashable, Sendable {
 
   package mutating func add(_ details: EndDetails?) {
     if let details, kind != .unstarted { (recordedCause, usage) = (details.cause, details.usage) }
+    if let text = details?.reason { reason = Self.singleLine(text) }
   }
 
   /// The length to which a reason is truncated; the job's result keeps the full text.

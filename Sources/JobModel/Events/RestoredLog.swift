@@ -1,7 +1,7 @@
 /// Names the event log in which a shared store keeps the undelivered webhook messages of an imported node. The node's
 /// own name cannot serve, because a node of that name may be writing its log.
 package enum RestoredLog {
-  private static let prefix = "(restored "
+  package static let prefix = "(restored "
 
   /// Returns the same name for each import of one export.
   package static func name(of node: NodeName, exportedAt time: Timestamp) -> NodeName {

@@ -19,11 +19,11 @@ extension ResourceAmounts: CustomStringConvertible {
   }
 
   private static func check(name: String) throws(Invalid) {
-    if let meant = misspellings[name] { throw Invalid(expected: "a resource named \"\(meant)\"") }
     let letters = UInt8(ascii: "a")...UInt8(ascii: "z")
     guard let first = name.utf8.first, letters.contains(first), name.utf8.count <= 32,
       name.utf8.allSatisfy({ letters.contains($0) || digits.contains($0) || $0 == UInt8(ascii: "_") })
     else { throw Invalid(expected: "a name of up to 32 lowercase letters, digits or \"_\" that starts with a letter") }
+    if let meant = misspellings[name] { throw Invalid(expected: "a resource named \"\(meant)\"") }
   }
 
   private static func amount(_ text: String, of name: String) throws(Invalid) -> Int {

@@ -52,7 +52,7 @@ extension Job {
     let attached = untraced?.rareAttachments.value?.columns.map { $0 ?? "" } ?? []
     let variables = environment.map { "\($0.key.rawValue)=\($0.value)" }
     let names = [id.rawValue, callerID, contextID, runner.rawValue, executor.rawValue]
-    let contents = [payload, "\(timeoutSeconds)", untraced?.text ?? ""] + attached
+    let contents = [payload, "\(submittedTimeout)", untraced?.text ?? ""] + attached
     return stableHash(names + contents + variables.sorted { $0.utf8.lexicographicallyPrecedes($1.utf8) })
   }
 }

@@ -25,10 +25,20 @@ package enum EndCause: String, Sendable, CaseIterable {
 package final class EndDetails: Sendable {
   package let cause: EndCause?
   package let usage: ResourceUsage?
+  /// For a `retry`, which undoes an end: the job's timeout from now on.
+  package let nextTimeout: Double?
+  /// Replaces the step's own reason in the history.
+  package let reason: String?
 
   /// Returns `nil` if there is nothing to record.
-  package init?(_ cause: EndCause?, usage: ResourceUsage? = nil) {
+  package init?(_ cause: EndCause?, usage: ResourceUsage? = nil, reason: String? = nil) {
     if cause == nil, usage == nil { return nil }
-    (self.cause, self.usage) = (cause, usage)
+    (self.cause, self.usage, self.reason, nextTimeout) = (cause, usage, reason, nil)
+  }
+
+  /// The details of a retry that raises a job's timeout; `nil` unless it exceeds the job's own.
+  package init?(raising job: Job, toTimeout seconds: Double?) {
+    guard let seconds, seconds > job.timeoutSeconds else { return nil }
+    (cause, usage, reason, nextTimeout) = (nil, nil, "Retried manually with a timeout of \(seconds) s", seconds)
   }
 }

@@ -7,6 +7,8 @@ import ExactText
 public final class Job: Hashable, Sendable {
   /// The maximum number of environment variables of a new job.
   public static let maximumVariables = 1000
+  /// The longest timeout, a year. It keeps clock arithmetic from overflowing.
+  package static let maximumTimeoutSeconds = 31_536_000.0
 
   /// Identifies the job; unique within one store.
   public let id: JobID
@@ -46,11 +48,24 @@ public final class Job: Hashable, Sendable {
 
   public static func == (a: Job, b: Job) -> Bool {
     if a === b { return true }
-    return a.id == b.id && a.runner == b.runner && a.executor == b.executor && a.timeoutSeconds == b.timeoutSeconds
+    return a.id == b.id && a.runner == b.runner && a.executor == b.executor
+      && a.submittedTimeout == b.submittedTimeout
       && a.callerID.isExactly(b.callerID) && a.contextID.isExactly(b.contextID) && a.payload.isExactly(b.payload)
       && a.environment.count == b.environment.count
       && a.environment.allSatisfy { name, value in b.environment[name]?.isExactly(value) ?? false }
       && (a.rareOptions == b.rareOptions || untraced(a.options) == untraced(b.options))
+  }
+
+  /// The timeout that identifies the job, so that its submission can be repeated after a retry with a longer one.
+  var submittedTimeout: Double { rareOptions.value?.submittedTimeout.value ?? timeoutSeconds }
+
+  /// Returns the same job with another timeout.
+  package func retried(timeoutSeconds: Double) -> Job {
+    var options = options ?? .plain
+    options.submittedTimeout = .some(submittedTimeout)
+    return Job(
+      id: id, callerID: callerID, contextID: contextID, payload: payload, runner: runner, executor: executor,
+      timeoutSeconds: timeoutSeconds, environment: environment, options: options)
   }
 
   /// Strips the trace context for comparison: a call retried in another span or trace is still the same job.

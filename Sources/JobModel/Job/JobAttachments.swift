@@ -103,6 +103,7 @@ extension JobOptions {
   var identifying: JobOptions {
     var options = self
     options.trace = nil
+    options.submittedTimeout = .none
     if var given = rareAttachments.value {
       given.inputRunners = nil
       (given.stdin, given.inputs) = (given.stdin.map(FileSet.contentID), given.inputs.map(FileSet.contentID))

@@ -1,3 +1,5 @@
+import ExactText
+
 /// What a node or worker must support to run a job.
 package struct JobFeatures: OptionSet, Hashable, Sendable {
   package let rawValue: UInt8
@@ -15,7 +17,7 @@ package struct JobFeatures: OptionSet, Hashable, Sendable {
   ]
 
   /// Ignores the names that only a newer version knows.
-  package init(names: [String]) { self.init(Self.named.filter { names.contains($0.name) }.map(\.feature)) }
+  package init(names: [String]) { self.init(Self.named.filter { names.containsExactly($0.name) }.map(\.feature)) }
 
   /// The names in the API.
   package var names: [String] { Self.named.filter { contains($0.feature) }.map(\.name) }

@@ -1,4 +1,5 @@
 import ExactText
+import Glibc
 
 /// A heap-allocated optional for values that few jobs have, which keeps all other jobs small.
 public indirect enum Rare<Value: Hashable & Sendable>: Hashable, Sendable {
@@ -40,6 +41,8 @@ public struct JobOptions: Hashable, Sendable {
   /// Stored in columns of their own, and so not part of `text`.
   var rareAttachments = Rare<JobAttachments>.none
   var rareMark = Rare<RunMark>.none
+  /// The timeout with which the job was submitted, if a retry has changed it.
+  package var submittedTimeout = Rare<Double>.none
 
   /// Creates options with every field at its default.
   public init() {}
@@ -178,7 +181,9 @@ extension JobOptions {
     if let rate = limit?.rate { words.append("limit_rate=\(rate.text)") }
     if let trace { words.append("trace=\(trace.text)") }
     if let runMark { words.append("template=\(runMark.text)") }
+    if let runMark, runMark.generation != 0 { words.append("generation=\(runMark.generation)") }
     words += retry.words
+    if let seconds = submittedTimeout.value { words.append("submitted_timeout=\(seconds)") }
     return words.isEmpty ? nil : words.joined(separator: " ")
   }
 
@@ -196,6 +201,14 @@ extension JobOptions {
   }
 
   package static func decoded(_ text: some Collection<UInt8>) -> String {
+    // Most text has no escapes, and this runs for every dependency of every job that is read.
+    let plain = text.withContiguousStorageIfAvailable { bytes -> String? in
+      guard let start = bytes.baseAddress, memchr(start, Int32(UInt8(ascii: "%")), bytes.count) == nil else {
+        return nil
+      }
+      return String(decoding: bytes, as: UTF8.self)
+    }
+    if case let text?? = plain { return text }
     var (bytes, rest): ([UInt8], ArraySlice<UInt8>) = ([], Array(text)[...])
     while let byte = rest.popFirst() {
       guard byte == UInt8(ascii: "%"), let code = UInt8(String(decoding: rest.prefix(2), as: UTF8.self), radix: 16)
@@ -226,6 +239,8 @@ extension JobOptions {
       case "limit_rate": limit?.rate = StartRate(text: value)
       case "trace": trace = TraceContext(value)
       case "template": runMark = RunMark(text: value)
+      case "generation": runMark?.generation = Int64(value) ?? 0
+      case "submitted_timeout": submittedTimeout = Rare(Double(value))
       case "unique": unique = UniqueKey(key: ExactText(Self.decoded(value.utf8)))
       case "unique_while":
         let states = value.fields(separatedBy: ",").compactMap(JobStatus.init(exactly:))
@@ -297,7 +312,7 @@ extension RetryCondition {
     case "timeout": self = .timeout
     case "signal": self = .signal
     default:
-      guard let status = UInt8(text) else { return nil }
+      guard text.utf8.count <= 16, let status = UInt8(text) else { return nil }
       self = .exitStatus(status)
     }
   }

@@ -101,7 +101,7 @@ public struct OutputPiece: Hashable, Sendable {
 public struct JobRecord: Hashable, Sendable {
   /// The stored form of the properties of the same names.
   package struct Fields: Hashable, Sendable {
-    package let job: Job
+    package var job: Job
     package var status: JobStatus
     package var attempt: Int
     package let createdAt: Timestamp

@@ -1,5 +1,5 @@
-import Cluster
 import ExactText
+import Wire
 
 /// The runners whose jobs a call's API key may see and change.
 ///
@@ -8,8 +8,8 @@ import ExactText
 public struct JobScope: Hashable, Sendable, WireValue {
   /// `nil` for the jobs of all runners.
   private let runners: Set<RunnerName>?
-  /// The templates whose runs are included, whatever their runners.
-  private var templates: Set<ExactText> = []
+  /// The templates whose runs are included, whatever their runners, each with the lowest generation that counts.
+  private var templates: [ExactText: Int64] = [:]
 
   /// The unrestricted scope.
   public static let all = JobScope(runners: nil)
@@ -18,14 +18,15 @@ public struct JobScope: Hashable, Sendable, WireValue {
   public init(runners: Set<RunnerName>?) { self.runners = runners }
 
   /// Creates a scope limited to the runs of these templates.
-  package init(runsOf templates: Set<ExactText>) {
+  package init(runsOf templates: [ExactText: Int64]) {
     runners = []
     self.templates = templates
   }
 
   package func includes(_ job: Job) -> Bool {
     guard let runners, !runners.contains(job.runner) else { return true }
-    return job.runMark.map { templates.contains($0.template) } ?? false
+    guard let mark = job.runMark, let generation = templates[mark.template] else { return false }
+    return mark.generation >= generation
   }
 
   /// - Throws: `outOfScope` unless the scope includes the job.
@@ -35,9 +36,14 @@ public struct JobScope: Hashable, Sendable, WireValue {
 
   /// Precedes a template in the list of names. No runner's name has it, so a node without templates refuses the call.
   private static let templateTag = "\u{1}"
+  /// Precedes the generation in a second entry for a template, which 0.3.0 takes for a template without runs.
+  private static let generationTag: Unicode.Scalar = "\u{2}"
 
   public func encode(into writer: inout WireWriter) {
-    let tagged: [String] = templates.sorted().map { Self.templateTag + $0.rawValue }
+    let tagged: [String] = templates.sorted { $0.key < $1.key }.flatMap { name, generation -> [String] in
+      let entry = Self.templateTag + name.rawValue
+      return generation == 0 ? [entry] : [entry, "\(entry)\(Self.generationTag)\(generation)"]
+    }
     let names: [String]? = runners.map { tagged + $0.sorted().map(\.rawValue) }
     writer.add(names)
   }
@@ -47,7 +53,10 @@ public struct JobScope: Hashable, Sendable, WireValue {
     var allowed: Set<RunnerName> = []
     for name in names ?? [] {
       if name.utf8.starts(with: Self.templateTag.utf8) {
-        templates.insert(ExactText(String(decoding: name.utf8.dropFirst(), as: UTF8.self)))
+        let entry = String(decoding: name.utf8.dropFirst(), as: UTF8.self)
+        let parts = entry.fields(separatedBy: Self.generationTag, maxSplits: 1, keepingEmpty: true)
+        let generation = parts.count == 2 ? Int64(parts[1]) ?? .max : 0
+        templates[ExactText(parts[0])] = max(generation, templates[ExactText(parts[0])] ?? 0)
       } else {
         do { allowed.insert(try RunnerName(name)) } catch { throw MalformedWire("a name \(error.reason)") }
       }

@@ -1,5 +1,5 @@
-import Cluster
 import JSON
+import Wire
 
 /// How often `***` replaced a secret in what one attempt produced.
 package struct MaskCounts: Hashable, Sendable {

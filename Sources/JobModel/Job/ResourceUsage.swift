@@ -1,4 +1,4 @@
-import Cluster
+import Wire
 
 /// What was measured during one attempt. A worker may report any figure without the others.
 package struct ResourceUsage: Hashable, Sendable {

@@ -16,10 +16,18 @@ package struct RunMark: Hashable, Sendable {
   package let role: Role
   /// For a closing job, a hash of its steps. Two runs are thus equal if their closing jobs are.
   private let digest: String
+  /// Higher than in the runs of a deleted template of this name. Marks are equal without it, as 0.3.0 drops it.
+  var generation: Int64
 
-  package init(template: ExactText, run: JobID, role: Role, digest: String = "") {
-    (self.template, self.run, self.role, self.digest) = (template, run, role, digest)
+  package init(template: ExactText, run: JobID, role: Role, digest: String = "", generation: Int64 = 0) {
+    (self.template, self.run, self.role, self.digest, self.generation) = (template, run, role, digest, generation)
   }
+
+  package static func == (a: Self, b: Self) -> Bool {
+    a.template == b.template && a.run == b.run && a.role == b.role && a.digest == b.digest
+  }
+
+  package func hash(into hasher: inout Hasher) { hasher.combine(run) }
 
   /// The value in `JobOptions.text`.
   var text: String {

@@ -10,6 +10,8 @@ package enum AttemptEnd: Hashable, Sendable {
   case interrupted(String)
   /// The job is given back, and the attempt does not count.
   case released
+  /// The node or worker that executed it could not renew a lease, has killed it, and says so.
+  case fenced
   /// The node or worker that executed it was lost.
   case expired
   /// The owner lost the runner or is shutting down. The lease stays valid, and the next owner resumes it.
@@ -37,6 +39,8 @@ package struct AttemptReport: Sendable {
   package var end: AttemptEnd
   /// Why the job failed, for the log. Unlike the job's error, it never contains the job's output.
   package var summary: String?
+  /// For the history of an expired attempt, if it is not known that its node or worker was lost.
+  package var doubt: String?
   /// The attempt's complete output, unless it is stored in pieces.
   package var output: JobOutput?
   /// The part of `output` that is not stored in pieces yet.

@@ -18,6 +18,11 @@ package struct AttemptVerdict: Hashable, Sendable {
   package let step: JobTransition
   /// `nil` if the job completed or was given back.
   package let cause: EndCause?
+  /// For the history, if `step` cannot carry it.
+  package var reason: String?
+
+  /// From this many interruptions on, a fence uses up an attempt, so that a job which causes it cannot repeat for ever.
+  package static let freeInterruptions = 20
 }
 
 extension AttemptReport {
@@ -38,14 +43,15 @@ extension AttemptReport {
       AttemptVerdict(
         step: .finish(cause == .timeout ? .timeout : .failed, .error(reason), output, at: now), cause: cause)
     }
-    func lose(error: String? = nil) -> AttemptVerdict {
+    func lose(_ known: String?) -> AttemptVerdict {
       let loss =
-        record.lease.map { "its \($0.role) \($0.worker) was lost while it ran" } ?? "its node stopped while it ran"
+        known ?? record.lease.map { "its \($0.role) \($0.worker) was lost while it ran" }
+        ?? "its node stopped while it ran"
       let (count, maximum) = (record.countedAttempts, settings.retryPolicy(of: record.job).maxAttempts ?? 1)
       if settings.onNodeLoss == .requeue, count < maximum {
         return AttemptVerdict(step: .requeue(at: now, reason: loss), cause: .lost)
       }
-      return fail(error ?? "\(loss) (attempt \(count) of \(maximum))", .lost)
+      return fail(end == .fenced && record.lease == nil ? loss : "\(loss) (attempt \(count) of \(maximum))", .lost)
     }
     switch (end, stop) {
     case (.detached, _): return nil
@@ -62,8 +68,12 @@ extension AttemptReport {
     case (_, .requested(let reason, let cause, _)?): return fail(reason, cause)
     case (.released, _): return AttemptVerdict(step: .putBack(at: now), cause: nil)
     case (.aborted(let error), _): return fail(error, .error)
-    case (.expired, _): return lose()
-    case (.interrupted, .fenced(let reason)?) where record.lease == nil: return lose(error: reason)
+    case (.expired, _): return lose(doubt)
+    case (.fenced, _):
+      guard settings.allowsRestart(of: record.job), record.interruptions < AttemptVerdict.freeInterruptions else {
+        return lose(summary)
+      }
+      return AttemptVerdict(step: .interrupt(at: now), cause: .interrupted, reason: summary)
     case (.interrupted(let reason), _):
       guard settings.allowsRestart(of: record.job) else { return fail(reason, .interrupted) }
       // `work.release` promises a remote worker that the attempt number is not used up.

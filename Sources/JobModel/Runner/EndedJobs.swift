@@ -1,4 +1,4 @@
-import Cluster
+import Wire
 
 /// Counts of finished jobs by final status.
 public struct EndedJobs: Hashable, Sendable {

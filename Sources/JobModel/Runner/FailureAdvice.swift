@@ -1,4 +1,4 @@
-import Cluster
+import Wire
 
 /// What a worker wants to become of a job whose failure it reports, whatever `retry_on` says.
 package enum FailureAdvice: Hashable, Sendable {

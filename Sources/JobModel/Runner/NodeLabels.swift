@@ -41,6 +41,7 @@ public struct NodeTerm: Hashable, Sendable {
 
   /// Parses a term; returns `nil` if it is malformed. Key and value have 1 to 64 bytes each.
   public init?(_ text: String) {
+    guard text.utf8.count <= 2 * Self.validByteCounts.upperBound + 2 else { return nil }
     var rest = Array(text.utf8)[...]
     var isNegated = rest.first == UInt8(ascii: "!")
     if isNegated { rest.removeFirst() }

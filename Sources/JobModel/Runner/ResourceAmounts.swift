@@ -1,4 +1,4 @@
-import Cluster
+import Wire
 
 /// Positive amounts by name: thousandths of `cpus`, bytes of `memory`, and counts of anything else.
 package struct ResourceAmounts: Hashable, Sendable {

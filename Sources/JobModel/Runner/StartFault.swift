@@ -1,4 +1,4 @@
-import Cluster
+import Wire
 
 /// Marks a failure before the job's command ran that may not recur on another node or worker.
 package enum StartFault: String, CaseIterable, Sendable {

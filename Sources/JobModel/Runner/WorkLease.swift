@@ -93,6 +93,7 @@ public struct WorkLease: Hashable, Sendable {
 
   /// Parses `text`; returns `nil` if it is malformed.
   public init?(text: String) {
+    guard text.utf8.count <= 2 * (RunnerName.maximumBytes + JobID.maximumBytes) else { return nil }
     let parts = Array(text.utf8).split(separator: UInt8(ascii: ":"), maxSplits: 2, omittingEmptySubsequences: false)
     guard parts.count == 3, let number = UInt64(String(decoding: parts[0], as: UTF8.self), radix: 16),
       let count = Int(String(decoding: parts[1], as: UTF8.self)), count > 0, count < parts[2].count,

@@ -1,7 +1,7 @@
-import Cluster
 import ExactText
 import JSON
 import JobFiles
+import Wire
 
 /// An immutable list of files, which any number of one runner's jobs may use.
 package struct FileSet: Sendable {
@@ -37,8 +37,7 @@ package struct FileSet: Sendable {
   }
 
   package static func isID(_ text: String) -> Bool {
-    text.utf8.split(separator: UInt8(ascii: "."), maxSplits: 1, omittingEmptySubsequences: false)
-      .allSatisfy { Chunk.isName(String(decoding: $0, as: UTF8.self)) }
+    text.utf8.count <= 129 && text.fields(separatedBy: ".", maxSplits: 1, keepingEmpty: true).allSatisfy(Chunk.isName)
   }
 
   /// The id that a set would have without its metadata, by which jobs are compared.

@@ -1,4 +1,4 @@
-import Cluster
+import Wire
 
 /// A store that reads and writes a job's output a few pieces at a time (docs/internals/output.md).
 package protocol PagedOutputStore: JobStore {

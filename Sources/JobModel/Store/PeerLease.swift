@@ -1,4 +1,4 @@
-import Cluster
+import Wire
 
 /// Another process's active lease on a shared store, as this process has observed it.
 ///
@@ -36,6 +36,8 @@ public struct PeerLease: Hashable, Sendable {
 
   /// Returns how long a holder may work after a renewal: 80% of `length`, so it stops before peers may take over.
   public static func workingTime(of length: Duration) -> Duration { length - length / 5 }
+
+  package static let longestRenewalInterval = Duration.seconds(5)
 
   /// What an observer should do about a lease.
   public enum Verdict: Sendable {

@@ -1,5 +1,5 @@
-import Cluster
 import ExactText
+import Wire
 
 /// A job's start that counts against a rate limit. It is stored apart from the job, which may be deleted or retried.
 package struct RatedStart: Hashable, Sendable {

@@ -116,6 +116,8 @@ public struct NodeLease: Hashable, Sendable {
   /// The lease as this node last read it; it is ended only if it has not been renewed since. `nil` ends it
   /// unconditionally, because its process is certainly gone.
   public let asRead: PeerLease?
+  /// Whether its holder has reported that it killed its jobs, which then use up no attempt.
+  package var isSurrendered = false
 
   /// Refers to a lease to end unconditionally, because its process is gone.
   public init(session: Int64) {

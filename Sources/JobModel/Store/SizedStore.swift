@@ -28,8 +28,14 @@ package protocol SizedStore: Sendable {
   func space() async -> StoreSpace
   /// Reads the size of every job, and lists up to `count` of them.
   func liveData(listing count: Int) async throws(JobStoreError) -> LiveData
-  /// Returns those of the jobs that an unfinished job in this store depends on.
+  /// Returns those of the jobs that an unfinished job in this store depends on, or shares a run with.
   func dependencies(among ids: [JobID]) async throws(JobStoreError) -> [JobID]
   /// Deletes those of the jobs that are still finished, and returns their number.
   func expire(_ ids: [JobID]) async throws(JobStoreError) -> Int
+}
+
+/// The stores of the other nodes, whose unfinished jobs may need the finished jobs of this one.
+package protocol PeerStores: Sendable {
+  /// Like `SizedStore.dependencies`. Throws if it cannot tell, in which case none of the jobs may be deleted.
+  func dependencies(among ids: [JobID]) async throws -> [JobID]
 }

@@ -12,6 +12,8 @@ package protocol FullJobStore: AtomicJobStore, JobSurveyStore, PagedOutputStore,
 package protocol FullEmbeddedStore: FullJobStore, FinishedJobStore, JobNameStore, OutputStagingStore, WebhookOutbox {
   /// Stops retrying writes that fail, so that the node can shut down. The next start recovers their jobs.
   func abandonWrites() async
+  /// Makes retention keep the jobs that these stores need.
+  func spareJobs(neededBy peers: any PeerStores) async
 }
 
 /// A node's store, with a type that says what it can do.

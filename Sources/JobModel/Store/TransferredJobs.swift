@@ -1,5 +1,5 @@
-import Cluster
 import ExactText
+import Wire
 
 /// Names one offer of one job to one node.
 public struct TransferID: Hashable, Sendable {

@@ -1,4 +1,4 @@
-import Cluster
+import Wire
 
 /// A webhook message that has not been delivered yet.
 package struct PendingWebhook: Hashable, Sendable {

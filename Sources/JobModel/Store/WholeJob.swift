@@ -1,4 +1,4 @@
-import Cluster
+import Wire
 
 /// Everything that a store holds about one job, except its process and lease, which mean nothing in another store.
 package struct WholeJob: Hashable, Sendable {

@@ -1,4 +1,4 @@
-import Cluster
+import Wire
 
 extension NodeRun: WireValue {
   package func encode(into writer: inout WireWriter) {
@@ -26,7 +26,7 @@ extension AttemptReport: WireValue {
       writer.addInteger(2 as UInt8)
       writer.add(reason)
     case .released: writer.addInteger(3 as UInt8)
-    case .expired, .detached: writer.addInteger(4 as UInt8)
+    case .fenced, .expired, .detached: writer.addInteger(4 as UInt8)
     }
     writer.add(summary)
     writer.add(ResourceUsage(cpuMicroseconds: usage?.cpuMicroseconds, peakMemoryBytes: usage?.peakMemoryBytes))
@@ -39,7 +39,8 @@ extension AttemptReport: WireValue {
     case 1: self.init(.aborted(try reader.value()))
     case 2: self.init(.interrupted(try reader.value()))
     case 3: self.init(.released)
-    case 4: self.init(.expired)
+    // A node that can report a loss is not lost.
+    case 4: self.init(.fenced)
     default: throw MalformedWire("an unknown end of an attempt")
     }
     summary = try reader.value()

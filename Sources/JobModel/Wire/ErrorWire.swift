@@ -1,4 +1,4 @@
-import Cluster
+import Wire
 
 // Domain errors keep their type across a peer link: each is encoded as a case number and its associated values.
 

@@ -1,4 +1,4 @@
-import Cluster
+import Wire
 
 // Wire encodings of job histories and event logs for distributed calls.
 

@@ -1,5 +1,5 @@
-import Cluster
 import ExactText
+import Wire
 
 // Wire encodings of jobs for distributed calls.
 

@@ -1,4 +1,4 @@
-import Cluster
+import Wire
 
 // Wire encodings of runners for distributed calls.
 

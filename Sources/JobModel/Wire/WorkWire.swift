@@ -1,4 +1,4 @@
-import Cluster
+import Wire
 
 // Wire encodings of remote workers' requests, which are forwarded to the runner's owner, and of the responses.
 

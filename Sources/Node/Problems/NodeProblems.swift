@@ -9,21 +9,30 @@ extension Node {
   func findProblems(_ store: NodeStore, _ registry: RunnerRegistry, _ records: NodeRecords) async -> [Problem] {
     var problems: [Problem] = []
 
-    problems += await registry.healthProblems
+    problems += await registry.problemChecks.healthProblems
     problems += await expiringCertificates()
 
     problems += await failingWebhooks()
     problems += await spaceProblems(registry)
-    if await !registry.isLastMember() { problems += await cluster?.node?.addressProblems() ?? [] }
+    problems += await store.connectionProblems()
+    if await !registry.membership.isLastMember() { problems += await cluster?.node?.addressProblems() ?? [] }
     problems += await records.setAside.update(from: records.keeper)
+    problems += records.unreadable.problems
+    if let path = await webhooks?.damagedFile() {
+      problems.append(
+        Problem(
+          .stateUnreadable, subject: configuration.nodeName.rawValue,
+          cause: "it could not read which webhook messages were delivered, so receivers may get some again",
+          remedy: "check the disk of that node, then delete \(path)"))
+    }
 
     return problems
   }
 
   /// A Landlock rule keeps its file's blocks until the confined process ends, even after the file is deleted.
   private func spaceProblems(_ registry: RunnerRegistry) async -> [Problem] {
-    let found = await registry.spaceProblems()
-    guard !found.isEmpty, let services = await registry.confinedServices() else { return found }
+    let found = await registry.problemChecks.spaceProblems()
+    guard !found.isEmpty, let services = await registry.services.confinedServices() else { return found }
     let names = services.map(\.rawValue).joined(separator: ", ")
     let hint =
       "empty a file beside or above the data directory before you delete it, or its space stays in use until the "

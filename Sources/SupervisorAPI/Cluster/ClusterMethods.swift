@@ -7,27 +7,27 @@ extension SupervisorAPI {
   var clusterMethods: [String: Method<APICall>] {
     [
       "cluster.members": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
-        try authenticator.admit(.reading, params, call).requireAllRunners()
+        _ = try authenticator.admit(params, call)
         return .array(await registry.members().map(JSON.member))
       },
       "cluster.status": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
-        try authenticator.admit(.reading, params, call).requireAllRunners()
-        async let spaces = registry.spaces()
-        let isolation = await registry.isolations()
+        _ = try authenticator.admit(params, call)
+        async let spaces = registry.survey.spaces()
+        let isolation = await registry.survey.isolations()
         return .clusterStatus(
-          await registry.clusterStatus(), isBalanced: await registry.isBalanced, isolation, await spaces,
+          await registry.clusterStatus(), isBalanced: await registry.operations.isBalanced, isolation, await spaces,
           isPaused: registry.overrides.isHeld,
           draining: await registry.members().filter { $0.isDraining && $0.state == "alive" }.map(\.name))
       },
       "cluster.problems": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.admit(.jobReading, params, call)
-        let (problems, unreachable) = await registry.problems()
+        let grant = try authenticator.admit(params, call)
+        let (problems, unreachable) = await registry.problemChecks.problems()
         let visible = problems.filter { $0.problem.runner.map(grant.allows) ?? (grant.runners == nil) }
         return call.marking(["problems": .array(visible.map(JSON.problem))], lacking: unreachable)
       },
       "cluster.slots": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
-        try authenticator.admit(.reading, params, call).requireAllRunners()
-        let (nodes, unreachable) = await registry.activities()
+        _ = try authenticator.admit(params, call)
+        let (nodes, unreachable) = await registry.survey.activities()
         call.add(unreachable: unreachable)
         let hasClusterRunner = nodes.contains(where: \.slots.ownsClusterRunner)
         return .array(
@@ -46,34 +46,34 @@ extension SupervisorAPI {
           })
       },
       "node.history": Method(parameters: ["node"], byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
-        try authenticator.admit(.reading, params, call).requireAllRunners()
+        _ = try authenticator.admit(params, call)
         let node: NodeName? = try params.optionalName("node")
         let (minutes, unreachable) = try await mapErrors { () async throws(SupervisorError) in
           try await registry.history(of: node)
         }
         var history = JSON.history(minutes).objectValue ?? [:]
-        if let start = await registry.recentStart(of: node) { history["partial_before"] = JSON.time(start) }
+        if let start = await registry.survey.recentStart(of: node) { history["partial_before"] = JSON.time(start) }
         return call.marking(.object(history), lacking: unreachable)
       },
       "node.drain": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        _ = try authenticator.require([.admin], params, call, fields: ["secret", "node", "undo"])
+        _ = try authenticator.admit(params, call, fields: ["secret", "node", "undo"])
         let node: NodeName = try params.name("node")
         let undo = try params.bool("undo", default: false)
         try await mapErrors { () async throws(SupervisorError) in try await registry.drainNode(node, undo: undo) }
         return .null
       },
       "cluster.forget": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        _ = try authenticator.require([.admin], params, call, fields: ["secret", "node"])
+        _ = try authenticator.admit(params, call, fields: ["secret", "node"])
         let node: NodeName = try params.name("node")
         try await mapErrors { () async throws(SupervisorError) in try await registry.forgetNode(node) }
         return .null
       },
       "store.confirm_clock": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        _ = try authenticator.require([.admin], params, call, fields: ["secret"])
+        _ = try authenticator.admit(params, call, fields: ["secret"])
         return ["confirmed_seconds": .int(await confirmClock() / 1000)]
       },
       "runner.move": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        _ = try authenticator.require([.admin], params, call, fields: ["secret", "name", "node"])
+        _ = try authenticator.admit(params, call, fields: ["secret", "name", "node"])
         let name: RunnerName = try params.name("name")
         let node: NodeName = try params.name("node")
         try await mapErrors { () async throws(SupervisorError) in try await registry.move(name, to: node) }
@@ -123,6 +123,8 @@ extension JSON {
   ) -> JSON {
     func names(_ names: [NodeName]) -> JSON { .array(names.map { .string($0.rawValue) }) }
     let members = status.members.map { (key: $0.key, value: JSON.int(Int64($0.value))) }.sorted { $0.key < $1.key }
+    let nodes: Int = status.members.filter { $0.key != "left" }.map(\.value).reduce(0, +)
+    let failover = FailoverAdvice(isStoreShared: status.sharedStore != nil, nodes: nodes)
     return [
       "node": .string(status.node.rawValue), "cluster": .string(status.cluster),
       "members": .object(JSONObject(members: members)),
@@ -137,6 +139,7 @@ extension JSON {
       ], "store": store(status.sharedStore), "links": .array(status.pathFaults.map(link)),
       "alone": status.joinFailure.map(JSON.string) ?? .null, "balanced": .bool(isBalanced), "isolation": isolation.json,
       "disks": .array(spaces.map(\.json)), "paused": .bool(isPaused), "draining": names(draining),
+      "failover": failover.json,
     ]
   }
 

@@ -7,22 +7,23 @@ extension SupervisorAPI {
   var maintenanceMethods: [String: Method<APICall>] {
     [
       "node.status": Method(parameters: ["node"], byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
-        try authenticator.admit(.reading, params, call).requireAllRunners()
+        _ = try authenticator.admit(params, call)
         let node: NodeName = try params.name("node")
         return .nodeStatus(
-          try await mapErrors { () async throws(SupervisorError) in try await registry.status(ofNode: node) })
+          try await mapErrors { () async throws(SupervisorError) in try await registry.operations.status(ofNode: node) }
+        )
       },
       "node.decommission": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        _ = try authenticator.require([.admin], params, call, fields: ["secret", "node"])
+        _ = try authenticator.admit(params, call, fields: ["secret", "node"])
         let node: NodeName = try params.name("node")
         return .nodeStatus(
-          try await mapErrors { () async throws(SupervisorError) in try await registry.decommission(node) })
+          try await mapErrors { () async throws(SupervisorError) in try await registry.operations.decommission(node) })
       },
       "cluster.rebalance": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        _ = try authenticator.require([.admin], params, call, fields: ["secret", "dry_run"])
+        _ = try authenticator.admit(params, call, fields: ["secret", "dry_run"])
         let isDryRun = try params.bool("dry_run", default: false)
         let moves = try await mapErrors { () async throws(SupervisorError) in
-          try await registry.rebalance(isDryRun: isDryRun)
+          try await registry.operations.rebalance(isDryRun: isDryRun)
         }
         return ["moves": .array(moves.map(JSON.move))]
       },
@@ -50,6 +51,7 @@ extension JSON {
     var object: JSONObject = [
       "queue": .string(move.queue.rawValue), "from": .string(move.from.rawValue), "to": .string(move.to.rawValue),
     ]
+    if !move.services.isEmpty { object["services"] = .array(move.services.map { .string($0.rawValue) }) }
     if let error = move.error { object["error"] = JSONRPCError(error).json }
     return .object(object)
   }

@@ -43,10 +43,6 @@ public struct DashboardLogins: Sendable {
     guard let key = call.bearer, !Login.isToken(key), !WorkerKeys.isKey(key),
       let holder = try api.authenticator.holder(secret: nil, call).name
     else { throw .unauthorized("API key required; send it as Authorization: Bearer") }
-    // Not `require`: looking at the dashboard must not rule out a rollback.
-    guard await api.registry.allMembersSupport(.logins) else {
-      throw .wrongState("Some members run an older version", data: [:])
-    }
     let (cookie, proof) = (Authenticator.makeSecret(), Authenticator.makeSecret())
     let token = Login.token(cookie: cookie, proof: proof)
     let login = Login(token: token, key: key, holder: holder, at: .now)

@@ -1,3 +1,4 @@
+import EventLoop
 import JSONRPC
 import Supervisor
 
@@ -14,14 +15,14 @@ extension SupervisorAPI {
 
   private func apply(_ params: Params, _ call: APICall) async throws(JSONRPCError) -> JSON {
     let fields = ["secret", "name"] + DefinitionKind.all.map(\.list) + ["dry_run", "prune"]
-    let grant = try authenticator.require([.user, .register], params, call, fields: fields)
+    let grant = try authenticator.admit(params, call, fields: fields)
     try grant.refuseWorkerService()
     let (isDryRun, prunes) = (try params.bool("dry_run", default: false), try params.bool("prune", default: false))
     func requireScope(for kind: DefinitionKind) throws(JSONRPCError) {
       try requireScopes(of: kind, params, call)
     }
     let plan = try await mapCatalogErrors {
-      let request = try ApplyRequest(params, catalog)
+      let request = try await SideThreads.requests.run { [catalog] in try ApplyRequest(params, catalog) }
       for kind in DefinitionKind.all where kind.isConfidential && request.defines(kind) { try requireScope(for: kind) }
       return try await ApplyPlan(request, prunes: prunes, catalog, grant)
     }
@@ -53,9 +54,7 @@ extension SupervisorAPI {
 
   /// Checks a key that the call is known to have.
   func requireScopes(of kind: DefinitionKind, _ params: Params, _ call: APICall) throws(JSONRPCError) {
-    for scope in kind.scopes {
-      _ = try authenticator.admit([Scope(rawValue: scope) ?? .admin], params, call, isNew: false)
-    }
+    for scope in kind.scopes { try authenticator.require(Scope(rawValue: scope) ?? .admin, params, call) }
   }
 
   private func carryOut(_ plan: ApplyPlan, _ grant: Grant, _ params: Params, _ call: APICall) async throws(JSONRPCError)

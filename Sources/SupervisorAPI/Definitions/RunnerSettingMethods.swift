@@ -2,33 +2,49 @@ import ExactText
 import JSONRPC
 import Supervisor
 
-// Run-time settings of runners: `runner.get`, `runner.update`, `runner.pause`, `runner.resume`. They are replicated
-// records, so they apply on every node and survive restarts and failovers.
+// Run-time settings of runners, and the defaults of new ones. They are replicated records, so they apply on every node
+// and survive restarts and failovers.
 
 extension SupervisorAPI {
   var runnerSettingMethods: [String: Method<APICall>] {
     [
       "runner.get": Method(parameters: ["name"], byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.admit(.reading, params, call)
+        let grant = try authenticator.admit(params, call)
         let name: RunnerName = try params.name("name")
         try grant.require(name)
         return try await settings(of: name)
       },
       "runner.update": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let name = try runner(params, call)
+        let (name, grant) = try runner(params, call)
         try params.refuseOthers(than: ["secret", "name", "reset"] + RunnerOverrides.fields)
         let isReset = try params.bool("reset", default: false)
-        try await mapCatalogErrors { try await catalog.runners.update(name, params, resets: isReset) }
+        try await mapCatalogErrors { try await catalog.runners.update(name, params, resets: isReset, grant) }
         return try await settings(of: name)
       },
       "runner.pause": pauseMethod(isPaused: true),
       "runner.resume": pauseMethod(isPaused: false),
+      "runner.defaults": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
+        _ = try authenticator.admit(params, call)
+        return await runnerDefaults()
+      },
+      "runner.set_defaults": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
+        _ = try authenticator.admit(params, call, fields: ["secret", "reset"] + RunnerDefaults.fields)
+        let isReset = try params.bool("reset", default: false)
+        try await mapCatalogErrors { try await catalog.runnerDefaults.update(params, resets: isReset) }
+        return await runnerDefaults()
+      },
     ]
+  }
+
+  private func runnerDefaults() async -> JSON {
+    var object = registry.overrides.defaults.json
+    object["owner"] = await owner(.runnerDefaults, RunnerDefaults.name)
+    return .object(object)
   }
 
   private func pauseMethod(isPaused: Bool) -> Method<APICall> {
     Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-      let name = try runner(params, call)
+      let (name, _) = try runner(params, call)
       try params.refuseOthers(than: ["secret", "name"])
       try await catalog.runners.setPaused(isPaused, name)
       return .null
@@ -36,8 +52,8 @@ extension SupervisorAPI {
   }
 
   /// Returns the runner that the call names, after checking that it exists and that the key may change it.
-  private func runner(_ params: Params, _ call: APICall) throws(JSONRPCError) -> RunnerName {
-    let grant = try authenticator.require([.register], params, call)
+  private func runner(_ params: Params, _ call: APICall) throws(JSONRPCError) -> (RunnerName, Grant) {
+    let grant = try authenticator.admit(params, call)
     let name: RunnerName = try params.name("name")
     try grant.require(name)
     guard let queue = registry.queue(of: name) else { throw .notFound("runner", name.rawValue) }
@@ -45,7 +61,7 @@ extension SupervisorAPI {
     if ["require", "prefer", "resources", "reset"].contains(where: { params.object[$0] != nil }) {
       try grant.require(queue)
     }
-    return name
+    return (name, grant)
   }
 
   private func settings(of name: RunnerName) async throws(JSONRPCError) -> JSON {
@@ -55,7 +71,8 @@ extension SupervisorAPI {
 
   /// Reports unknown fields in `Hero-Ignored` and in the log. The contract allows them, so they are not an error.
   func reportIgnoredFields(_ params: Params, except known: [String], _ call: APICall) {
-    let ignored = params.object.keys.filter { !known.containsExactly($0) }.prefix(20).map { $0.shortened(toBytes: 64) }
+    let unknown = params.object.members.prefix(known.count + 20).filter { !known.containsExactly($0.key) }
+    let ignored = unknown.prefix(20).map { $0.key.shortened(toBytes: 64) }
     guard call.add(ignored: ignored) else { return }
     logger.info(
       "ignored unknown fields of a call",

@@ -20,6 +20,11 @@ extension SupervisorAPI {
       "schedule.resume": pauseMethod(isPaused: false),
       "schedule.delete": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let (grant, name) = try authorizeChange(params, call)
+        if registry.schedules[name] == nil,
+          try await catalog.records.removeUnreadable([.schedule, .lastFiring, .scheduleOwner], name.rawValue, grant)
+        {
+          return .null
+        }
         try await catalog.schedules.delete([try schedule(name, grant).schedule])
         return .null
       },
@@ -35,18 +40,21 @@ extension SupervisorAPI {
           try await catalog.schedules.note(triggers: unfinished + [now], of: name)
         }
         let (run, starts) = (try schedule.run(at: now, of: registry.overrides.templates), schedule.startsImmediately)
-        try await changing(by: grant) { () async throws(SupervisorError) in
-          try await registry.submit(run: run, starts: starts)
+        try await changing(by: grant) { [schedule] () async throws(SupervisorError) in
+          if schedule.overlap == .replace {
+            try await registry.replaceRuns(of: schedule, including: registry.schedules[name]?.last?.jobTime, by: run)
+          }
+          try await registry.runControl.submit(run: run, starts: starts)
         }
         return .string(run.root.id.rawValue)
       },
       "schedule.get": Method(parameters: ["name", "runs"], byName: ["secret"]) {
         (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.admit(.jobReading, params, call)
+        let grant = try authenticator.admit(params, call)
         return await json(of: [try schedule(try params.name("name"), grant)], runs: try params.runCount())[0]
       },
       "schedule.list": Method(parameters: ["runs"], byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.admit(.jobReading, params, call)
+        let grant = try authenticator.admit(params, call)
         let entries = registry.schedules.all.filter { $0.schedule.runners.allSatisfy(grant.allows) }
         return .array(await json(of: entries, runs: try params.runCount()))
       },
@@ -80,7 +88,7 @@ extension SupervisorAPI {
   private func authorizeChange(
     _ params: Params, _ call: APICall, fields: [String] = []
   ) throws(JSONRPCError) -> (Grant, ScheduleName) {
-    let grant = try authenticator.require([.user], params, call)
+    let grant = try authenticator.admit(params, call)
     try grant.refuseWorkerService()
     let name: ScheduleName = try params.name("name")
     try params.refuseOthers(than: ["secret", "name"] + fields)

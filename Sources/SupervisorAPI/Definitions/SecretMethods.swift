@@ -7,21 +7,21 @@ extension SupervisorAPI {
   var secretMethods: [String: Method<APICall>] {
     [
       "secret.set": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        _ = try authenticator.require([.admin], params, call, fields: ["secret", "runner", "name", "value"])
+        _ = try authenticator.admit(params, call, fields: ["secret", "runner", "name", "value"])
         try await mapCatalogErrors {
           try await catalog.secrets.set(of: params.name("runner"), named: params.secretName(), to: params.secretValue())
         }
         return .null
       },
       "secret.list": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        _ = try authenticator.require([.admin], params, call, fields: ["secret", "runner"])
+        _ = try authenticator.admit(params, call, fields: ["secret", "runner"])
         let runner: RunnerName? = try params.optionalName("runner")
         let entries = secrets.list(of: runner)
         if let runner, entries.isEmpty, !registry.isKnown(runner) { throw .notFound("runner", runner.rawValue) }
         return .array(entries.map(describeSecret))
       },
       "secret.delete": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        _ = try authenticator.require([.admin], params, call, fields: ["secret", "runner", "name"])
+        _ = try authenticator.admit(params, call, fields: ["secret", "runner", "name"])
         try await catalog.secrets.delete(of: params.name("runner"), named: params.secretName())
         return .null
       },

@@ -18,22 +18,22 @@ extension SupervisorAPI {
 
   private func runTemplate(_ params: Params, _ call: APICall) async throws(JSONRPCError) -> JSON {
     let fields = ["secret", "name", "params", "id", "caller_id", "traceparent", "dry_run", "without", "resume"]
-    let key = try authenticator.require([.user], params, call, fields: fields, orTrigger: true)
+    let key = try authenticator.admit(params, call, fields: fields)
     let name: TemplateName = try params.name("name")
     let grant = try key.starting(name, params)
     let (isDryRun, resumes) = (try params.bool("dry_run", default: false), try params.bool("resume", default: false))
     if resumes { try grant.refuseWorkerService() }
     if resumes, params.optional("id") == nil { throw .invalidField(params.field("resume"), "requires the id of a run") }
-    let run = try params.run(of: catalog.templates.template(name, grant), grant, trace: call.trace)
+    let run = try await params.run(of: catalog.templates.template(name, grant), grant, trace: call.trace)
     try authorize(run.root, grant)
     // Resuming replaces the closing job.
     let deleted = try params.assumedDeletions().map { run.steps.isEmpty ? $0 : $0 + [run.root.id] }
     try authenticator.countCall(creating: CollectionOfOne(run.root))
     try await creating(by: grant, call) { () async throws(SupervisorError) in
       if isDryRun {
-        for case let error? in await registry.rehearse(run.jobs, without: deleted) { throw error }
+        for case let error? in await registry.submissions.rehearse(run.jobs, without: deleted) { throw error }
       } else {
-        try await registry.submit(run: run, resuming: resumes ? grant.jobs : nil)
+        try await registry.runControl.submit(run: run, resuming: resumes ? grant.jobs : nil)
       }
     }
     let jobs = zip(run.members, run.jobs).map { member, job -> JSON in
@@ -49,16 +49,17 @@ extension SupervisorAPI {
   }
 
   private func listRuns(_ params: Params, _ call: APICall) async throws(JSONRPCError) -> JSON {
-    let key = try authenticator.admit(.jobReading, params, call, orTrigger: true)
+    let key = try authenticator.admit(params, call)
     try params.refuseOthers(than: ["secret", "name", "limit"])
     let name: TemplateName = try params.name("name")
     let grant = try key.using(name)
     let declared = Set(try catalog.templates.template(name, grant).parameters.map(\.name))
     let limit = Int(try params.int("limit", in: 1...100, default: 20))
     let found = try await mapErrors { () async throws(SupervisorError) in
-      try await registry.latestRuns(of: name, limit: limit, runners: grant.runners)
+      try await registry.lists.latestRuns(of: name, limit: limit, runners: grant.runners)
     }
-    let runs = found.runs.map { record -> JSON in
+    let scope = grant.jobs
+    let runs = found.runs.filter { scope.includes($0.job) }.map { record -> JSON in
       let (job, isClosing) = (record.job, record.job.steps != nil)
       var run: JSONObject = [
         "id": .string(job.id.rawValue), "status": .string((isClosing ? record.status.ofRun : record.status).rawValue),
@@ -74,7 +75,7 @@ extension SupervisorAPI {
 }
 
 extension Params {
-  fileprivate func run(of template: Template, _ grant: Grant, trace header: TraceContext?) throws(JSONRPCError)
+  fileprivate func run(of template: Template, _ grant: Grant, trace header: TraceContext?) async throws(JSONRPCError)
     -> TemplateRun
   {
     let given: JobID? = try optionalName("id")
@@ -85,6 +86,6 @@ extension Params {
       throw invalid("caller_id", expected: "at most 1024 bytes without NUL")
     }
     let values = try optional("params") == nil ? Params(JSONObject(), path: field("params")) : params("params")
-    return try template.run(id, given: values, caller: caller, trace: jobOptions().trace ?? header)
+    return try await template.expand(id, given: values, caller: caller, trace: jobOptions().trace ?? header)
   }
 }

@@ -14,26 +14,26 @@ extension SupervisorAPI {
   var webhookMethods: [String: Method<APICall>] {
     [
       "webhook.create": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        _ = try authenticator.require([.admin], params, call, fields: ["secret", "name"] + StoredWebhook.fields)
+        _ = try authenticator.admit(params, call, fields: ["secret", "name"] + StoredWebhook.fields)
         try await mapCatalogErrors { try await catalog.webhooks.create(params) }
         return try describeWebhook(params.string("name"))
       },
       "webhook.update": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        _ = try authenticator.require([.admin], params, call, fields: ["secret", "name"] + StoredWebhook.fields)
+        _ = try authenticator.admit(params, call, fields: ["secret", "name"] + StoredWebhook.fields)
         try await mapCatalogErrors { try await catalog.webhooks.update(params) }
         return try describeWebhook(params.string("name"))
       },
       "webhook.delete": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        _ = try authenticator.require([.admin], params, call, fields: ["secret", "name"])
+        _ = try authenticator.admit(params, call, fields: ["secret", "name"])
         try await mapCatalogErrors { try await catalog.webhooks.remove(params) }
         return .null
       },
       "webhook.test": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        _ = try authenticator.require([.admin], params, call, fields: ["secret", "name"])
-        return try await testWebhook(params.string("name"))
+        _ = try authenticator.admit(params, call, fields: ["secret", "name"])
+        return try await testWebhook(params.string("name").shortened(toBytes: 256))
       },
       "webhook.list": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
-        try authenticator.admit(.reading, params, call).requireAllRunners()
+        _ = try authenticator.admit(params, call)
         let (statuses, unreachable) = await registry.webhooks()
         call.add(unreachable: unreachable)
         return await describeWebhooks(statuses, unreachable: unreachable)

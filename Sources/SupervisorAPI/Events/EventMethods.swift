@@ -1,3 +1,4 @@
+import Catalog
 import JSONRPC
 import Supervisor
 
@@ -14,12 +15,14 @@ extension SupervisorAPI {
         let isAwaited = details.record.status != .completed
         let (dependents, unreachable) =
           isAwaited
-          ? await registry.searchDependents(of: details.record.job.id, limit: Self.maximumDependents) : ([], [])
+          ? await registry.lists.searchDependents(of: details.record.job.id, limit: Self.maximumDependents) : ([], [])
         var job = JSON.details(details, dependents: dependents.filter { grant.allows($0.runner) }.map(\.id))
         job["truncated"] = .bool(
-          try await mapErrors { () async throws(SupervisorError) in try await registry.isTruncated(details) })
+          try await mapErrors { () async throws(SupervisorError) in try await registry.jobs.isTruncated(details) })
         job["masked"] = details.history.masked(inAttempt: details.record.attempt)?.json
-        if await registry.isNotice(details.record.result, of: details.record.job.id) { job["result_in_log"] = true }
+        if await registry.jobs.isNotice(details.record.result, of: details.record.job.id) {
+          job["result_in_log"] = true
+        }
         // Not in the header, about which clients warn: the job itself is complete.
         if !unreachable.isEmpty { job["unreachable"] = .nodeNames(unreachable) }
         // Measuring serializes the job a second time. An escaped byte takes at most six, which leaves room for the rest.
@@ -31,12 +34,12 @@ extension SupervisorAPI {
         return .array(details.history.map { .event($0, of: job.id, job.runner, job.options?.trace) })
       },
       "events.list": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.admit(.jobReading, params, call)
+        let grant = try authenticator.admit(params, call)
         try params.refuseOthers(
           than: ["secret", "after", "kinds", "job", "runner", "caller_id", "wait_seconds", "limit"])
         let filter = try params.eventFilter(grant)
         let limit = Int(try params.int("limit", in: 1...1000, default: 100))
-        let cursor = try params.optionalString("after")
+        let cursor = try params.cursor("after")
         let time = Duration.seconds(try params.int("wait_seconds", in: 0...60, default: 0))
         // Budget an estimated 1 KiB of memory per event.
         let reservation = limit * 1024
@@ -78,7 +81,7 @@ extension SupervisorAPI {
   private static let maximumDependents = 100
 
   private func details(_ params: Params, _ call: APICall) async throws(JSONRPCError) -> (job: JobDetails, Grant) {
-    let grant = try authenticator.admit(.jobReading, params, call, orTrigger: true)
+    let grant = try authenticator.admit(params, call)
     let id: JobID = try params.name("job_id")
     let job = try await mapErrors { () async throws(SupervisorError) in try await registry.details(id, of: grant.jobs) }
     return (job, grant)

@@ -1,3 +1,4 @@
+import Catalog
 import JSONRPC
 import Supervisor
 import Synchronization
@@ -7,31 +8,24 @@ import TLS
 
 extension SupervisorAPI {
   var feedMethods: [String: Method<APICall>] {
-    // Builds the key check that `Subscriptions.methods` runs first, so that an unauthorized caller does not even learn
+    // The key check that `Subscriptions.methods` runs first, so that an unauthorized caller does not even learn
     // that a subscription needs a WebSocket. The closures below check the key again only to get its `Grant`; they pass
     // `isNew: false` so that the call counts once against the rate limit.
-    func admit(_ scopes: [Scope], orTrigger: Bool = false)
-      -> @Sendable (Params, APICall, Bool) throws(JSONRPCError) -> Void
-    {
-      { (params, call, isNew) throws(JSONRPCError) in
-        _ = try authenticator.admit(scopes, params, call, isNew: isNew, orTrigger: orTrigger)
-      }
+    let admit: @Sendable (Params, APICall, Bool) throws(JSONRPCError) -> Void = {
+      (params, call, isNew) throws(JSONRPCError) in
+      _ = try authenticator.admit(params, call, isNew: isNew)
     }
-    let events = Subscriptions.methods(
-      "events", event: "events.event", parameters: ["params"], admit: admit(.jobReading)
-    ) {
+    let events = Subscriptions.methods("events", event: "events.event", parameters: ["params"], admit: admit) {
       (params, call) async throws(JSONRPCError) in
-      let grant = try authenticator.admit(.jobReading, params, call, isNew: false)
+      let grant = try authenticator.admit(params, call, isNew: false)
       try params.refuseOthers(than: ["secret", "after", "kinds", "job", "runner", "caller_id"])
-      let feed = EventFeed(registry, try params.eventFilter(grant), after: try params.optionalString("after"))
+      let feed = EventFeed(registry, try params.eventFilter(grant), after: try params.cursor("after"))
       try await feed.begin()
       return { () async throws(JSONRPCError) in try await feed.next() }
     }
-    let job = Subscriptions.methods(
-      "job", event: "job.event", parameters: ["job_id"], admit: admit(.jobReading, orTrigger: true)
-    ) {
+    let job = Subscriptions.methods("job", event: "job.event", parameters: ["job_id"], admit: admit) {
       (params, call) async throws(JSONRPCError) in
-      let grant = try authenticator.admit(.jobReading, params, call, isNew: false, orTrigger: true)
+      let grant = try authenticator.admit(params, call, isNew: false)
       let id: JobID = try params.name("job_id")
       let feed = try await mapErrors { () async throws(SupervisorError) in
         try await JobFeed(registry, id, of: grant.jobs)
@@ -48,9 +42,8 @@ extension SupervisorAPI {
         return nil
       }
     }
-    let cluster = Subscriptions.methods("cluster", event: "cluster.event", admit: admit(.reading)) {
-      (params, call) async throws(JSONRPCError) in
-      try authenticator.admit(.reading, params, call, isNew: false).requireAllRunners()
+    let cluster = Subscriptions.methods("cluster", event: "cluster.event", admit: admit) {
+      (_, _) async throws(JSONRPCError) in
       let feed = ClusterFeed(registry)
       return { () async throws(JSONRPCError) in await feed.next().map(JSON.change) }
     }

@@ -27,7 +27,9 @@ extension SupervisorAPI {
     guard let id = query["job"], let path = query["path"] else {
       throw .invalidField("the query", "needs job and path")
     }
-    let job = try await endedJob(Params(["job_id": .string(id)], path: "query"), call, fields: [])
+    var params = Params(["job_id": .string(id)], path: "query")
+    params.method = "job.artifacts"
+    let job = try await endedJob(params, call, fields: [])
     let files = try await mapFileErrors { try await registry.files.artifacts(of: job).files }
     guard let file = files.first(where: { $0.kind != .directory && $0.path.isExactly(path) }) else {
       throw .notFound("artifact", path)

@@ -1,3 +1,4 @@
+import EventLoop
 import JSONRPC
 import JobFiles
 import Supervisor
@@ -9,18 +10,23 @@ extension SupervisorAPI {
   var fileMethods: [String: Method<APICall>] {
     [
       "node.features": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
-        _ = try authenticator.admit(Scope.allCases, params, call, orTrigger: true)
+        _ = try authenticator.admit(params, call)
         let limits = registry.files.limits
         return [
-          "features": JSON(strings: await registry.features.names), "max_file_bytes": .int(Int64(limits.bytes)),
+          "features": JSON(strings: JobFeatures.all.names),
+          "max_file_bytes": .int(Int64(limits.bytes)),
           "max_files": .int(Int64(limits.count)), "file_metadata": .bool(registry.files.keepsMetadata),
+          "retry_timeout": .bool(registry.jobs.raisesTimeouts),
         ]
       },
       "files.put": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let target = try await uploadTarget(params, call, fields: ["chunks"])
         let expected = "at most \(Chunk.maximumCount) chunks in base64, of at most \(Chunk.bytes) bytes together"
-        let chunks = try params.list("chunks", count: 1...Chunk.maximumCount, expected: expected) {
-          $0.stringValue.flatMap(Base64.decode)
+        // Base64 takes a third more, and padding.
+        var room = 2 * Chunk.bytes
+        let chunks = try params.list("chunks", count: 1...Chunk.maximumCount, expected: expected) { chunk -> [UInt8]? in
+          room -= chunk.stringValue?.utf8.count ?? 0
+          return room < 0 ? nil : chunk.stringValue.flatMap(Base64.decode)
         }
         guard let chunks, chunks.reduce(0, { $0 + $1.count }) <= Chunk.bytes else {
           throw params.invalid("chunks", expected: expected)
@@ -30,9 +36,11 @@ extension SupervisorAPI {
       },
       "files.commit": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let target = try await uploadTarget(params, call, fields: ["files", "metadata"])
-        let files = try params.checking("files") { () throws(FileError) in try entries(params.optional("files")) }
-        let tree = try params.checking("metadata") { () throws(FileError) in
-          try FileTree(files, metadata: params.optional("metadata"))
+        let tree = try await SideThreads.requests.run { () throws(JSONRPCError) -> FileTree in
+          let files = try params.checking("files") { () throws(FileError) in try entries(params.optional("files")) }
+          return try params.checking("metadata") { () throws(FileError) in
+            try FileTree(files, metadata: params.optional("metadata"))
+          }
         }
         // Artifacts must not raise the protocol floor, since a schedule produces them unasked.
         if tree.hasMetadata, params.optional("lease") == nil {
@@ -74,7 +82,7 @@ extension SupervisorAPI {
   }
 
   func endedJob(_ params: Params, _ call: APICall, fields: [String]) async throws(JSONRPCError) -> JobFileState {
-    let grant = try authenticator.admit(.jobReading, params, call, orTrigger: true)
+    let grant = try authenticator.admit(params, call)
     try params.refuseOthers(than: ["secret", "job_id"] + fields)
     let id: JobID = try params.name("job_id")
     return try await mapFileErrors { try await registry.files.ended(id, of: grant.jobs) }
@@ -92,7 +100,9 @@ extension SupervisorAPI {
 
   private func chunks(_ params: Params, _ call: APICall) async throws(JSONRPCError) -> [[UInt8]] {
     func wanted() throws(JSONRPCError) -> [String] {
-      guard let names = params.optional("chunks")?.strings, (1...Chunk.maximumCount).contains(names.count) else {
+      guard let value = params.optional("chunks"), (1...Chunk.maximumCount).contains(value.arrayValue?.count ?? 0),
+        let names = value.strings, names.allSatisfy({ $0.utf8.count <= 128 })
+      else {
         throw params.invalid("chunks", expected: "an array of 1 to \(Chunk.maximumCount) names of chunks")
       }
       return names
@@ -103,6 +113,9 @@ extension SupervisorAPI {
     }
     let attempt = try attempt(params, call, fields: ["source", "chunks"])
     let (source, names) = (try params.string("source"), try wanted())
+    guard source.utf8.count <= RelativePath.maximumBytes else {
+      throw params.invalid("source", expected: "a source returned by work.inputs")
+    }
     return try await mapFileErrors { try await attempt.chunks(names, from: source) }
   }
 
@@ -110,7 +123,7 @@ extension SupervisorAPI {
     -> any UploadTarget
   {
     if params.optional("lease") != nil { return try attempt(params, call, fields: fields) }
-    let grant = try authenticator.require([.user], params, call, fields: ["secret", "runner"] + fields)
+    let grant = try authenticator.admit(params, call, fields: ["secret", "runner"] + fields)
     let runner: RunnerName = try params.name("runner")
     try grant.require(runner)
     try await mapFileErrors { try await registry.require(.files) }
@@ -118,7 +131,7 @@ extension SupervisorAPI {
   }
 
   private func attempt(_ params: Params, _ call: APICall, fields: [String]) throws(JSONRPCError) -> any AttemptFiles {
-    let grant = try authenticator.require(.working, params, call, fields: ["secret", "lease"] + fields)
+    let grant = try authenticator.admit(params, call, fields: ["secret", "lease"] + fields)
     let lease = try Self.lease(try params.required("lease", "a lease"), params.field("lease"), grant)
     return registry.files.attempt(of: lease.job, by: lease)
   }

@@ -6,7 +6,8 @@ import Supervisor
 extension SupervisorAPI {
   /// Encodes the result of `job.run` or `job.result`, which is never a notice in place of the output.
   func response(_ result: JobResult, of id: JobID) async throws(JSONRPCError) -> JSON {
-    if case .success(let text) = result, MessageText.isResultNotice(text), await registry.isNotice(result, of: id) {
+    if case .success(let text) = result, MessageText.isResultNotice(text), await registry.jobs.isNotice(result, of: id)
+    {
       throw .responseTooBig(limit: maximumResponseBytes, hint: "read the output with job.logs")
     }
     return .result(result)

@@ -15,8 +15,8 @@ extension SupervisorAPI {
     [
       "jobs.submit": Method<APICall>(parameters: ["params"], tooBigHint: "submit fewer jobs in a call") {
         (params, call, bytes) async throws(JSONRPCError) in
-        let grant = try authenticator.require(
-          [.user], params, call, fields: ["secret", "jobs", "start", "atomic", "dry_run", "without"])
+        let grant = try authenticator.admit(
+          params, call, fields: ["secret", "jobs", "start", "atomic", "dry_run", "without"])
         let starts = try params.bool("start", default: true)
         let isAtomic = try params.bool("atomic", default: false)
         let isDryRun = try params.bool("dry_run", default: false)
@@ -28,8 +28,9 @@ extension SupervisorAPI {
         jobs.reserveCapacity(elements.count)
         // The members of an array share their uploads.
         var checked: [[String?]: [ClusterFeature]] = [:]
+        var pacer = Pacer(on: registry.loop)
         for (index, element) in elements.enumerated() {
-          await registry.yieldBetweenBatches(at: index)
+          await pacer.pace()
           do throws(JSONRPCError) {
             guard case .object(let object) = element else {
               throw params.invalid("jobs[\(index)]", expected: "an object", got: element)
@@ -56,7 +57,7 @@ extension SupervisorAPI {
         try authenticator.countCall(creating: jobs)
         let (accepted, areAllValid) = (jobs, jobs.count == elements.count)
         let errors: [SupervisorError?] = await submitting(by: grant, call) {
-          if isDryRun { return await registry.rehearse(accepted, without: deleted) }
+          if isDryRun { return await registry.submissions.rehearse(accepted, without: deleted) }
           if !isAtomic { return await registry.submit(accepted, starts: starts) }
           guard areAllValid else { return accepted.map { _ in RunnerRegistry.refusedWithOthers } }
           return await registry.submitTogether(accepted, starts: starts)
@@ -77,7 +78,7 @@ extension SupervisorAPI {
         bytes.append(UInt8(ascii: "]"))
       },
       "jobs.start": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.require([.user], params, call, fields: ["secret", "ids"])
+        let grant = try authenticator.admit(params, call, fields: ["secret", "ids"])
         let ids = try params.bulkIDs("ids")
         let errors = await start(ids, grant)
         if errors.contains(where: { $0?.code == ErrorCode.unauthorized }) {
@@ -88,17 +89,18 @@ extension SupervisorAPI {
       "jobs.stop": filterMethod(
         defaultStatuses: [.queued, .running], allowed: [.created, .queued, .running], order: .dependentsFirst
       ) {
-        (id, scope) async throws(SupervisorError) in try await registry.stop(id, of: scope)
+        (id, scope, _) async throws(SupervisorError) in try await registry.stop(id, of: scope)
       },
       "jobs.retry": filterMethod(
         defaultStatuses: [.failed, .timeout], allowed: [.completed, .failed, .timeout], order: .dependenciesFirst,
-        enqueues: true
+        retries: true
       ) {
-        (id, scope) async throws(SupervisorError) in try await registry.retry(id, of: scope)
+        (id, scope, timeout) async throws(SupervisorError) in
+        try await registry.jobs.retry(id, of: scope, timeout: timeout)
       },
       "jobs.delete": filterMethod(
         defaultStatuses: [.completed, .failed, .timeout], allowed: [.created, .completed, .failed, .timeout]
-      ) { (id, scope) async throws(SupervisorError) in
+      ) { (id, scope, _) async throws(SupervisorError) in
         // The job may have been retried since it was selected.
         let status = try await registry.summary(id).status
         if status == .queued || status == .running { throw .store(.wrongState(id, status)) }
@@ -129,20 +131,23 @@ extension SupervisorAPI {
   /// - Parameters:
   ///   - defaultStatuses: the states to select if the filter names none.
   ///   - possible: the states that a filter may name.
-  ///   - enqueues: whether `act` enqueues jobs, which a key bound to a `caller_id` may do only for that caller.
+  ///   - retries: whether `act` retries jobs. It then takes a timeout, and a key bound to a `caller_id` selects only
+  ///     that caller's jobs.
   private func filterMethod(
     defaultStatuses: [JobStatus], allowed possible: [JobStatus], order: JobOrder = .any,
-    enqueues: Bool = false,
-    _ act: @escaping @Sendable (JobID, JobScope) async throws(SupervisorError) -> Void
+    retries: Bool = false,
+    _ act: @escaping @Sendable (JobID, JobScope, _ timeout: Double?) async throws(SupervisorError) -> Void
   ) -> Method<APICall> {
     Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-      let grant = try authenticator.require([.user], params, call, fields: ["secret", "filter", "dry_run"])
+      let fields = ["secret", "filter", "dry_run"] + (retries ? ["timeout"] : [])
+      let grant = try authenticator.admit(params, call, fields: fields)
       try grant.refuseWorkerService()
+      let timeout = try params.retryTimeout()
       let isDryRun = try params.bool("dry_run", default: false)
       let filter = try params.params("filter")
       try filter.refuseOthers(than: Params.jobFilters)
       var query = try filter.jobFilter(grant)
-      if enqueues, let caller = grant.caller {
+      if retries, let caller = grant.caller {
         if let requested = query.callerID { try grant.require(callerID: requested) }
         query.callerID = caller.rawValue
       }
@@ -169,7 +174,9 @@ extension SupervisorAPI {
       var refused: [JSON] = []
       for stage in stages where !isDryRun {
         let errors = await attributed(to: grant) {
-          await registry.forEachJob(stage) { (id) async throws(SupervisorError) in try await act(id, grant.jobs) }
+          await registry.forEachJob(stage) { (id) async throws(SupervisorError) in
+            try await act(id, grant.jobs, timeout)
+          }
         }
         for case (let id, let error?) in zip(stage, errors) { refused.append(.outcome(id, JSONRPCError(error))) }
       }

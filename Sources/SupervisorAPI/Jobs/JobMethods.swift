@@ -37,7 +37,7 @@ extension SupervisorAPI {
         return .null
       },
       "job.start": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.require([.user], params, call)
+        let grant = try authenticator.admit(params, call)
         let id: JobID = try params.name("job_id")
         reportIgnoredFields(params, except: ["secret", "job_id", "now"], call)
         let startsNow = try params.bool("now", default: false)
@@ -51,20 +51,20 @@ extension SupervisorAPI {
         }
         return .null
       },
-      "job.stop": authenticatedJobMethod(orTrigger: true) { (id, scope) throws(SupervisorError) in
+      "job.stop": authenticatedJobMethod { (id, scope, _) throws(SupervisorError) in
         try await registry.stop(id, of: scope)
       },
-      "job.retry": authenticatedJobMethod(enqueues: true) { (id, scope) throws(SupervisorError) in
-        try await registry.retry(id, of: scope)
+      "job.retry": authenticatedJobMethod(retries: true) { (id, scope, timeout) throws(SupervisorError) in
+        try await registry.jobs.retry(id, of: scope, timeout: timeout)
       },
-      "job.delete": authenticatedJobMethod { (id, scope) throws(SupervisorError) in
+      "job.delete": authenticatedJobMethod { (id, scope, _) throws(SupervisorError) in
         try await registry.delete(id, of: scope)
       },
       "job.status": Method<APICall>(
         parameters: ["job_id"], byName: ["secret"], tooBigHint: "use jobs.query for its status"
       ) {
         (params, call, bytes) async throws(JSONRPCError) in
-        let grant = try authenticator.admit(.jobReading, params, call, orTrigger: true)
+        let grant = try authenticator.admit(params, call)
         let id: JobID = try params.name("job_id")
         let job = try await summary(id, grant)
         let isWaiting = job.status == .queued
@@ -75,14 +75,14 @@ extension SupervisorAPI {
         parameters: ["job_id"], byName: ["secret", "wait_seconds"], tooBigHint: "read the output with job.logs"
       ) {
         (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.admit(.jobReading, params, call, orTrigger: true)
+        let grant = try authenticator.admit(params, call)
         let id: JobID = try params.name("job_id")
         let result = try await result(id, grant, within: try params.waitSeconds())
         try authenticator.recheck(params, call)
         return try await response(result, of: id)
       }
       .notified { (params, call) throws(JSONRPCError) in
-        _ = try authenticator.admit(.jobReading, params, call, orTrigger: true)
+        _ = try authenticator.admit(params, call)
         return .null
       },
       "job.logs": Method(parameters: ["params"], shorthandField: "job_id") {
@@ -94,7 +94,7 @@ extension SupervisorAPI {
 
   /// Parses, authorizes and rate-limits a call that creates one job.
   private func acceptJob(_ params: Params, _ call: APICall) throws(JSONRPCError) -> (Job, Grant) {
-    let grant = try authenticator.require([.user], params, call)
+    let grant = try authenticator.admit(params, call)
     let job = try params.job().traced(by: call.trace).reading(from: grant.runners)
     try authorize(job, grant)
     reportIgnoredFields(params, except: ["secret", "job", "wait_seconds"], call)
@@ -134,22 +134,23 @@ extension SupervisorAPI {
   }
 
   /// Builds a method that requires a key, applies `body` to the job `params.job_id`, and returns null.
-  /// - Parameter enqueues: whether `body` enqueues the job. A key that is bound to a `caller_id` may enqueue only jobs
-  ///   with that `caller_id`.
+  /// - Parameter retries: whether `body` retries the job. It then takes a timeout, and a key that is bound to a
+  ///   `caller_id` may retry only jobs with that `caller_id`.
   private func authenticatedJobMethod(
-    enqueues: Bool = false, orTrigger: Bool = false,
-    _ body: @escaping @Sendable (JobID, JobScope) async throws(SupervisorError) -> Void
+    retries: Bool = false,
+    _ body: @escaping @Sendable (JobID, JobScope, _ timeout: Double?) async throws(SupervisorError) -> Void
   ) -> Method<APICall> {
     Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-      let grant = try authenticator.require([.user], params, call, orTrigger: orTrigger)
+      let grant = try authenticator.admit(params, call)
       try grant.refuseWorkerService()
       let id: JobID = try params.name("job_id")
       if params.optional("dry_run") == .bool(true) {
         throw .invalidField(params.field("dry_run"), "is supported only by jobs.stop, jobs.retry and jobs.delete")
       }
-      reportIgnoredFields(params, except: ["secret", "job_id"], call)
-      if enqueues, grant.caller != nil { try await requireCaller(of: id, grant) }
-      try await changing(by: grant) { () async throws(SupervisorError) in try await body(id, grant.jobs) }
+      let timeout = retries ? try params.retryTimeout() : nil
+      reportIgnoredFields(params, except: retries ? ["secret", "job_id", "timeout"] : ["secret", "job_id"], call)
+      if retries, grant.caller != nil { try await requireCaller(of: id, grant) }
+      try await changing(by: grant) { () async throws(SupervisorError) in try await body(id, grant.jobs, timeout) }
       return .null
     }
   }

@@ -1,5 +1,4 @@
 import ExactText
-import Glibc
 import JSONRPC
 import Supervisor
 
@@ -7,6 +6,8 @@ import Supervisor
 /// node that executed them. It filters one ordinary page, which bounds its work.
 struct JobSearch: Sendable {
   private let needle: [UInt8]
+  /// For each prefix of the needle, the length of the longest shorter prefix with which it ends.
+  private let borders: [Int]
   private let site: String?
   private let scope: JobScope
   /// Whether to keep only the first match of each array or pipeline.
@@ -26,7 +27,14 @@ struct JobSearch: Sendable {
     if let text, !(1...1024).contains(text.utf8.count) {
       throw params.invalid("search", expected: "1 to 1024 bytes of text")
     }
-    needle = Array((text ?? "").utf8)
+    let needle = Array((text ?? "").utf8)
+    var borders = [Int](repeating: 0, count: needle.count)
+    for index in needle.indices.dropFirst() {
+      var length = borders[index - 1]
+      while length > 0, needle[index] != needle[length] { length = borders[length - 1] }
+      borders[index] = needle[index] == needle[length] ? length + 1 : 0
+    }
+    (self.needle, self.borders) = (needle, borders)
     site = name?.rawValue
   }
 
@@ -40,7 +48,7 @@ struct JobSearch: Sendable {
     let attempts = query.minimumAttempts ?? 0
     guard let site else { return filter(page, limit: query.limit) { $0.attempt >= attempts && matches($0) } }
     let started = page.jobs.filter { $0.attempt >= max(attempts, 1) && matches($0) }
-    let found = try await registry.jobs(among: started.map(\.job.id), executedBy: site, in: page.nodes)
+    let found = try await registry.lists.jobs(among: started.map(\.job.id), executedBy: site, in: page.nodes)
     return filter(page, limit: query.limit) { found.contains($0.job.id) }
   }
 
@@ -67,10 +75,14 @@ struct JobSearch: Sendable {
   private func occurs(in text: String) -> Bool {
     var text = text
     return text.withUTF8 { bytes in
-      guard let base = bytes.baseAddress, bytes.count >= needle.count else { return false }
-      return (0...bytes.count - needle.count).contains {
-        base[$0] == needle[0] && memcmp(base + $0, needle, needle.count) == 0
+      // Knuth, Morris and Pratt: linear, however much the text repeats itself.
+      var (matched, index) = (0, 0)
+      while matched < needle.count, index < bytes.count {
+        while matched > 0, bytes[index] != needle[matched] { matched = borders[matched - 1] }
+        if bytes[index] == needle[matched] { matched += 1 }
+        index += 1
       }
+      return matched == needle.count
     }
   }
 }

@@ -9,7 +9,7 @@ extension SupervisorAPI {
   private enum Stream: String, CaseIterable { case stdout, stderr }
 
   func logs(_ params: Params, _ call: APICall) async throws(JSONRPCError) -> JSON {
-    let grant = try authenticator.admit(.jobReading, params, call, orTrigger: true)
+    let grant = try authenticator.admit(params, call)
     try params.refuseOthers(than: ["secret", "job_id", "attempt", "stream", "offset", "limit", "tail", "wait_seconds"])
     let id: JobID = try params.name("job_id")
     let isStdout = try params.choice("stream", expected: #""stdout" or "stderr""#) != Stream.stderr

@@ -8,7 +8,7 @@ extension SupervisorAPI {
   var overviewMethods: [String: Method<APICall>] {
     [
       "jobs.overview": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.admit(.jobReading, params, call)
+        let grant = try authenticator.admit(params, call)
         try params.refuseOthers(than: ["secret", "runner", "sample"])
         var query = try params.jobFilter(grant)
         query.limit = Int(try params.int("sample", in: 1...1000, default: 100))
@@ -16,19 +16,21 @@ extension SupervisorAPI {
         return try await overview(query, call)
       },
       "jobs.count": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.admit(.jobReading, params, call)
+        let grant = try authenticator.admit(params, call)
         try params.refuseOthers(than: Params.jobFilters + ["secret", "limit"])
         var query = try params.jobFilter(grant)
         query.limit = Int(try params.int("limit", in: 1...1_000_000, default: 10_000))
-        let found = try await mapErrors { [query] () async throws(SupervisorError) in try await registry.count(query) }
+        let found = try await mapErrors { [query] () async throws(SupervisorError) in
+          try await registry.lists.count(query)
+        }
         return call.marking(.object(found.jobs.members), lacking: found.unreachable)
       },
       "worker.list": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.admit(.jobReading, params, call)
+        let grant = try authenticator.admit(params, call)
         try params.refuseOthers(than: ["secret", "runner"])
         let query = try params.jobFilter(grant)
         if let runner = query.runner, !registry.isKnown(runner) { throw .notFound("runner", runner.rawValue) }
-        let found = await registry.workers(of: query.selectedRunners)
+        let found = await registry.survey.workers(of: query.selectedRunners)
         return call.marking(["workers": .array(found.workers.map(\.json))], lacking: found.unreachable)
       },
     ]
@@ -38,9 +40,10 @@ extension SupervisorAPI {
     try call.reserve(query.maximumBytes)
     defer { call.release(query.maximumBytes) }
     // Concurrently, so that the timeouts for an unresponsive node do not add up.
-    async let counting = Result.of { () async throws(SupervisorError) in try await registry.count(query) }
-    async let waiting = registry.oldestWait(of: query.selectedRunners)
-    let failures = try await mapErrors { () async throws(SupervisorError) in try await registry.failedJobs(query) }
+    async let counting = Result.of { () async throws(SupervisorError) in try await registry.lists.count(query) }
+    async let waiting = registry.survey.oldestWait(of: query.selectedRunners)
+    let failures = try await mapErrors { () async throws(SupervisorError) in try await registry.lists.failedJobs(query)
+    }
     let counted = try await counting.mapError { JSONRPCError($0) }.get()
     let oldest = await waiting
     var object = counted.jobs.members

@@ -10,13 +10,13 @@ extension SupervisorAPI {
       "jobs.list": Method(
         byName: ["secret"], tooBigHint: "use jobs.query, which filters and pages",
         opener: { (params, call) async throws(JSONRPCError) -> Answer.Pieces in
-          let grant = try authenticator.admit(.jobReading, params, call)
+          let grant = try authenticator.admit(params, call)
           let listing = try JobListing(registry, call, of: grant)
           return { () async throws(JSONRPCError) -> [UInt8]? in try await listing.next() }
         }),
       "jobs.query": Method(parameters: ["params"], tooBigHint: "request fewer fields") {
         (params, call, bytes) async throws(JSONRPCError) in
-        let grant = try await authenticator.admit(.jobReading, params, call, orTrigger: true).listing(
+        let grant = try await authenticator.admit(params, call).listing(
           params, in: registry)
         let (query, view) = try params.jobQuery(grant, maximumBytes: maximumResponseBytes / 2)
         let search = try JobSearch(params, grant)
@@ -137,7 +137,7 @@ extension Params {
     let reservation = max(limit * 4096, least)
     var query = try jobFilter(grant)
     (query.limit, query.maximumBytes, query.parts) = (limit, min(maximumBytes, reservation), view.parts)
-    query.cursor = try optionalString("cursor")
+    query.cursor = try cursor("cursor")
     return (query, view)
   }
 

@@ -6,8 +6,8 @@ import Supervisor
 extension SupervisorAPI {
   /// Like `attributed`, for a call that creates jobs.
   func submitting<Value>(by grant: Grant, _ call: APICall, _ body: () async -> Value) async -> Value {
-    guard registry.checksMembers else { return await attributed(to: grant, body) }
-    let outcome = await registry.uncheckedMembers { await attributed(to: grant, body) }
+    guard registry.submissions.checksMembers else { return await attributed(to: grant, body) }
+    let outcome = await registry.submissions.uncheckedMembers { await attributed(to: grant, body) }
     call.add(unreachable: outcome.unchecked)
     return outcome.value
   }

@@ -1,3 +1,4 @@
+import Catalog
 import Cluster
 import EventLoop
 import Gossip
@@ -22,7 +23,7 @@ extension SupervisorAPI {
   var joinMethods: [String: Method<APICall>] {
     [
       "token.create": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.require([.admin], params, call, fields: ["secret", "expires_in_seconds"])
+        let grant = try authenticator.admit(params, call, fields: ["secret", "expires_in_seconds"])
         let seconds = try params.wholeSeconds("expires_in_seconds", in: 1...31_536_000) ?? JoinToken.defaultSeconds
         let fingerprint = try await invitation().fingerprint
         try await requireMembership()
@@ -38,11 +39,11 @@ extension SupervisorAPI {
         return .object(answer)
       },
       "token.list": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        _ = try authenticator.require([.admin], params, call, fields: ["secret"])
+        _ = try authenticator.admit(params, call, fields: ["secret"])
         return .array(await listedTokens())
       },
       "token.revoke": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        _ = try authenticator.require([.admin], params, call, fields: ["secret", "id"])
+        _ = try authenticator.admit(params, call, fields: ["secret", "id"])
         let id: KeyName = try params.name("id")
         try await catalog.records.change(IssuedToken.kind, id.rawValue) { (known, _) throws(JSONRPCError) in
           guard let known else { throw .notFound("token", id.rawValue) }
@@ -58,14 +59,14 @@ extension SupervisorAPI {
         let claim = SHA256.digest(try params.string("claim").utf8)
         let isDryRun = try params.bool("dry_run", default: false)
         let credentials = try await invitation().credentials
-        if let address = try params.optionalString("address") {
+        if let address = try params.optionalString("address", atMostBytes: 1024) {
           try await reserve(node, for: claim, isDryRun: true)
           try await reserve(address: address, for: claim, isDryRun: isDryRun)
         }
         try await reserve(node, for: claim, isDryRun: isDryRun)
         let seeds = JSON.array(await contacts().map { .string($0.address) })
         var answer: JSONObject = ["seeds": seeds, "store": joinSource?.usesPostgres == true ? "postgres" : "sqlite"]
-        answer["isolation"] = await registry.isolations().json
+        answer["isolation"] = await registry.survey.isolations().json
         if !isDryRun { answer["cluster"] = credentials }
         return .object(answer)
       },

@@ -42,7 +42,7 @@ public struct AuditEntry: Hashable, Sendable {
   }
 }
 
-/// Reports mutating calls (`subjectsByMethod`), and every call whose key was rejected, to the audit log.
+/// Reports mutating calls (`MethodTraits.subjects`), and every call whose key was rejected, to the audit log.
 public struct AuditTrail: Sendable {
   private let hasOnlyLocalKey: Bool
   /// Returns whether to record a method's changes.
@@ -63,59 +63,17 @@ public struct AuditTrail: Sendable {
     self.record = record
   }
 
-  /// For each method whose changes are audited, the JSON path and kind of every parameter that names a subject. Of the
-  /// other methods, the read-only ones, `files.put`, `work.renew` and `work.output`, only refusals are recorded.
-  private static let subjectsByMethod: [String: [(path: [String], kind: String)]] = [
-    "register_runner": [(["name"], "runner"), (["queue"], "queue")],
-    "remove_runner": [(["actor_id"], "runner")], "start_runner": [(["actor_id"], "runner")],
-    "stop_runner": [(["actor_id"], "runner")], "start_all": [], "stop_all": [],
-    "jobs.create": [(["job", "runner"], "runner"), (["job", "id"], "job")],
-    "job.run": [(["job", "runner"], "runner"), (["job", "id"], "job")],
-    "job.start": [(["job_id"], "job")], "job.stop": [(["job_id"], "job")], "job.delete": [(["job_id"], "job")],
-    "job.retry": [(["job_id"], "job")],
-    "runner.move": [(["name"], "runner"), (["node"], "node")], "node.drain": [(["node"], "node")],
-    "node.decommission": [(["node"], "node")], "cluster.rebalance": [],
-    "cluster.forget": [(["node"], "node")], "store.confirm_clock": [], "store.export": [], "store.resume": [],
-    "runner.update": [(["name"], "runner")], "runner.pause": [(["name"], "runner")],
-    "runner.resume": [(["name"], "runner")], "jobs.start": [(["ids"], "jobs")],
-    "jobs.submit": [(["jobs"], "jobs"), (["dry_run"], "dry_run")],
-    "jobs.stop": filterSubjects, "jobs.retry": filterSubjects, "jobs.delete": filterSubjects,
-    "work.fetch": [(["runner"], "runner"), (["worker"], "worker")], "work.finish": [(["lease"], "job")],
-    "work.release": [(["lease"], "job")], "files.commit": [(["runner"], "runner"), (["lease"], "job")],
-    "schedule.create": [(["name"], "schedule")], "schedule.update": [(["name"], "schedule")],
-    "schedule.pause": [(["name"], "schedule")], "schedule.resume": [(["name"], "schedule")],
-    "schedule.delete": [(["name"], "schedule")], "schedule.trigger": [(["name"], "schedule")],
-    "template.run": [(["name"], "template"), (["id"], "job"), (["dry_run"], "dry_run"), (["resume"], "resume")],
-    "secret.set": [(["runner"], "runner"), (["name"], "named")],
-    "secret.delete": [(["runner"], "runner"), (["name"], "named")],
-    "webhook.create": [(["name"], "webhook")], "webhook.update": [(["name"], "webhook")],
-    "webhook.delete": [(["name"], "webhook")], "webhook.test": [(["name"], "webhook")],
-    "service.create": [(["name"], "service")], "service.update": [(["name"], "service")],
-    "service.scale": [(["name"], "service")], "service.restart": [(["name"], "service")],
-    "service.stop": [(["name"], "service")], "service.start": [(["name"], "service")],
-    "service.delete": [(["name"], "service")],
-    "template.set": [(["name"], "template")], "template.delete": [(["name"], "template")],
-    "config.apply": [(["name"], "named"), (["dry_run"], "dry_run"), (["prune"], "prune")],
-    "token.create": [], "token.revoke": [(["id"], "token")],
-    "cluster.join": [(["node"], "node"), (["token_secret"], "token"), (["dry_run"], "dry_run")],
-    "key.create": [(["name"], "named")], "key.revoke": [(["name"], "named")],
-  ]
-
-  private static let filterSubjects: [(path: [String], kind: String)] =
-    Params.jobFilters.map { (["filter", $0], $0) } + [(["dry_run"], "dry_run")]
-
-  /// Methods that block until a job ends. Their calls are recorded on acceptance (`accepted`), so that the caller is
-  /// known while the job runs, and again only if they fail. So is an export, whose first call stands for all,
-  /// and a new token, whose id only its method knows.
-  private static let longRunning: Set = ["job.run", "store.export", "token.create"]
+  /// Whether the method may be called thousands of times a second, too often to log.
+  package static func isFrequent(_ method: String) -> Bool { MethodTraits.of(method).isFrequent }
 
   /// Returns the method with auditing attached.
-  func auditing(_ method: Method<APICall>, named name: String, _ keys: Authenticator) -> Method<APICall> {
-    let recordsChanges = Self.subjectsByMethod[name] != nil && keeps(name)
+  func auditing(_ method: Method<APICall>, _ keys: Authenticator) -> Method<APICall> {
+    let (name, traits) = (method.name, MethodTraits.of(method.name))
+    let recordsChanges = traits.subjects != nil && keeps(name)
     return method.observed { (params, call, error) in
       if error?.code == ErrorCode.unauthorized {
         emit(.refusal, name, params, call, keys, code: error?.code)
-      } else if recordsChanges, error != nil || !Self.longRunning.contains(name) {
+      } else if recordsChanges, error != nil || !traits.isAuditedEarly {
         emit(.change, name, params, call, keys, code: error?.code)
       }
     }
@@ -150,7 +108,7 @@ public struct AuditTrail: Sendable {
     _ kind: AuditEntry.Kind, _ method: String, _ params: Params, _ call: APICall, _ keys: Authenticator, code: Int?,
     adding others: [AuditEntry.Subject] = []
   ) {
-    let subjects = (Self.subjectsByMethod[method] ?? []).compactMap { place in
+    let subjects = (MethodTraits.of(method).subjects ?? []).compactMap { place in
       Self.text(at: place.path[...], in: params.object).map { AuditEntry.Subject(kind: place.kind, name: $0) }
     }
     let key = name(of: Authenticator.presentedKey(params.object["secret"]?.stringValue, call).map(keys.keyState))
@@ -169,7 +127,7 @@ public struct AuditTrail: Sendable {
   /// Returns a scalar as text, and a list of jobs or ids as its count followed by the first ten ids.
   private static func summary(of value: JSON) -> String? {
     switch value {
-    case .int, .bool: value.text
+    case .int, .double, .bool: value.text
     case .array(let jobs):
       (["\(jobs.count)"] + jobs.prefix(10).compactMap { ($0["id"] ?? $0).stringValue?.shortened(toBytes: 256) }).joined(
         separator: " ")
@@ -182,7 +140,7 @@ public struct AuditTrail: Sendable {
     case nil: "no key"
     case .unknown: "unknown key"
     case .expired(let name): "key \"\(name)\" expired"
-    case .revoked(let name): "key \"\(name)\" revoked"
+    case .revoked(let name), .orphaned(let name): "key \"\(name)\" revoked"
     case .valid(_, _, let label): name(of: label)
     }
   }

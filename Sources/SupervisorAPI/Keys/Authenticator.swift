@@ -21,15 +21,6 @@ public enum Scope: String, Sendable, CaseIterable {
   case worker
 }
 
-extension [Scope] {
-  /// The scopes that may read jobs.
-  static let jobReading: [Scope] = [.user, .read]
-  /// The scopes that may read the state of runners and of the cluster.
-  static let reading: [Scope] = [.user, .register, .read]
-  /// The scopes that may lease jobs.
-  static let working: [Scope] = [.worker, .user]
-}
-
 /// Validates API keys and enforces their scopes and rate limits.
 public final class Authenticator: Sendable {
   static let missingKey = "API key required; send it as Authorization: Bearer or as params.secret"
@@ -37,9 +28,11 @@ public final class Authenticator: Sendable {
   /// The configured keys. `scopes` holds only `scope`, so that a call need not allocate that set.
   private let keys: [(scope: Scope, scopes: Set<Scope>, secret: [UInt8])]
   /// The keys created at run time.
-  private let created: KeyDirectory
+  let created: KeyDirectory
   package let workerKeys = WorkerKeys()
   private let configuredOpenMethods: OpenMethods
+  /// Whether anyone may call `OpenMethods.coreReads` without a key, whatever `openMethods` is.
+  package let opensCoreReads: Bool
   /// Counts keyless requests that were refused because they came through a proxy.
   private let proxied: ProxiedRequests
   /// Counts wrong keys and delays the responses to addresses that send many.
@@ -55,10 +48,20 @@ public final class Authenticator: Sendable {
   ///   - guesses: where wrong keys are counted.
   ///   - callsPerSecond: the rate limit of each non-admin key; `nil` for no limit.
   ///   - callsPerSecondPerCaller: bounds the calls that create jobs of one `caller_id`; `nil` for no bound.
-  public init(
+  public convenience init(
     keys: [(scope: Scope, secret: String)], created: KeyDirectory, guesses: GuessDelay, openMethods: OpenMethods,
     callsPerSecond: Int? = nil, callsPerSecondPerCaller: Int? = nil, logger: Logger
   ) {
+    self.init(
+      keys: keys, created: created, guesses: guesses, openMethods: openMethods, opensCoreReads: false,
+      callsPerSecond: callsPerSecond, callsPerSecondPerCaller: callsPerSecondPerCaller, logger: logger)
+  }
+
+  package init(
+    keys: [(scope: Scope, secret: String)], created: KeyDirectory, guesses: GuessDelay, openMethods: OpenMethods,
+    opensCoreReads: Bool, callsPerSecond: Int?, callsPerSecondPerCaller: Int?, logger: Logger
+  ) {
+    self.opensCoreReads = opensCoreReads
     rates = callsPerSecond.map { CallRates(perSecond: $0, of: "key", setting: "auth.max_calls_per_second") }
     callerRates = callsPerSecondPerCaller.map {
       CallRates(perSecond: $0, of: "caller_id", setting: "auth.max_calls_per_second_per_caller")
@@ -77,33 +80,30 @@ public final class Authenticator: Sendable {
       ? .closed(reason: "a key was created") : configuredOpenMethods
   }
 
-  /// Authorizes a call that always needs a key, given as `secret` or as the bearer key.
+  /// Authorizes a call by its method's traits, and by the key given as `secret` or as the bearer key.
   /// - Parameters:
-  ///   - scopes: the key must have one of these, or admin.
   ///   - fields: if given, any other parameter is rejected once the key has been accepted.
-  ///   - orTrigger: also accepts a trigger-only key, whose grant the method must enforce.
-  func require(
-    _ scopes: [Scope], _ params: Params, _ call: APICall, fields: [String]? = nil, orTrigger: Bool = false
+  ///   - isNew: `false` when rechecking a call that already counted against the rate limit (`CallRates`).
+  func admit(
+    _ params: Params, _ call: APICall, fields: [String]? = nil, isNew: Bool = true
   ) throws(JSONRPCError) -> Grant {
-    guard let given = Self.presentedKey(try params.optionalString("secret"), call) else {
+    var traits = MethodTraits.of(params.method)
+    if let scopes = traits.leaseScopes, params.optional("lease") != nil { traits = MethodTraits(scopes: scopes) }
+    let secret = try params.optionalString("secret")
+    guard traits.isOpen || Self.presentedKey(secret, call) != nil else {
       throw .unauthorized(Self.missingKey, reason: "params.secret or the header Authorization: Bearer is missing")
     }
-    let grant = try check(given, scopes, call, orTrigger: orTrigger)
+    let grant = try admit(
+      traits.scopes, secret: secret, call, isNew: isNew, orTrigger: traits.acceptsTrigger, method: params.method)
+    if let scope = traits.alsoScope { try require(scope, params, call) }
+    if traits.needsAllRunners { try grant.requireAllRunners() }
     if let fields { try params.refuseOthers(than: fields) }
     return grant
   }
 
-  /// Authorizes a call of a method that has no `secret` parameter in the API contract (`openrpc.json`). It needs a key
-  /// unless `openMethods` allows the caller.
-  /// - Parameters:
-  ///   - scopes: the key must have one of these, or admin.
-  ///   - params: may still contain a `secret`.
-  ///   - isNew: `false` when rechecking a call that already counted against the rate limit (`CallRates`).
-  ///   - orTrigger: as for `require`.
-  func admit(
-    _ scopes: [Scope], _ params: Params, _ call: APICall, isNew: Bool = true, orTrigger: Bool = false
-  ) throws(JSONRPCError) -> Grant {
-    try admit(scopes, secret: try params.optionalString("secret"), call, isNew: isNew, orTrigger: orTrigger)
+  /// Checks that the key of an admitted call has a further scope, or admin.
+  func require(_ scope: Scope, _ params: Params, _ call: APICall) throws(JSONRPCError) {
+    _ = try admit([scope], secret: try params.optionalString("secret"), call, isNew: false)
   }
 
   /// Counts a call that creates these jobs against the rate limit of each distinct `caller_id` among them.
@@ -127,7 +127,7 @@ public final class Authenticator: Sendable {
   /// Authorizes `GET /metrics`, which needs a key unless `openMethods` allows the caller. A key that is presented must
   /// have read access to all runners.
   func admitToMetrics(_ call: APICall) throws(JSONRPCError) {
-    try admit(.reading, secret: nil, call).requireAllRunners()
+    try admit([.user, .register, .read], secret: nil, call).requireAllRunners()
   }
 
   /// The identity and permissions of a caller's key.
@@ -154,12 +154,13 @@ public final class Authenticator: Sendable {
   }
 
   private func admit(
-    _ scopes: [Scope], secret: String?, _ call: APICall, isNew: Bool = true, orTrigger: Bool = false
+    _ scopes: [Scope], secret: String?, _ call: APICall, isNew: Bool = true, orTrigger: Bool = false,
+    method: String = ""
   ) throws(JSONRPCError) -> Grant {
     if let given = Self.presentedKey(secret, call) {
       return try check(given, scopes, call, isNew: isNew, orTrigger: orTrigger)
     }
-    if let refusal = refusal(of: call, withoutKey: Self.missingKey) { throw refusal }
+    if let refusal = refusal(of: call, isCoreRead: OpenMethods.coreReads.contains(method)) { throw refusal }
     return .everything
   }
 
@@ -169,11 +170,13 @@ public final class Authenticator: Sendable {
   }
 
   /// Returns the error for a request without any key, or `nil` if the request is allowed.
-  /// - Parameter message: the part of the error message that says what is missing.
-  func refusal(of call: APICall, withoutKey message: String) -> JSONRPCError? {
+  /// - Parameter isCoreRead: whether it calls one of `OpenMethods.coreReads`; `nil` if it is not parsed yet.
+  func refusal(of call: APICall, isCoreRead: Bool?) -> JSONRPCError? {
+    if opensCoreReads, isCoreRead != false { return nil }
     guard let reason = openMethods.refusal(of: call.origin) else { return nil }
     if openMethods == .toThisMachine, case .proxy(let field) = call.origin { proxied.refused(call, field: field) }
-    return .unauthorized("\(message); auth.open_methods: true admits clients without one", since: reason)
+    let value = isCoreRead == true ? "\"core_reads\"" : "true"
+    return .unauthorized("\(Self.missingKey); auth.open_methods: \(value) admits clients without one", since: reason)
   }
 
   /// The authentication metrics for `GET /metrics`.
@@ -182,7 +185,7 @@ public final class Authenticator: Sendable {
     return [
       .init(
         "hero_open_methods", "gauge", "1 if methods without a secret parameter can be called without an API key.",
-        openMethods.refusal(of: .thisMachine) == nil ? 1 : 0),
+        opensCoreReads || openMethods.refusal(of: .thisMachine) == nil ? 1 : 0),
       .init(
         "hero_proxied_requests_refused_total", "counter",
         "Proxied requests rejected because keyless access is local only.",
@@ -223,6 +226,7 @@ public final class Authenticator: Sendable {
     case valid(Set<Scope>, Grant, label: Label)
     case expired(KeyName)
     case revoked(KeyName)
+    case orphaned(KeyName)
     case unknown
 
     /// Identifies a key by its name, or by its scope and 1-based position among the configured keys of that scope.
@@ -239,6 +243,7 @@ public final class Authenticator: Sendable {
       switch self {
       case .expired: .unauthorized("the key has expired")
       case .revoked: .unauthorized("the key was revoked")
+      case .orphaned: .unauthorized("the templates or runners of this key were deleted; create a new key")
       case .valid, .unknown: .unauthorized("invalid API key", reason: "the key is not known here")
       }
     }
@@ -247,7 +252,7 @@ public final class Authenticator: Sendable {
     var reason: String {
       switch self {
       case .expired: "expired"
-      case .revoked: "revoked"
+      case .revoked, .orphaned: "revoked"
       case .valid, .unknown: "unknown"
       }
     }
@@ -263,7 +268,7 @@ public final class Authenticator: Sendable {
       scopes = scopes.isEmpty ? key.scopes : scopes.union(key.scopes)
       label = label ?? .configured(key.scope, number: keys[...index].count { $0.scope == key.scope })
     }
-    if let label { return .valid(scopes, .everything, label: label) }
+    if let label { return .valid(scopes, Grant(runners: nil, isAdmin: scopes.contains(.admin)), label: label) }
     if WorkerKeys.isKey(secret) { return workerKeys.state(of: secret) }
     guard Login.isToken(secret) else { return keyState(found: created.find(secret)) }
     guard let hash = created.keyHash(ofLogin: secret) else { return .unknown }
@@ -279,6 +284,7 @@ public final class Authenticator: Sendable {
       return .valid(key.scopes, key.grant, label: .created(name))
     case .expired(let name): return .expired(name)
     case .revoked(let name): return .revoked(name)
+    case .orphaned(let name): return .orphaned(name)
     case nil: return .unknown
     }
   }

@@ -26,15 +26,43 @@ struct CreatedKey: Hashable, Sendable {
   let hash: [UInt8]
   let scopes: Set<Scope>
   /// The runners whose jobs the key may access; `nil` for all.
-  let runners: [RunnerName]?
-  let createdAt: Timestamp
+  var runners: [RunnerName]?
+  var createdAt: Timestamp
   let expiresAt: Timestamp?
   /// The `caller_id` that the key's jobs must have, which subjects the key to that caller's limits; `nil` for any.
   var caller: CallerName?
   /// The templates of a trigger-only key, whose `scopes` and `runners` are empty; `nil` for any other key.
   var templates: [TemplateName]?
 
-  var grant: Grant { Grant(runners: runners.map { Set($0) }, caller: caller, templates: templates.map { Set($0) }) }
+  /// The `Tenure.generation` of its templates, which is not part of its record.
+  var generations: [TemplateName: Int64] = [:]
+
+  var grant: Grant {
+    Grant(
+      runners: runners.map { Set($0) }, caller: caller, templates: templates.map { Set($0) }, generations: generations,
+      isAdmin: scopes.contains(.admin), limitedSince: runners == nil ? nil : createdAt)
+  }
+
+  /// The subjects of the tenures of its runners and templates.
+  var limits: [Record.Subject] {
+    (runners ?? []).map { Tenure.subject(of: $0) } + (templates ?? []).map { Tenure.subject(of: $0) }
+  }
+
+  /// Whether it has lost all of its runners or templates.
+  var isOrphaned: Bool { runners?.isEmpty == true && templates?.isEmpty != false }
+
+  /// The key without the runners and templates whose names have passed to others.
+  func narrowed(by tenures: [Record.Subject: Tenure]) -> CreatedKey {
+    guard runners != nil else { return self }
+    func holds(_ subject: Record.Subject) -> Bool {
+      tenures[subject]?.admits(keyCreatedAt: createdAt.milliseconds) ?? true
+    }
+    var key = self
+    key.runners?.removeAll { !holds(Tenure.subject(of: $0)) }
+    key.templates?.removeAll { !holds(Tenure.subject(of: $0)) }
+    for name in key.templates ?? [] { key.generations[name] = tenures[Tenure.subject(of: name)]?.generation }
+    return key
+  }
 
   /// When the key's record may be purged; `nil` if the key never expires. This also holds for a revoked key: by then
   /// the key has expired on every node despite clock skew, so the revocation is no longer needed.

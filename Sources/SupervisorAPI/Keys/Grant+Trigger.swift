@@ -20,8 +20,12 @@ extension Grant {
         throw .unauthorized("a trigger-only key can set only the parameters and the id of a run, not \(field)")
       }
     }
-    if let id = try params.optionalString("id"), !Self.isInNamespace(id, of: name) {
+    guard let id = try params.optionalString("id") else { return grant }
+    guard Self.isInNamespace(id, of: name) else {
       throw .unauthorized("with a trigger-only key, the id must begin with \"\(name):\" and contain no \"@\"")
+    }
+    if let hazard = Self.hazard(in: id) {
+      throw .unauthorized("with a trigger-only key, the id must not contain \(hazard), since scripts may use it")
     }
     return grant
   }
@@ -30,7 +34,7 @@ extension Grant {
   func using(_ name: TemplateName) throws(JSONRPCError) -> Grant {
     guard let templates else { return self }
     guard templates.contains(name) else { throw .unauthorized("the key has no access to template \"\(name)\"") }
-    return Grant(runners: nil, caller: caller, label: label, templates: [name])
+    return Grant(runners: nil, caller: caller, label: label, templates: [name], generations: generations)
   }
 
   /// Checks a call of `jobs.query`, whose results must still be filtered by `jobs`. Without this check, the cursors
@@ -46,6 +50,16 @@ extension Grant {
       throw .unauthorized("a trigger-only key can list only the steps of its runs; give a run's id as the context")
     }
     return try using(TemplateName(trusted: mark.template.rawValue))
+  }
+
+  /// Names what a script would not take literally in a path or a command. It may also strip the template's prefix.
+  private static func hazard(in id: String) -> String? {
+    for scalar in id.unicodeScalars {
+      if scalar.properties.isWhitespace { return "white space" }
+      if ##"!"#$&'()*;<>?[\]`{|}~"##.unicodeScalars.contains(scalar) { return "the character \(scalar)" }
+    }
+    let segments = id.utf8.split { "/:".utf8.contains($0) }
+    return segments.contains { $0.elementsEqual("..".utf8) } ? "the segment \"..\"" : nil
   }
 
   /// A template's name has no colon, so no two namespaces overlap. An id with "@" could be that of a scheduled run.

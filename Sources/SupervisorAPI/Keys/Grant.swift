@@ -12,6 +12,10 @@ struct Grant: Hashable, CatalogAccess {
   var label: Authenticator.KeyState.Label?
   /// The templates of a trigger-only key; `nil` for any other key.
   var templates: Set<TemplateName>?
+  /// The `Tenure.generation` of those templates.
+  var generations: [TemplateName: Int64] = [:]
+  var isAdmin = false
+  var limitedSince: Timestamp?
 
   /// A grant without restrictions.
   static let everything = Grant(runners: nil)
@@ -19,9 +23,11 @@ struct Grant: Hashable, CatalogAccess {
   /// The accessible jobs, in the form that the registry's job operations take.
   var jobs: JobScope {
     guard let templates else { return JobScope(runners: runners) }
-    return JobScope(runsOf: Set(templates.map { ExactText($0.rawValue) }))
+    let entries = templates.map { (ExactText($0.rawValue), generations[$0] ?? 0) }
+    return JobScope(runsOf: Dictionary(uniqueKeysWithValues: entries))
   }
 
+  var allowsAllRunners: Bool { runners == nil }
   func allows(_ runner: RunnerName) -> Bool { runners?.contains(runner) ?? true }
 
   /// Throws unless the key may access the runner. The error does not reveal whether the runner exists.

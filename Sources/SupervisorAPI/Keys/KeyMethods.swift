@@ -16,28 +16,29 @@ extension SupervisorAPI {
   var keyMethods: [String: Method<APICall>] {
     [
       "key.create": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.require(
-          [.admin], params, call,
+        let grant = try authenticator.admit(
+          params, call,
           fields: ["secret", "name", "scopes", "runners", "templates", "expires_at", "caller_id"])
         let name: KeyName = try params.name("name")
         let secret = Authenticator.makeSecret()
-        let key = try params.createdKey(hash: CreatedKey.hash(of: secret))
+        var key = try params.createdKey(hash: CreatedKey.hash(of: secret))
+        key.createdAt = await catalog.timeOfKey(templates: key.templates ?? [], runners: key.runners ?? [])
         try await create(name, key, by: grant)
         var answer: JSONObject = ["name": .string(name.rawValue), "key": .string(secret)]
         key.describe(in: &answer)
         if key.scopes.contains(.user), !key.scopes.contains(.admin),
-          let warning = await registry.isolations().keyWarning
+          let warning = await registry.survey.isolations().keyWarning
         {
           answer["warning"] = .string(warning)
         }
         return .object(answer)
       },
       "key.list": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        _ = try authenticator.require([.admin], params, call, fields: ["secret"])
+        _ = try authenticator.admit(params, call, fields: ["secret"])
         let now = Timestamp.now
         var keys: [JSON] = []
         for record in await records?.records ?? [] where record.kind == CreatedKey.kind {
-          if let key = JSON.key(record, by: await creator(of: record), at: now) { keys.append(key) }
+          if let key = describeKey(record, by: await creator(of: record), at: now) { keys.append(key) }
         }
         return .array(keys)
       },
@@ -56,7 +57,7 @@ extension SupervisorAPI {
         return .object(answer)
       },
       "key.revoke": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        _ = try authenticator.require([.admin], params, call, fields: ["secret", "name"])
+        _ = try authenticator.admit(params, call, fields: ["secret", "name"])
         try await revoke(try params.name("name"))
         return .null
       },
@@ -74,7 +75,11 @@ extension SupervisorAPI {
     try await createCredential(CreatedKey.kind, name.rawValue, body: key.body, droppedAt: droppedAt, by: grant) {
       (known, all) throws(JSONRPCError) in
       let now = Timestamp.now
-      if let known, !known.isRemoved, CreatedKey(body: known.body)?.hasExpired(at: now) != true {
+      func isValid(_ record: Record) -> Bool {
+        let present = CreatedKey(body: record.body).map(authenticator.created.narrowed)
+        return !record.isRemoved && present?.hasExpired(at: now) != true && present?.isOrphaned != true
+      }
+      if let known, isValid(known) {
         throw .conflict("Key \"\(name)\" already exists", data: ["key": .string(name.rawValue)])
       }
       // The new key's record replaces the record that revokes the former key of this name, so it must be kept at least
@@ -89,7 +94,7 @@ extension SupervisorAPI {
         return
       }
       let records = all.all(of: CreatedKey.kind)
-      let valid = records.count { !$0.isRemoved && CreatedKey(body: $0.body)?.hasExpired(at: now) != true }
+      let valid = records.count(where: isValid)
       guard valid < Self.maximumKeys else {
         throw .wrongState(
           "The limit of \(valid) keys is reached; revoke unused keys",
@@ -126,13 +131,16 @@ extension CreatedKey {
   }
 }
 
-extension JSON {
+extension SupervisorAPI {
   /// - Returns: `nil` for a record of another kind, or one that this version does not understand.
-  fileprivate static func key(_ record: Record, by creator: JSON, at now: Timestamp) -> JSON? {
-    guard record.kind == CreatedKey.kind, let key = CreatedKey(body: record.body) else { return nil }
+  private func describeKey(_ record: Record, by creator: JSON, at now: Timestamp) -> JSON? {
+    guard record.kind == CreatedKey.kind, let stored = CreatedKey(body: record.body) else { return nil }
+    let key = authenticator.created.narrowed(stored)
     var object: JSONObject = ["name": .string(record.name.rawValue)]
-    object["state"] = record.isRemoved ? "revoked" : key.hasExpired(at: now) ? "expired" : "valid"
+    object["state"] = record.isRemoved || key.isOrphaned ? "revoked" : key.hasExpired(at: now) ? "expired" : "valid"
     key.describe(in: &object)
+    let lost = Set(stored.limits).subtracting(key.limits).sorted().map(\.name.rawValue)
+    if !lost.isEmpty { object["deleted"] = JSON(strings: lost) }
     object["created_by"] = creator
     object["node"] = .string(record.author.rawValue)
     return .object(object)

@@ -45,6 +45,12 @@ public enum OpenMethods: Hashable, Sendable {
     public init() {}
   }
 
+  /// The methods of the core API that take no key and change nothing. `"core_reads"` opens them, and no others.
+  static let coreReads: Set<String> = [
+    "list_runners", "jobs.list", "job.status", "job.result", "get_runner_status", "get_all_runner_status",
+    "get_all_status",
+  ]
+
   /// Resolves the setting. `automatic` allows local requests unless `openings` has a reason to require a key.
   public static func decide(_ setting: Setting, _ openings: Openings) -> OpenMethods {
     switch setting {

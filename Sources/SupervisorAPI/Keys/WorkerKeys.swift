@@ -6,11 +6,11 @@ package final class WorkerKeys: Sendable {
   private static let prefix = "hero-service-"
 
   /// By the key's hash, so that the timing of a lookup reveals nothing.
-  private let holders = Mutex<[[UInt8]: (service: String, runner: RunnerName)]>([:])
+  private let holders = Mutex<[[UInt8]: (service: String, runners: [RunnerName])]>([:])
 
-  package func issue(service: String, runner: RunnerName) -> String {
+  package func issue(service: String, runners: [RunnerName]) -> String {
     let key = Self.prefix + Authenticator.makeSecret()
-    holders.withLock { $0[CreatedKey.hash(of: key)] = (service, runner) }
+    holders.withLock { $0[CreatedKey.hash(of: key)] = (service, runners) }
     return key
   }
 
@@ -22,6 +22,6 @@ package final class WorkerKeys: Sendable {
 
   func state(of key: String) -> Authenticator.KeyState {
     guard let holder = holders.withLock({ $0[CreatedKey.hash(of: key)] }) else { return .unknown }
-    return .valid([.user], Grant(runners: [holder.runner]), label: .service(holder.service))
+    return .valid([.user], Grant(runners: Set(holder.runners)), label: .service(holder.service))
   }
 }

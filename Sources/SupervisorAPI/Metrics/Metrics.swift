@@ -97,7 +97,7 @@ public final class Metrics: Sendable {
   func exposition() async -> [UInt8] {
     var families = RunnerFamilies(await registry.localStatuses(), maximum: Self.maximumRunners).families
     families += await jobFamilies()
-    families += await registry.resourceLoad.families
+    families += await registry.survey.resourceLoad.families
     families += callFamilies()
     families += await others()
     return Array(families.map(Self.text).joined().utf8)
@@ -121,10 +121,12 @@ public final class Metrics: Sendable {
       Family(
         "hero_launcher_reuses_total", "counter", "Jobs that were handed to a launcher that had run another job.",
         Double(await registry.launcherReuses)),
-      Family("hero_slots", "gauge", "Jobs that this node can execute at once.", Double(await registry.slotUsage.total)),
+      Family(
+        "hero_slots", "gauge", "Jobs that this node can execute at once.", Double(await registry.survey.slotUsage.total)
+      ),
       Family(
         "hero_slots_used", "gauge", "Jobs that this node executes, for any owner.",
-        Double(await registry.slotUsage.used)),
+        Double(await registry.survey.slotUsage.used)),
       Family("hero_job_attempts_total", "counter", "Starts of jobs.", Double(jobs.attempts.all)),
       Family("hero_work_leases_total", "Leases of peers and remote workers, by how they ended.", outcomes: jobs.leases),
       Family("hero_runners_paused", "gauge", "Runners of the cluster that are paused.", Double(registry.pausedRunners)),

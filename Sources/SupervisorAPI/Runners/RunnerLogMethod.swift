@@ -10,7 +10,7 @@ extension SupervisorAPI {
   private static let maximumLogBytes = 8 << 20
 
   func runnerLogs(_ params: Params, _ call: APICall) async throws(JSONRPCError) -> JSON {
-    let grant = try authenticator.admit(.jobReading, params, call)
+    let grant = try authenticator.admit(params, call)
     let name: RunnerName = try params.name("actor_id")
     try grant.require(name)
     let count = Int(try params.int("lines", in: 1...1000, default: 100))

@@ -9,7 +9,7 @@ extension SupervisorAPI {
     [
       "list_runners": Method<APICall>(byName: ["secret"], tooBigHint: "use a key that is limited to some runners") {
         (params, call, bytes) async throws(JSONRPCError) in
-        let grant = try authenticator.admit(.reading, params, call)
+        let grant = try authenticator.admit(params, call)
         bytes.append(UInt8(ascii: "["))
         let start = bytes.count
         for name in await registry.list where grant.allows(name) {
@@ -19,12 +19,12 @@ extension SupervisorAPI {
         bytes.append(UInt8(ascii: "]"))
       },
       "register_runner": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.require([.register], params, call)
+        let grant = try authenticator.admit(params, call)
         let name: RunnerName = try params.name("name")
         let queue: QueueName = try params.name("queue")
         try grant.require(name)
         try grant.require(queue)
-        try await mapCatalogErrors { try await catalog.runners.register(name, queue: queue, settings: params) }
+        try await mapCatalogErrors { try await catalog.runners.register(name, queue: queue, settings: params, grant) }
         reportIgnoredFields(params, except: ["secret", "name", "queue"] + RunnerOverrides.fields, call)
         return .null
       },
@@ -40,7 +40,7 @@ extension SupervisorAPI {
       },
       "get_runner_status": Method(parameters: ["actor_id"], byName: ["secret"]) {
         (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.admit(.reading, params, call)
+        let grant = try authenticator.admit(params, call)
         let name: RunnerName = try params.name("actor_id")
         try grant.require(name)
         let found = try await mapErrors { () async throws(SupervisorError) in try await registry.status(name) }
@@ -51,19 +51,19 @@ extension SupervisorAPI {
         try await runnerLogs(params, call)
       },
       "get_all_runner_status": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.admit(.reading, params, call)
+        let grant = try authenticator.admit(params, call)
         return .array(await addingOwners(.runner, to: statuses(call, grant).map { status($0, call) }))
       },
       "get_all_status": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.admit(.reading, params, call)
+        let grant = try authenticator.admit(params, call)
         return .array(await statuses(call, grant).map { [.string($0.name.rawValue), .string($0.state.rawValue)] })
       },
       "start_all": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.admit([.register], params, call)
+        let grant = try authenticator.admit(params, call)
         return await forEachRunner(grant) { (name) throws(JSONRPCError) in try await startRunner(name, grant) }
       },
       "stop_all": Method(parameters: ["force"], byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.admit([.register], params, call)
+        let grant = try authenticator.admit(params, call)
         let force = try params.bool("force", default: false)
         return await forEachRunner(grant) { (name) throws(JSONRPCError) in
           try await stopRunner(name, force: force, grant)
@@ -96,7 +96,7 @@ extension SupervisorAPI {
     _ body: @escaping @Sendable (RunnerName, Grant, Params, APICall) async throws(JSONRPCError) -> Void
   ) -> Method<APICall> {
     Method(parameters: parameters, byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
-      let grant = try authenticator.admit([.register], params, call)
+      let grant = try authenticator.admit(params, call)
       let name: RunnerName = try params.name("actor_id")
       try grant.require(name)
       try await body(name, grant, params, call)

@@ -15,11 +15,12 @@ extension SupervisorAPI {
     let services = ownedServices(name)
     if services.isEmpty { return }
     try await catalog.services.setRunnerStop(force ? .forced : .graceful, of: [name])
-    await registry.waitForServices(services.map(\.name))
+    await registry.services.waitForServices(services.map(\.name))
   }
 
   /// The services go first, so that an interrupted removal leaves none to a later runner of this name.
   func removeRunner(_ name: RunnerName, _ grant: Grant, _ params: Params, _ call: APICall) async throws(JSONRPCError) {
+    try catalog.services.requireUnserved(name)
     let services = ownedServices(name)
     if !services.isEmpty {
       do throws(JSONRPCError) { try requireServiceRights(params, call) } catch {
@@ -29,14 +30,15 @@ extension SupervisorAPI {
       try await catalog.services.removeAll(of: name)
     }
     try await changing(by: grant) { () async throws(SupervisorError) in try await catalog.runners.remove(name) }
-    if !services.isEmpty { await registry.waitForServices(services.map(\.name)) }
+    if let warning = catalog.runners.warning(onRemoving: name) { logger.notice("\(warning)") }
+    if !services.isEmpty { await registry.services.waitForServices(services.map(\.name)) }
   }
 
   /// Leaves out commands and errors, which a `register` key may not read.
   func addingServices(of name: RunnerName, to status: JSON, _ call: APICall) async -> JSON {
     let services = ownedServices(name)
     guard !services.isEmpty, var object = status.objectValue else { return status }
-    let summaries = await registry.serviceStatuses(services).map { status -> JSON in
+    let summaries = await registry.services.serviceStatuses(services).map { status -> JSON in
       let summary: JSON = [
         "name": .string(status.service.name.rawValue), "state": .string(status.state.rawValue),
         "ready": .int(Int64(status.ready)), "desired": .int(Int64(status.desired)),

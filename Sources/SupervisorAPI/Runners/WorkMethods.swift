@@ -14,13 +14,13 @@ extension SupervisorAPI {
     [
       "work.fetch": Method<APICall>(parameters: ["params"], tooBigHint: "fetch fewer jobs") {
         (params, call, bytes) async throws(JSONRPCError) in
-        let grant = try authenticator.require(
-          .working, params, call,
+        let grant = try authenticator.admit(
+          params, call,
           fields: ["secret", "runner", "worker", "executors", "features", "max", "wait_seconds"])
         let request = try params.workRequest()
         try grant.require(request.runner)
         let jobs = try await mapErrors { () async throws(SupervisorError) in
-          try await registry.fetch(request, until: call.hangUp)
+          try await registry.leases.fetch(request, until: call.hangUp)
         }
         // The key may have been revoked or have expired during the long poll. If so, return the jobs to their queue.
         do throws(JSONRPCError) { try authenticator.recheck(params, call) } catch {
@@ -30,7 +30,7 @@ extension SupervisorAPI {
         await deliver(jobs, into: &bytes)
       },
       "work.renew": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.require(.working, params, call, fields: ["secret", "leases"])
+        let grant = try authenticator.admit(params, call, fields: ["secret", "leases"])
         let expected = "an array of at most \(Self.maximumLeases) leases"
         guard case .array(let elements) = try params.required("leases", expected), elements.count <= Self.maximumLeases
         else { throw params.invalid("leases", expected: expected) }
@@ -41,8 +41,8 @@ extension SupervisorAPI {
         return .array(zip(elements, states).map { ["lease": $0, "state": .string($1.rawValue)] })
       },
       "work.output": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.require(
-          .working, params, call,
+        let grant = try authenticator.admit(
+          params, call,
           fields: ["secret", "lease", "number", "encoding", "stdout", "stderr", "stdout_dropped", "stderr_dropped"])
         let lease = try Self.lease(try params.required("lease", "a lease"), params.field("lease"), grant)
         let piece = try params.outputPiece()
@@ -52,8 +52,8 @@ extension SupervisorAPI {
       },
       "work.finish": Method<APICall>(parameters: ["params"], tooBigHint: "fetch fewer jobs") {
         (params, call, bytes) async throws(JSONRPCError) in
-        let grant = try authenticator.require(
-          .working, params, call,
+        let grant = try authenticator.admit(
+          params, call,
           fields: [
             "secret", "lease", "success", "error", "exit_status", "cause", "next", "cpu_seconds", "peak_memory_bytes",
             "masked", "not_started", "retry", "retry_after_seconds", "decline_seconds",
@@ -62,7 +62,7 @@ extension SupervisorAPI {
         let (outcome, usage) = (try params.workOutcome(), try params.resourceUsage())
         if let advice = try params.failureAdvice() {
           try await mapErrors { () async throws(SupervisorError) in
-            try await registry.finish(lease, outcome, usage: usage, advice: advice)
+            try await registry.leases.finish(lease, outcome, usage: usage, advice: advice)
           }
           return JSON.null.write(into: &bytes)
         }
@@ -71,7 +71,7 @@ extension SupervisorAPI {
             throw params.invalid("not_started", expected: "to come with error, and without next")
           }
           try await mapErrors { () async throws(SupervisorError) in
-            try await registry.finish(lease, unstarted: text, fault)
+            try await registry.leases.finish(lease, unstarted: text, fault)
           }
           return JSON.null.write(into: &bytes)
         }
@@ -81,21 +81,24 @@ extension SupervisorAPI {
           let request = try next.workRequest()
           try grant.require(request.runner)
           let jobs = try await mapErrors { () async throws(SupervisorError) in
-            try await registry.finish(lease, outcome, usage: usage, fetching: request)
+            try await registry.leases.finish(lease, outcome, usage: usage, fetching: request)
           }
           return await deliver(jobs, into: &bytes)
         }
         try await mapErrors { () async throws(SupervisorError) in
-          try await registry.finish(lease, outcome, usage: usage)
+          try await registry.leases.finish(lease, outcome, usage: usage)
         }
         JSON.null.write(into: &bytes)
       },
       "work.release": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.require(.working, params, call, fields: ["secret", "lease", "started"])
+        let grant = try authenticator.admit(params, call, fields: ["secret", "lease", "started", "fenced"])
         let hasStarted = try params.bool("started", default: false)
+        let isFenced = try params.bool("fenced", default: false)
+        if isFenced, hasStarted { throw params.invalid("fenced", expected: "to come without started") }
         let lease = try Self.lease(try params.required("lease", "a lease"), params.field("lease"), grant)
         try await mapErrors { () async throws(SupervisorError) in
-          if hasStarted { try await registry.interrupt(lease) } else { try await registry.giveBack(lease) }
+          if isFenced { return try await registry.leases.reportFence(lease) }
+          if hasStarted { try await registry.leases.interrupt(lease) } else { try await registry.giveBack(lease) }
         }
         return .null
       },
@@ -113,7 +116,7 @@ extension SupervisorAPI {
     for (index, job) in jobs.enumerated() {
       let item: JSON
       do throws(SecretUnavailable) { item = try encode(job) } catch {
-        try? await registry.abort(job.lease, error.reason, fault: error.fault)
+        try? await registry.leases.abort(job.lease, error.reason, fault: error.fault)
         continue
       }
       let previousEnd = bytes.count
@@ -128,7 +131,7 @@ extension SupervisorAPI {
         break
       }
       let limit = "api.max_response_bytes (\(maximumResponseBytes))"
-      try? await registry.abort(job.lease, "cannot send the job to a worker: \(size) bytes do not fit \(limit)")
+      try? await registry.leases.abort(job.lease, "cannot send the job to a worker: \(size) bytes do not fit \(limit)")
     }
     bytes.append(UInt8(ascii: "]"))
   }
@@ -136,9 +139,10 @@ extension SupervisorAPI {
   private func encode(_ job: LeasedJob) throws(SecretUnavailable) -> JSON {
     var item: JSONObject = [
       "job": .leased(job.record), "attempt": .int(Int64(job.record.attempt)), "lease": .string(job.lease.text),
-      "lease_seconds": .int(Int64(job.seconds)), "max_output_bytes": .int(Int64(registry.maxOutputBytes)),
+      "lease_seconds": .int(Int64(job.seconds)), "max_output_bytes": .int(Int64(registry.leases.maxOutputBytes)),
       "max_result_bytes": .int(Int64(maximumResponseBytes)),
     ]
+    if let last = job.record.job.options?.retry.maxAttempts { item["max_attempts"] = .int(Int64(last)) }
     if job.record.job.features.contains(.secrets) {
       let values = try secrets.variables(of: job.record.job)
       item["secrets"] = .object(JSONObject(members: values.map { ($0.key.rawValue, .string($0.value)) }))

@@ -5,7 +5,9 @@ extension SupervisorAPI {
   /// Returns each service's definition, state and copies.
   func describe(services: [Service], _ call: APICall) async -> [JSON] {
     if services.isEmpty { return [] }
-    let statuses = await registry.serviceStatuses(services).map { call.marking($0.json, lacking: $0.unreachable) }
+    let statuses = await registry.services.serviceStatuses(services).map {
+      call.marking($0.json, lacking: $0.unreachable)
+    }
     return await addingOwners(.service, to: statuses)
   }
 }
@@ -18,6 +20,7 @@ extension ServiceStatus {
     object["state"] = .string(state.rawValue)
     object["reason"] = reason.map(JSON.string) ?? JSON.null
     if !service.shouldRun { object["stopped_by"] = .string(service.isStopped ? "service" : "runner") }
+    if !warnings.isEmpty { object["warnings"] = .array(warnings.map(JSON.string)) }
     object["desired"] = .int(Int64(desired))
     object["ready"] = .int(Int64(ready))
     object["copies"] = .array(copies.map { $0.json })
@@ -32,6 +35,7 @@ extension CopyReport {
       "revision": .int(Int64(revisionNumber)), "restarts": .int(Int64(restarts)),
     ]
     object["uptime_seconds"] = uptimeSeconds.map { JSON.double(($0 * 1000).rounded() / 1000) } ?? JSON.null
+    object["pid"] = pid.map { JSON.int(Int64($0)) } ?? JSON.null
     object["memory_bytes"] = memoryBytes.map { JSON.int(Int64($0)) } ?? JSON.null
     object["last_error"] = lastError.map(JSON.string) ?? JSON.null
     return .object(object)

@@ -4,7 +4,7 @@ import Supervisor
 extension SupervisorAPI {
   /// `service.logs`. Its cursor has a position in each node's log.
   func serviceLog(_ params: Params, _ call: APICall) async throws(JSONRPCError) -> JSON {
-    let grant = try authenticator.admit(.jobReading, params, call)
+    let grant = try authenticator.admit(params, call)
     try params.refuseOthers(than: ["secret", "name", "node", "replica", "tail", "cursor"])
     let service = try catalog.services.service(params.name("name"), grant)
     let node: NodeName? = try params.optionalName("node")
@@ -15,7 +15,8 @@ extension SupervisorAPI {
     let replica = try params.optionalInt("replica", in: 0...Service.counts.upperBound - 1)
     let tail = try params.optionalInt("tail", in: 0...10_000) ?? 100
     let positions = try params.logPositions()
-    let log = await registry.serviceLog(of: service, node: node, replica: replica, after: positions, tail: tail)
+    let log = await registry.services.serviceLog(
+      of: service, node: node, replica: replica, after: positions, tail: tail)
     try authenticator.recheck(params, call)
     let lines = log.lines.map { entry -> JSON in
       [
@@ -41,8 +42,11 @@ extension Params {
   fileprivate func logPositions() throws(JSONRPCError) -> [NodeName: Int]? {
     guard optional("cursor") != nil else { return nil }
     var positions: [NodeName: Int] = [:]
-    for (name, value) in try params("cursor").object.members {
-      guard let node = try? NodeName(name), let position = value.intValue, position >= 0, position < 1 << 62 else {
+    let members = try params("cursor").object.members
+    for (name, value) in members {
+      guard members.count <= Self.maximumListItems, let node = try? NodeName(name), let position = value.intValue,
+        position >= 0, position < 1 << 62
+      else {
         throw invalid("cursor", expected: "the cursor of an earlier response")
       }
       positions[node] = Int(position)

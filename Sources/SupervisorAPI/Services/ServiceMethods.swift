@@ -20,20 +20,25 @@ extension SupervisorAPI {
       "service.start": serviceChange { name, _, grant in try await catalog.services.setStopped(false, name, grant) },
       "service.stop": serviceChange { name, _, grant in
         try await catalog.services.setStopped(true, name, grant)
-        await registry.waitForServices([name])
+        await registry.services.waitForServices([name])
       },
       "service.delete": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let (name, grant) = try authorizeServiceChange(params, call, fields: [])
-        try await catalog.services.delete([catalog.services.service(name, grant)])
-        await registry.waitForServices([name])
+        try await catalog.services.delete(name, grant)
+        await registry.services.waitForServices([name])
+        call.add(unreachable: registry.view.ownership.failedMembers)
         return .null
       },
+      "service.signal": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
+        let (name, grant) = try authorizeServiceChange(params, call, fields: ["signal", "nodes", "replica"])
+        return try await signal(catalog.services.changeable(name, grant), params, call)
+      },
       "service.get": Method(parameters: ["name"], byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.admit(.jobReading, params, call)
+        let grant = try authenticator.admit(params, call)
         return try await describe(services: [catalog.services.service(params.name("name"), grant)], call)[0]
       },
       "service.list": Method(parameters: ["runner"], byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
-        let grant = try authenticator.admit(.jobReading, params, call)
+        let grant = try authenticator.admit(params, call)
         var services = registry.overrides.services.all.filter { grant.allows($0.runner) }
         if let runner: RunnerName = try params.optionalName("runner") {
           try grant.require(runner)
@@ -59,9 +64,7 @@ extension SupervisorAPI {
   private func authorizeServiceChange(_ params: Params, _ call: APICall, fields: [String]) throws(JSONRPCError)
     -> (ServiceName, Grant)
   {
-    let grant = try authenticator.require([.register], params, call)
-    try requireServiceRights(params, call)
-    try params.refuseOthers(than: ["secret", "name"] + fields)
+    let grant = try authenticator.admit(params, call, fields: ["secret", "name"] + fields)
     return (try params.name("name"), grant)
   }
 

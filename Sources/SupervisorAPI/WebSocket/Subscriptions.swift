@@ -82,7 +82,7 @@ public actor Subscriptions {
         (params, call) async throws(JSONRPCError) in
         try admit(params, call, true)
         let subscriptions = try call.requireSubscriptions()
-        return .bool(await subscriptions.close(event, try params.string("subscription")))
+        return .bool(await subscriptions.close(event, try params.string("subscription").shortened(toBytes: 256)))
       },
     ]
   }

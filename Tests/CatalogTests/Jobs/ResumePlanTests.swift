@@ -21,6 +21,7 @@ struct ResumePlanTests {
     #expect(names(plan.kept) == ["a"])
     #expect(names(plan.submitted) == ["b", "c"])
     #expect(names(plan.removed) == ["gone"])
+    #expect(plan.discarded.map(\.reason) == [.changed(fields: ["payload"]), .follows(old[1].id), .removed])
     #expect(plan.deletions.map(names) == [["gone"], ["c"], ["b"]])
   }
 

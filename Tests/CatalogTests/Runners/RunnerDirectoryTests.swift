@@ -3,7 +3,6 @@ import Testing
 
 @testable import Catalog
 @testable import JobModel
-@testable import Supervisor
 
 struct RunnerDirectoryTests {
   @Test func `overrides follow the records of their own kind`() {

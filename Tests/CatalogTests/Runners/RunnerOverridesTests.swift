@@ -2,7 +2,6 @@ import Testing
 
 @testable import Catalog
 @testable import JobModel
-@testable import Supervisor
 
 struct RunnerOverridesTests {
   @Test func `overrides cannot add executors`() {

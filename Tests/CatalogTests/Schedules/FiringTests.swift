@@ -2,7 +2,6 @@ import Gossip
 import Testing
 
 @testable import Catalog
-@testable import Supervisor
 
 struct FiringTests {
   @Test func `a firing that a lost node has announced is kept until that node has made it`() throws {

@@ -3,7 +3,6 @@ import JobFixtures
 import Testing
 
 @testable import Catalog
-@testable import Supervisor
 
 struct ScheduleDirectoryTests {
   @Test func `a firing that arrives before its schedule is kept for it`() {

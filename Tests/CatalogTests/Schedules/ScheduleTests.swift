@@ -4,7 +4,6 @@ import Testing
 
 @testable import Catalog
 @testable import JobModel
-@testable import Supervisor
 
 @Suite("Schedules", .timeLimit(.minutes(5)))
 struct ScheduleTests {

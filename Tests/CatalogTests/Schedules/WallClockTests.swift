@@ -2,7 +2,6 @@ import Testing
 
 @testable import Catalog
 @testable import JobModel
-@testable import Supervisor
 
 struct WallClockTests {
   private func time(_ text: String) throws -> Int64 { try #require(Timestamp(rfc3339: text)).milliseconds / 1000 }

@@ -6,7 +6,6 @@ import Testing
 
 @testable import Execution
 @testable import JobModel
-@testable import Supervisor
 
 /// What a worker on another machine knows of how a job ended.
 @Suite(.timeLimit(.minutes(2)))

@@ -1,7 +1,6 @@
 import Testing
 
 @testable import Execution
-@testable import Supervisor
 
 @Suite("The room for arguments")
 struct ArgumentLimitTests {

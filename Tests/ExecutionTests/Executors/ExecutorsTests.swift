@@ -3,7 +3,6 @@ import Testing
 
 @testable import Execution
 @testable import JobModel
-@testable import Supervisor
 
 @Suite("The executors of a node", .timeLimit(.minutes(5)))
 struct ExecutorsTests {

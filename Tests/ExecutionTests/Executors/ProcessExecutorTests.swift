@@ -3,7 +3,6 @@ import Testing
 
 @testable import Execution
 @testable import JobModel
-@testable import Supervisor
 
 struct ProcessExecutorTests {
   @Test func `a payload replaces its placeholder, and a variable with NUL is rejected`() throws {

@@ -5,7 +5,6 @@ import Testing
 
 @testable import Execution
 @testable import JobModel
-@testable import Supervisor
 
 @Suite("Processes that a record names", .timeLimit(.minutes(5)))
 struct OrphansTests {

@@ -2,7 +2,6 @@ import Glibc
 import Testing
 
 @testable import Execution
-@testable import Supervisor
 
 struct ProcessTableTests {
   @Test func `an entry agrees with the system calls`() throws {

@@ -5,7 +5,6 @@ import Testing
 
 @testable import Execution
 @testable import JobModel
-@testable import Supervisor
 
 extension ControlGroups {
   /// Whether the machine lets the tests make some.

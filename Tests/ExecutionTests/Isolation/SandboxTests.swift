@@ -4,7 +4,6 @@ import Testing
 
 @testable import Execution
 @testable import JobModel
-@testable import Supervisor
 
 /// What programs find in a sandbox, and that all else is as without one. What they do not find is in `SandboxEscapeTests`.
 @Suite("A sandboxed job", .timeLimit(.minutes(5)), .enabled(if: LaunchFixture.canSandbox, "needs user namespaces"))

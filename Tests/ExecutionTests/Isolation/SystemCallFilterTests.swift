@@ -1,7 +1,6 @@
 import Testing
 
 @testable import Execution
-@testable import Supervisor
 
 struct SystemCallFilterTests {
   @Test func `the filter checks the architecture first, and fits the kernel's limit`() throws {

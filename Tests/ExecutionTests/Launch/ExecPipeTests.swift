@@ -3,7 +3,6 @@ import TestKit
 import Testing
 
 @testable import Execution
-@testable import Supervisor
 
 @Suite(.timeLimit(.minutes(5))) struct ExecPipeTests {
   @Test func `the callback runs once the write end is closed everywhere`() async throws {

@@ -1,6 +1,5 @@
+import JobModel
 import Testing
-
-@testable import Supervisor
 
 struct JobProcessTests {
   @Test(.timeLimit(.minutes(5))) func `a process gets its input, and reports both streams and its exit status`()

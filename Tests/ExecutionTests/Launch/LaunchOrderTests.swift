@@ -2,7 +2,6 @@ import EventLoop
 import Testing
 
 @testable import Execution
-@testable import Supervisor
 
 struct LaunchOrderTests {
   @Test func `the bytes have the layout that the launcher declares`() throws {

@@ -2,7 +2,6 @@ import EventLoop
 import Testing
 
 @testable import Execution
-@testable import Supervisor
 
 struct LaunchReportTests {
   private func report(_ words: UInt64...) -> LaunchReport {

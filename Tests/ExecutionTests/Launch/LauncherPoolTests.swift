@@ -6,7 +6,6 @@ import Testing
 
 @testable import Execution
 @testable import JobModel
-@testable import Supervisor
 
 /// One launcher runs several jobs in turn, and none of them can tell.
 @Suite(.timeLimit(.minutes(5)))

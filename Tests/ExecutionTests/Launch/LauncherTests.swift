@@ -5,7 +5,6 @@ import Testing
 
 @testable import Execution
 @testable import JobModel
-@testable import Supervisor
 
 /// Each thing that the launcher sets, as the job sees it.
 @Suite("The launcher gives a job", .timeLimit(.minutes(5)))

@@ -1,7 +1,6 @@
 import Testing
 
 @testable import Execution
-@testable import Supervisor
 
 @Suite("What is kept of an output")
 struct OutputCaptureTests {

@@ -1,4 +1,4 @@
-import Supervisor
+import Execution
 import Testing
 
 @Suite("Masking of secrets")

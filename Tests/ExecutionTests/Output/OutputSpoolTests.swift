@@ -2,7 +2,6 @@ import Testing
 
 @testable import Execution
 @testable import JobModel
-@testable import Supervisor
 
 struct OutputSpoolTests {
   @Test func `each byte of the head is written once`() {

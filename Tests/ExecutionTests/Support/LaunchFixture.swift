@@ -5,7 +5,6 @@ import Logging
 
 @testable import Execution
 @testable import JobModel
-@testable import Supervisor
 
 /// What one job did, started by the launcher that was built with the tests.
 struct Launched: Sendable {

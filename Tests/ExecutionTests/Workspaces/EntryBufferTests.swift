@@ -3,7 +3,6 @@ import JobFixtures
 import Testing
 
 @testable import Execution
-@testable import Supervisor
 
 struct EntryBufferTests {
   @Test func `a listing has hidden entries but neither the directory nor its parent`() {

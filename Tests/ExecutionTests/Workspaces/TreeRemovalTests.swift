@@ -3,7 +3,6 @@ import TestKit
 import Testing
 
 @testable import Execution
-@testable import Supervisor
 
 struct TreeRemovalTests {
   @Test func `a removal stops at its deadline, and the next one finishes it`() throws {

@@ -2,7 +2,6 @@ import TestKit
 import Testing
 
 @testable import Execution
-@testable import Supervisor
 
 struct WorkDirectoryTests {
   @Test func `it lists its entries, and a file cannot serve as one`() throws {

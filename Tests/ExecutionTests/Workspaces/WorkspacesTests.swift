@@ -7,7 +7,6 @@ import TestKit
 import Testing
 
 @testable import Execution
-@testable import Supervisor
 
 /// Trees that jobs leave behind so that they cannot be removed, or so that removing them removes something else.
 @Suite("The removal of workspaces", .timeLimit(.minutes(5)))
@@ -157,7 +156,8 @@ struct WorkspacesTests {
 
   @Test("removes 20,000 files and 2,000 directories, piece by piece")
   func many() async throws {
-    try await withScene { scene in
+    // The deadline is not under test, and a disk that other tests share can be very slow.
+    try await withScene(removalTime: .seconds(900)) { scene in
       makeTree("\(scene.work)/t", files: 16_000)
       for i in 0..<2000 { makeTree("\(scene.work)/t/a/b\(i)", files: 2) }
       await scene.remove("t")

@@ -1,10 +1,10 @@
 import Foundation
 import JSONRPC
+import Supervisor
 import TestKit
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 /// Schedules whose owner dies about the instant at which they fire.
 @Suite("Schedules of a cluster", .serialized, .timeLimit(.minutes(40)))

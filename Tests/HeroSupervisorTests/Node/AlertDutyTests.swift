@@ -1,9 +1,10 @@
 import ExactText
 import Gossip
+import Supervisor
 import TestKit
 import Testing
 
-@testable import Node
+@testable import Alerts
 
 /// Three nodes with skewed clocks, and their copies of one alert's record.
 private struct AlertHistory {
@@ -30,7 +31,7 @@ private struct AlertHistory {
   var isReceiverUp = true
   var delivered: [Int64] = []
   private var time: UInt64 = 0
-  private let name = ExactText("alert")
+  private let key = Record.Subject(kind: .alert, name: ExactText("alert"))
 
   init(seed: UInt64) {
     random = SplitMix(seed: seed, stream: "alerts")
@@ -54,15 +55,16 @@ private struct AlertHistory {
     if peer.side == 0 { peer.occurrence = occurrence }
     func write(_ occurrence: Int64?, isPending: Bool) {
       peer.record = Record(
-        kind: AlertDirectory.kind, name: name, version: max(time + peer.skew, (peer.record?.version ?? 0) + 1),
+        kind: key.kind, name: key.name, version: max(time + peer.skew, (peer.record?.version ?? 0) + 1),
         author: peer.name, isRemoved: occurrence == nil, body: occurrence.map { [UInt8($0), isPending ? 1 : 0] } ?? [])
     }
-    let current = peer.occurrence.map { [name: AlertDuty.Condition(occurrence: $0)] } ?? [:]
-    let stored = peer.stored.map { [name: $0] } ?? [:]
-    switch peer.duty.round(current: current, stored: stored, present: Set(reachable.map(\.name)))[name] {
+    let current = peer.occurrence.map { [key: AlertDuty.Finding(occurrence: $0)] } ?? [:]
+    let stored = peer.stored.map { [key: $0] } ?? [:]
+    switch peer.duty.steps(current: current, stored: stored, present: Set(reachable.map(\.name)))[key] {
     case .raise?: write(peer.occurrence, isPending: true)
     case .adopt?: write(peer.stored?.occurrence, isPending: true)
-    case .clear?: write(nil, isPending: false)
+    case .end?: write(nil, isPending: false)
+    case .follow?: Issue.record("an event has no witness")
     case nil: break
     }
     if isReceiverUp, let own = peer.stored, own.sender == peer.name {
@@ -121,7 +123,7 @@ struct AlertDutyTests {
     (history.occurrence, history.isReceiverUp) = (2, false)
     history.run(rounds: 3)
     history.peers[0].record = Record(
-      kind: AlertDirectory.kind, name: ExactText("alert"), version: 1000, author: MemberName("gone"), body: [1, 0])
+      kind: .alert, name: ExactText("alert"), version: 1000, author: MemberName("gone"), body: [1, 0])
     history.isReceiverUp = true
     history.run(rounds: 20)
     #expect(history.delivered == [2])

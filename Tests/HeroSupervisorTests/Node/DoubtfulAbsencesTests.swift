@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Node
+@testable import Alerts
 
 struct DoubtfulAbsencesTests {
   /// The verdicts of 50 rounds that follow a long outage.

@@ -1,10 +1,10 @@
 import EventLoop
 import Glibc
+import Supervisor
 import TestKit
 import Testing
 
 @testable import Execution
-@testable import Supervisor
 
 @Suite(.timeLimit(.minutes(5)))
 struct GuardProcessTests {

@@ -1,9 +1,10 @@
 import ExactText
 import Gossip
+import Supervisor
 import TestKit
 import Testing
 
-@testable import Node
+@testable import Alerts
 
 /// Three nodes that share one notice. Only the last has the problem, and needs some rounds to find it after a start.
 private struct ProblemHistory {
@@ -11,17 +12,17 @@ private struct ProblemHistory {
   var hasProblem = true
   var needsJobs = false
   var isReceiverUp = true
-  var delivered: [ProblemDuty.Step] = []
-  private var duties = ProblemHistory.names.map { ProblemDuty(node: $0) }
-  private var standings = [ProblemDuty.Standing](repeating: .responding(run: 0), count: 3)
+  var delivered: [AlertDuty.Step] = []
+  private var duties = ProblemHistory.names.map { AlertDuty(node: $0) }
+  private var standings = [AlertDuty.Standing](repeating: .responding(run: 0), count: 3)
   private var starts = [0, 0, 0]
-  private var notice: (message: ProblemDuty.Step, sender: MemberName?)?
+  private var notice: (message: AlertDuty.Step, sender: MemberName?)?
   private var round = 0
 
-  mutating func set(_ index: Int, to standing: ProblemDuty.Standing) { standings[index] = standing }
+  mutating func set(_ index: Int, to standing: AlertDuty.Standing) { standings[index] = standing }
 
   mutating func restart(_ index: Int) {
-    duties[index] = ProblemDuty(node: Self.names[index])
+    duties[index] = AlertDuty(node: Self.names[index])
     starts[index] = round
     standings[index] = .responding(run: UInt64(round))
   }
@@ -33,20 +34,23 @@ private struct ProblemHistory {
     }
   }
 
-  private func responds(_ index: Int) -> Bool { standings[index].isPresent && standings[index] != .silent }
+  private func isPresent(_ index: Int) -> Bool { standings[index] != .down && standings[index] != .removed }
+  private func responds(_ index: Int) -> Bool { isPresent(index) && standings[index] != .silent }
 
   private mutating func step(_ index: Int) {
-    let (name, node, witness) = (ExactText("notice"), Self.names[index], Self.names[2])
+    let name = Record.Subject(kind: .problemNotice, name: ExactText("notice"))
+    let (node, witness) = (Self.names[index], Self.names[2])
     let isReported = hasProblem && responds(2) && round - starts[2] > (needsJobs ? 200 : 20)
     let stored =
-      notice.map { [name: ProblemDuty.Stored(witness: witness, sender: $0.sender, needsJobs: needsJobs)] } ?? [:]
+      notice.map { [name: AlertDuty.Stored(witness: witness, sender: $0.sender, needsJobs: needsJobs)] } ?? [:]
     let members = Dictionary(uniqueKeysWithValues: zip(Self.names, standings))
     let steps = duties[index].steps(
-      in: round, current: isReported ? [name: [witness]] : [:], stored: stored, members: members)
+      current: isReported ? [name: AlertDuty.Finding(witnesses: [witness])] : [:], stored: stored,
+      present: Set((0..<3).filter { isPresent($0) }.map { Self.names[$0] }), standings: members)
     if steps[name] == .adopt { notice?.sender = node } else if let step = steps[name] { notice = (step, node) }
     guard isReceiverUp, let own = notice, own.sender == node else { return }
     delivered.append(own.message)
-    if own.message == .open { notice?.sender = nil } else { notice = nil }
+    if own.message == .raise { notice?.sender = nil } else { notice = nil }
   }
 }
 
@@ -68,10 +72,10 @@ struct ProblemDutyTests {
       for index in 0..<3 { history.restart(index) }
       history.isReceiverUp = true
       history.run(rounds: 40)
-      #expect(history.delivered == [.open], "seed \(seed)")
+      #expect(history.delivered == [.raise], "seed \(seed)")
       history.hasProblem = false
       history.run(rounds: 40)
-      #expect(history.delivered == [.open, .resolve], "seed \(seed)")
+      #expect(history.delivered == [.raise, .end], "seed \(seed)")
     }
   }
 
@@ -81,10 +85,10 @@ struct ProblemDutyTests {
     history.run(rounds: 220)
     history.restart(2)
     history.run(rounds: 220)
-    #expect(history.delivered == [.open])
+    #expect(history.delivered == [.raise])
     history.hasProblem = false
     history.run(rounds: 12)
-    #expect(history.delivered == [.open, .resolve])
+    #expect(history.delivered == [.raise, .end])
   }
 
   @Test func `a problem that comes and goes stays open until its node is removed`() {
@@ -95,9 +99,9 @@ struct ProblemDutyTests {
     }
     history.set(2, to: .down)
     history.run(rounds: 100)
-    #expect(history.delivered == [.open])
+    #expect(history.delivered == [.raise])
     history.set(2, to: .removed)
     history.run(rounds: 12)
-    #expect(history.delivered == [.open, .resolve])
+    #expect(history.delivered == [.raise, .end])
   }
 }

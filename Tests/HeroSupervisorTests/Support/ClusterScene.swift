@@ -2,11 +2,10 @@ import EventLoop
 import Foundation
 import JSONRPC
 import PostgresServer
+import Supervisor
 import SupervisorClient
 import TestKit
 import Testing
-
-@testable import Supervisor
 
 /// Several nodes as processes of their own, each with its data directory, and a client for each.
 actor ClusterScene {

@@ -1,12 +1,12 @@
 import EventLoop
 import Foundation
 import JSONRPC
+import Supervisor
 import SupervisorClient
 import TestKit
 import Testing
 
 @testable import Execution
-@testable import Supervisor
 
 /// One data directory, a node after node on it, and clients that note down what they are told.
 actor CrashScene {

@@ -1,10 +1,10 @@
 import EventLoop
 import Foundation
 import JSONRPC
+import Supervisor
 import SupervisorClient
 
 @testable import Execution
-@testable import Supervisor
 
 /// A node as a process of its own, which a test kills as it likes. On its loop.
 final class NodeProcess: @unchecked Sendable {

@@ -1,9 +1,8 @@
 import EventLoop
 import Glibc
+import Supervisor
 import TestKit
 import Testing
-
-@testable import Supervisor
 
 /// A node with a sandboxed executor and others beside it, and what its jobs may try to reach.
 struct SandboxScene {

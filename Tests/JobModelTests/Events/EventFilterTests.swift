@@ -1,7 +1,6 @@
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 struct EventFilterTests {
   @Test func `every field that is set must match, the caller byte by byte`() {

@@ -1,7 +1,6 @@
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 @Suite("The last hour of a node's jobs")
 struct HourlyJobStatisticsTests {

@@ -1,7 +1,6 @@
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 struct JobEventTests {
   @Test func `a reason cannot forge fields or lines, and unknown kinds are skipped`() {

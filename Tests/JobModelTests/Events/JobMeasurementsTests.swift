@@ -2,7 +2,6 @@ import JobFixtures
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 struct JobMeasurementsTests {
   @Test func `only a job that fails after a retry counts as exhausted`() {

@@ -1,7 +1,6 @@
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 struct TallyTests {
   @Test func `every case is reported in order, including zeros`() {

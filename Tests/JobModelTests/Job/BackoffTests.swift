@@ -1,7 +1,6 @@
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 struct BackoffTests {
   @Test func `pauses grow as their kind says, up to the longest`() {

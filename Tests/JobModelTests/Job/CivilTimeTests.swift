@@ -1,7 +1,6 @@
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 struct CivilTimeTests {
   @Test func `the leap day of 2000 was a Tuesday`() {

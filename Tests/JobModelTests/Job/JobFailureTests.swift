@@ -1,7 +1,6 @@
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 struct JobFailureTests {
   @Test func `only an attempt that failed by itself has a reason`() {

@@ -1,7 +1,6 @@
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 @Suite("When and how often a job runs", .timeLimit(.minutes(5)))
 struct JobOptionsTests {

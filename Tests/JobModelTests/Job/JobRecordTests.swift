@@ -2,7 +2,6 @@ import JobFixtures
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 struct JobRecordTests {
   @Test func `a result adds its bytes, not its characters, to the size`() {

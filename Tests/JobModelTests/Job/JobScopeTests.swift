@@ -3,7 +3,6 @@ import JobFixtures
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 struct JobScopeTests {
   @Test func `an empty scope stays distinct from the unrestricted one on the wire`() throws {

@@ -2,7 +2,6 @@ import JobFixtures
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 struct JobTests {
   @Test func `equality ignores the trace and compares text by bytes`() {

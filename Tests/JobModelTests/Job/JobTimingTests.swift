@@ -1,7 +1,6 @@
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 struct JobTimingTests {
   @Test func `only a job with a constraint on its start has a timing`() {

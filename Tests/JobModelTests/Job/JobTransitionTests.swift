@@ -1,7 +1,6 @@
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 struct JobTransitionTests {
   private let now = Timestamp(milliseconds: 1)

@@ -1,7 +1,6 @@
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 struct NameTests {
   @Test func `a name has 1 to 128 bytes and no control characters`() throws {

@@ -1,7 +1,6 @@
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 /// What of a job's output is answered.
 @Suite struct OutputRequestTests {

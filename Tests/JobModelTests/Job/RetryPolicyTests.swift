@@ -1,7 +1,6 @@
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 struct RetryPolicyTests {
   @Test func `another attempt follows what is named, as often as it may`() {

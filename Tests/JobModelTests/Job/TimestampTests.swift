@@ -1,7 +1,6 @@
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 struct TimestampTests {
   @Test func `text is read with its offset and written in UTC`() {

@@ -1,7 +1,6 @@
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 struct TraceContextTests {
   private let ids = "4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7"

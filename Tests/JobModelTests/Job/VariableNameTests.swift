@@ -1,7 +1,6 @@
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 struct VariableNameTests {
   @Test func `a name is printable ASCII without an equals sign`() {

@@ -1,7 +1,6 @@
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 struct EndedJobsTests {
   @Test func `only final statuses are counted, each separately`() {

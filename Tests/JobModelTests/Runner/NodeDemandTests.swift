@@ -1,7 +1,6 @@
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 struct NodeDemandTests {
   @Test func `a node needs every required term of merged demands, and no preferred one`() {

@@ -1,7 +1,6 @@
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 struct NodeLabelsTests {
   @Test func `terms match keys and the last value of a key`() {

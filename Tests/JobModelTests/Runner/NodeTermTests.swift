@@ -1,7 +1,6 @@
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 struct NodeTermTests {
   @Test func `a negated value has two spellings and one text`() {

@@ -2,7 +2,6 @@ import JobFixtures
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 struct RunnerSettingsTests {
   @Test func `a retry respects the attempt limit and the deadline of the job`() {

@@ -1,7 +1,6 @@
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 struct WorkLeaseTests {
   @Test func `a lease is a text that names it, whatever characters the names have`() {

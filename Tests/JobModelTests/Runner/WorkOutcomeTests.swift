@@ -1,7 +1,6 @@
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 struct WorkOutcomeTests {
   @Test func `the retry condition is the cause, or else a nonzero exit status`() {

@@ -1,7 +1,6 @@
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 struct ExportPositionTests {
   @Test func `only a known phase followed by numbers is parsed`() {

@@ -3,7 +3,6 @@ import TestKit
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 struct FileLockTests {
   @Test func `a second lock fails until the first is released`() throws {

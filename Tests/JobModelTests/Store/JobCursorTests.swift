@@ -1,7 +1,6 @@
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 struct JobCursorTests {
   @Test func `only the canonical form is accepted`() throws {

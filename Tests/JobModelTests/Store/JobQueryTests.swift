@@ -1,7 +1,6 @@
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 struct JobQueryTests {
   @Test func `up to 16 runners are few, and a single runner overrides the set`() {

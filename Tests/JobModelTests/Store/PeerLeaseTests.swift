@@ -1,7 +1,6 @@
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 struct PeerLeaseTests {
   private func lease(silence: Int, watched: Int = 100) -> PeerLease {

@@ -1,7 +1,6 @@
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 struct QueuePositionTests {
   @Test func `generations fill the upper bits and saturate`() {

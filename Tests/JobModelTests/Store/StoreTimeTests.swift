@@ -1,7 +1,6 @@
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 
 struct StoreTimeTests {
   @Test func `the clock continues from the time of the database`() {

@@ -232,6 +232,19 @@ tests:
               runbook: docs/operations/troubleshooting.md#a-job-does-not-start
   - interval: 1m
     input_series:
+      - series: hero_problem{job="hero-supervisor",instance="n1",kind="dependency_missing",subject="default"}
+        values: _x10 1x30
+    alert_rule_test:
+      - {alertname: HeroWorkNeedsAttention, eval_time: 10m, exp_alerts: []}
+      - alertname: HeroWorkNeedsAttention
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: hero-supervisor, kind: dependency_missing, subject: default, severity: warning}
+            exp_annotations:
+              summary: A scheduled run is lost or out of order, or a job waits for one that does not exist
+              runbook: docs/operations/troubleshooting.md#a-schedule-does-not-run
+  - interval: 1m
+    input_series:
       - series: hero_problem{job="hero-supervisor",instance="n1",kind="service_failing",subject="web"}
         values: _x10 1x30
       - series: hero_problem{job="hero-supervisor",instance="n1",kind="node_down",subject="n2"}
@@ -245,3 +258,30 @@ tests:
             exp_annotations:
               summary: A service is not healthy
               runbook: docs/operations/troubleshooting.md#a-service-is-not-healthy
+  - interval: 1m
+    input_series:
+      - series: hero_problem{job="hero-supervisor",instance="n1",kind="lease_too_short",subject="database"}
+        values: _x10 1x4 stale
+    alert_rule_test:
+      - {alertname: HeroLeaseTooShort, eval_time: 5m, exp_alerts: []}
+      - alertname: HeroLeaseTooShort
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: hero-supervisor, kind: lease_too_short, subject: database, severity: warning}
+            exp_annotations:
+              summary: Running work was killed during a database outage
+              runbook: docs/operations/troubleshooting.md#a-database-outage-killed-jobs
+      - {alertname: HeroLeaseTooShort, eval_time: 90m, exp_alerts: []}
+  - interval: 1m
+    input_series:
+      - series: hero_problem{job="hero-supervisor",instance="n1",kind="connections_low",subject="database"}
+        values: _x10 1x30
+    alert_rule_test:
+      - {alertname: HeroConnectionsLow, eval_time: 12m, exp_alerts: []}
+      - alertname: HeroConnectionsLow
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: hero-supervisor, kind: connections_low, subject: database, severity: warning}
+            exp_annotations:
+              summary: PostgreSQL is running out of connections
+              runbook: docs/operations/troubleshooting.md#the-database-has-too-many-clients

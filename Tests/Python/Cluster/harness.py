@@ -9,6 +9,9 @@ from live_nodes import BINARY, ENVIRONMENT, Node, RPCError, job, wait_for
 
 # A failover or a start is in progress.
 TRANSIENT = (-32005, -32009)
+JOIN_TIMEOUT = "HERO_CLUSTER_JOIN_TIMEOUT_SECONDS"
+# Variables that shorten the delays before a problem resolves, a doubtful alert is dropped or a job reserves.
+SHORT_DELAYS = {"HERO_TEST_DELAY_SECONDS": "3"}
 
 
 def merged(base, changes):
@@ -54,8 +57,8 @@ def links(node):
 class Cluster:
     """`cluster.nodes` are `live_nodes.Node`s named n1, n2 and so on. `config` is merged into each one's settings."""
 
-    def __init__(self, sandbox, store, size=3, config=None):
-        self.sandbox, self.nodes, self.seeds = sandbox, [], []
+    def __init__(self, sandbox, store, size=3, config=None, variables=None):
+        self.sandbox, self.nodes, self.seeds, self.variables = sandbox, [], [], variables or {}
         self.config = merged({"store": store, "cluster": {"keys": [secrets.token_hex(32)]}}, config or {})
         self.start(*[self.add() for _ in range(size)])
 
@@ -65,6 +68,7 @@ class Cluster:
         settings = merged(self.config, {"cluster": {"listen": address, "seeds": list(self.seeds)}})
         self.seeds.append(address)
         self.nodes.append(Node(self.sandbox, binary, name or f"n{len(self.seeds)}", merged(settings, config or {})))
+        self.nodes[-1].variables |= self.variables
         return self.nodes[-1]
 
     @property
@@ -74,7 +78,9 @@ class Cluster:
     def start(self, *nodes):
         """Starts the nodes, and waits until all running nodes see each other and have their links."""
         for node in nodes:
-            node.start()
+            # The first node to return would wait in vain for its former peers.
+            is_first = node.process and not self.running and "join_timeout_seconds" not in self.config["cluster"]
+            node.start(["env", f"{JOIN_TIMEOUT}=1"] if is_first and JOIN_TIMEOUT not in node.variables else [])
         wait_for(lambda: f"the nodes to see each other: {self.views()}", self.is_connected)
 
     def views(self):

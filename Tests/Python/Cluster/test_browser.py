@@ -103,6 +103,30 @@ def test_a_failure_that_moves_up_neither_loses_the_focus_nor_scrolls(page, node)
     page.resize(1280, 900)
 
 
+def test_a_retry_with_more_time(page, node):
+    run(node, "slow", "sleep 600", timeout=0.05)
+    page.go("#/job/slow")
+    page.enter("//button[.='Retry with more time …']")
+    page.fill(timeout="0.5")
+    page.confirm("Retry")
+    page.sees("Attempt 2.", "timed out after 0.5 s")
+
+
+def test_the_cost_of_a_failure_and_the_defaults_for_new_runners(page, node):
+    page.go("#/overview")
+    page.sees("Jobs do not fail over", "run hero-supervisor store move --postgres URL.")
+    page.go("#/runners")
+    try:
+        page.click("Defaults for new runners …")
+        page.find("//dialog//option[.='On all nodes']").choose()
+        page.fill(concurrency="5")
+        page.confirm("Save")
+        page.sees("Defaults saved.")
+        assert node.call("runner.defaults") == {"workers": "cluster", "concurrency": 5}
+    finally:
+        node.call("runner.set_defaults", reset=True)
+
+
 def test_a_pipeline_and_its_artifact(page, node, gates, tmp_path):
     submit(node, "etl.a", gates.job("a", "default")["payload"] + f"; ! mkdir {tmp_path}/ran", context_id="etl")
     submit(node, "etl.b", "echo rows >out.csv", context_id="etl", after=["etl.a"], artifacts=["out.csv"])
@@ -194,6 +218,10 @@ def test_a_service_shows_its_copies_and_log(node, page):
     page.go("#/services")
     page.click("web")
     page.sees("1 of 1", "healthy", "n1/0 <b>42")
+    page.click("Signal …")
+    page.find("//select[@name='signal']").send_keys("WINCH")
+    page.confirm("Signal")
+    page.sees("Sent WINCH to 1 of the copies of web.", str(node.call("service.get", name="web")["copies"][0]["pid"]))
     page.click("Scale …")
     page.fill(count="2")
     page.confirm("Scale")

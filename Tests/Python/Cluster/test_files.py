@@ -91,7 +91,11 @@ def test_a_download_overwrites_only_with_force_and_follows_no_link(node):
     assert "already exists" in node.cli("job", "artifacts", "report", check=False).stderr
     (home / "linked").mkdir()
     (home / "linked/d").symlink_to(home / "d")
-    assert "through the link" in node.cli("job", "artifacts", "report", "-o", "linked", "--force", check=False).stderr
+    assert "through the link" in node.cli("job", "artifacts", "report", "-o", "linked", check=False).stderr
+    (home / "forced").mkdir()
+    (home / "forced/d").symlink_to(home / "d")
+    node.cli("job", "artifacts", "report", "-o", "forced", "--force")
+    assert not (home / "forced/d").is_symlink() and (home / "forced/d/r").read_text() == "new\n"
     assert (home / "d/r").read_text() == "mine"
     assert node.cli("job", "artifacts", "report", "--force").stdout == "d/r\n"
     assert (home / "d/r").read_text() == "new\n" and (home / "d/r").stat().st_mode & 0o777 == 0o600

@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from guarantees import jobs, queues, settings
-from guarantees.events import EVENTS
+from guarantees.events import EVENTS, OUTAGES
 from guarantees.scene import Feature, Scene
 from live_nodes import ROOT, STORES
 from volumes import Volume
@@ -18,7 +18,14 @@ FEATURES = {
     if isinstance(value, type) and issubclass(value, Feature) and value.title
 }
 KINDS = {"SQLite": ["sqlite"], "PostgreSQL": ["postgres"], "Both": ["sqlite", "postgres"]}
-CHECKS = {"Holds": "check", "Waits": "check_waiting", "Lost": "check_lost", "Reset": "check_reset"}
+IMPOSSIBLE = [("Database outage", "sqlite"), ("Move to PostgreSQL", "postgres")]
+CHECKS = {
+    "Holds": "check",
+    "Waits": "check_waiting",
+    "Lost": "check_lost",
+    "Reset": "check_reset",
+    "Overlaps": "check_overlapping",
+}
 
 
 def section(heading):
@@ -72,15 +79,15 @@ def test_the_manual_lists_every_feature_and_event(kind):
     assert {title: list(row) for title, row in promises(kind).items()} == dict.fromkeys(FEATURES, list(EVENTS))
 
 
-@pytest.mark.parametrize("kind", STORES)
-@pytest.mark.parametrize("event", EVENTS)
+@pytest.mark.parametrize("event, kind", [case for case in itertools.product(EVENTS, STORES) if case not in IMPOSSIBLE])
 def test_guarantees(sandbox, new_store, kind, event):
     volume = Volume(sandbox, sandbox.path / "n1", 64) if event == "Full disk" else None
-    scene = Scene(sandbox, kind, new_store)
+    scene = Scene(sandbox, kind, new_store, **OUTAGES.get(EVENTS[event], {}))
     scene.volume = volume
     scene.reruns = reruns(kind, event)
     promised = {FEATURES[title](scene): row[event] for title, row in promises(kind).items()}
     [firings] = [feature for feature in promised if isinstance(feature, settings.Firings)]
+    [finished] = [feature for feature in promised if isinstance(feature, jobs.Finished)]
 
     def check(feature):
         getattr(feature, CHECKS[promised[feature]])()
@@ -90,6 +97,9 @@ def test_guarantees(sandbox, new_store, kind, event):
             pytest.fail("\n".join(failures), pytrace=False)
 
     report(each(promised, lambda feature: feature.arrange()))
+    if EVENTS[event] not in OUTAGES:
+        finished.end()
+        finished.wait("job")
     finish = EVENTS[event](scene)
     # The cluster works again, and a job that should wait has had the time to start wrongly.
     firings.wait_for_more()

@@ -5,7 +5,7 @@ import shlex
 import signal
 
 import test_alerts
-from harness import Cluster, error_code, members
+from harness import SHORT_DELAYS, Cluster, error_code, members
 from live_nodes import BINARY, Node, job, wait_for
 from test_disks import gauge
 from test_problems import expect, problems
@@ -25,7 +25,7 @@ def test_a_problem_opens_once_across_a_restart_and_resolves_once(sandbox, new_st
         inbox.hook("plain", events=PROBLEMS, **SIGNED),
         inbox.hook("both", events=[*PROBLEMS, "schedule.failing"], **SIGNED),
     ]
-    cluster = Cluster(sandbox, new_store("sqlite"), 1, {"webhooks": hooks, "jobs": {"drain_seconds": 0}})
+    cluster = Cluster(sandbox, new_store("sqlite"), 1, {"webhooks": hooks, "jobs": {"drain_seconds": 0}}, SHORT_DELAYS)
     [n1] = cluster.nodes
     cluster.runner("far", n1, workers="remote")
     for runner in ("busy", "paused", "slow"):
@@ -98,7 +98,7 @@ def test_a_node_that_was_cut_off_does_not_blame_its_peer_afterwards(sandbox, inb
         inbox.hook("plain", events=[*PROBLEMS, "job.failed"], **SIGNED),
         inbox.hook("both", events=[*PROBLEMS, "job.failed", "node.failed"], **SIGNED),
     ]
-    cluster = Cluster(sandbox, sandbox.store("sqlite"), 0)
+    cluster = Cluster(sandbox, sandbox.store("sqlite"), 0, variables=SHORT_DELAYS)
     cluster.start(cluster.add(config={"webhooks": hooks}), cluster.add())
     n1, n2 = cluster.nodes
     cluster.runner("r", n1)

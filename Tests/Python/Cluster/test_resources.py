@@ -4,7 +4,7 @@ import itertools
 import json
 
 import pytest
-from harness import Cluster, settled
+from harness import SHORT_DELAYS, Cluster, settled
 from live_nodes import BINARY, KEY, Sandbox, job, wait_for
 from service_probes import wait_for_state
 
@@ -16,7 +16,8 @@ SHOW = "echo $HERO_NODE ${HERO_CPUS-no} ${CUDA_VISIBLE_DEVICES-no}"
 @pytest.fixture(scope="module")
 def shared(new_store):
     with Sandbox() as sandbox:
-        cluster = Cluster(sandbox, new_store("sqlite"), 0, {"jobs": {"resources": {"cpus": 2, "memory": "1GiB"}}})
+        config = {"jobs": {"resources": {"cpus": 2, "memory": "1GiB"}}}
+        cluster = Cluster(sandbox, new_store("sqlite"), 0, config, SHORT_DELAYS)
         extras = [{"gpus": 1}, {"gpus": ["a", "b"], "seats": 1}]
         cluster.start(*[cluster.add(config={"jobs": {"resources": extra}}) for extra in extras])
         yield cluster

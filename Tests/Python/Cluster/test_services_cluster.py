@@ -80,7 +80,7 @@ def test_a_node_that_lacks_its_records_keeps_its_logs(sandbox):
     abandoned.parent.mkdir()
     abandoned.touch()
     os.utime(abandoned, (0, 0))
-    n2.start()
+    cluster.start(n2)
     wait_for("the removal of an abandoned log", lambda: not abandoned.exists())
     cluster.stop(n2)
     cluster.start(n1, n2)

@@ -14,10 +14,9 @@ from live_nodes import BINARY, ROOT, STORES
 
 from . import behaviour, cluster_setup, declarations, stored_data, swift_names
 from .facts import breaks
+from .recorded import HERE, RELEASES, corrected, lines, recorded_facts
 
-HERE = Path(__file__).resolve().parent
 BUILD = Path(os.environ.get("HERO_BUILD") or BINARY.parent).resolve()
-RELEASES = sorted((HERE / "releases").iterdir())
 # These parts read no fixture, so one description of the build serves all releases.
 SHARED = ("api", "flags", "behaviour", "python", "swift")
 
@@ -59,22 +58,13 @@ def record(fixtures, source, parts):
         print(f"{part}: recorded {len(facts)} facts", flush=True)
 
 
-def lines(path):
-    return [line for line in path.read_text().splitlines() if line and not line.startswith("#")]
-
-
-def recorded_facts(fixtures, part):
-    return gzip.decompress((fixtures / f"{part}.txt.gz").read_bytes()).decode().splitlines()
-
-
 @functools.cache
 def current_facts(fixtures, part):
     return frozenset(collectors(ROOT, fixtures)[part]())
 
 
 def check(fixtures, part):
-    corrections = dict(line.split(" => ") for line in lines(HERE / "corrections.txt"))
-    recorded = {corrections.get(f"{fixtures.name}: {fact}", fact) for fact in recorded_facts(fixtures, part)}
+    recorded = corrected(fixtures, recorded_facts(fixtures, part))
     try:
         current, problems = current_facts(None if part in SHARED else fixtures, part), []
         if part == "swift":

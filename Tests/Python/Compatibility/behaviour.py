@@ -12,6 +12,7 @@ from live_nodes import Node, Sandbox, job, wait_for
 
 from . import attachments, declarations
 from .facts import shape, values
+from .receiver import Receiver
 
 # Each runs with --json, in this order.
 CERTIFICATE_COMMANDS = """
@@ -121,6 +122,55 @@ store resume
 health
 version
 profile list
+runner register sized --workers cluster --resource cpus=0.5 --resource memory=256MiB
+runner set sized --resource cpus=0.25
+runner status sized
+job run --runner sized --id pattern --artifact '*.x' --output matched --flatten 'touch a.x'
+job run --runner sized --each-file 'tree/t*' --exclude 'two*' true
+job submit --runner sized --after missing --must-exist true
+job list --since 2020-01-01T00:00:00Z --node n1
+apply -f site.yaml
+template list
+template show greet
+template show missing
+job run --template greet --id greet:1 --param WHO=world
+job run --template greet --resume greet:1
+job submit --template greet --param WHO=1
+job show greet:1
+rpc template.runs '{"name": "greet"}'
+key create trigger --template greet
+key revoke trigger
+schedule create greet --cron '0 3 29 2 *' --template greet --param WHO=cron --late-after 1h
+schedule show greet
+template delete greet
+schedule delete greet
+template delete greet
+service create clock --runner sized --env A=b --check true --resource cpus=0.1 'echo tick; exec sleep 600'
+service update clock --stop-grace 1s --no-wait
+service restart clock --no-wait
+service scale clock 2 --no-wait
+service stop clock
+service start clock
+service show clock
+service show missing
+service list
+service logs clock
+cluster top
+webhook create stored --url env:RECEIVER --allow-private --format slack --event job.failed --runner none
+webhook update stored --event job.timeout
+webhook test stored
+webhook list
+webhook delete stored
+rpc cluster.problems
+store compact --data-dir imported
+"""
+SITE = """
+name: site
+templates:
+  - name: greet
+    runner: sized
+    params: {WHO: {pattern: "[a-z]+"}}
+    steps: {first: {payload: echo $WHO}, second: {payload: cat first/stdout, input_from: [first]}}
 """
 ERRORS = {
     "unknown method": ("no.such.method", {}),
@@ -135,6 +185,10 @@ ERRORS = {
     "taken runner name": ("register_runner", {"name": "demo", "queue": "other"}),
     "unknown executor": ("jobs.create", {"job": job("other", "demo", executor="missing")}),
     "unfinished job": ("job.result", {"job_id": "later", "wait_seconds": 0}),
+    "unknown template": ("template.run", {"name": "missing"}),
+    "unknown service": ("service.stop", {"name": "missing"}),
+    "taken service name": ("service.create", {"name": "clock", "runner": "sized", "payload": "other"}),
+    "unknown webhook": ("webhook.delete", {"name": "missing"}),
 }
 WEBHOOK_SECRET = "whsec_c2VjcmV0LWZvci10ZXN0cy1vbmx5LTI0"
 
@@ -149,6 +203,9 @@ def commands(node, lines):
                 value, end = json.JSONDecoder().raw_decode(rest)
             except ValueError:
                 raise AssertionError(f"`{line} --json` printed {rest!r}") from None
+            if value and line.startswith("service ") and not line.startswith(("service show", "service list")):
+                # After a change, the copies may be in any state.
+                value.pop("copies", None)
             yield from shape(f"`{line}` output", value)
             rest = rest[end:].lstrip()
 
@@ -176,8 +233,10 @@ def collect(binary):
         node, peer = members(sandbox, binary)
         yield from commands(node, CERTIFICATE_COMMANDS)
         attachments.write_inputs(sandbox.path)
+        (sandbox.path / "site.yaml").write_text(SITE)
         for member in (node, peer):
             member.variables |= {"HERO_SECRETS_KEYS": attachments.SECRETS_KEY, "XDG_CONFIG_HOME": str(sandbox.path)}
+        node.variables["RECEIVER"] = Receiver(sandbox).url
         node.cli("profile", "add", "other", "--endpoint", node.address)
         node.start()
         peer.variables |= {"HERO_API_TLS_CERTIFICATE": "ca/n2.pem", "HERO_API_TLS_KEY": "ca/n2.key"}
@@ -191,6 +250,8 @@ def collect(binary):
             error = node.respond(method, params).get("error", {})
             yield f"{name}: error {error.get('code')}"
             yield from shape(f"{name}: data", error.get("data"))
+            if cause := error.get("data", {}).get("cause"):
+                yield f"{name}: cause {cause}"
         for name in ("failed", "killed", "slow", "dependent", "expired", "stopped", "no-secret", "no-artifact"):
             yield from values(f"job {name}", node.respond("job.result", [name]).get("result"))
         for path in ("/", "/health", "/ready", "/metrics", "/openrpc.json", "/ws", "/artifacts", "/missing"):
@@ -198,6 +259,7 @@ def collect(binary):
         notification = json.dumps({"jsonrpc": "2.0", "method": "list_runners"})
         yield f"a notification to /rpc returns {node.http('POST', '/rpc', notification)}"
         yield from metrics(node.http("GET", "/metrics")[1] + peer.http("GET", "/metrics")[1])
+        yield from commands(node, "service delete clock")
         peer.stop()
         wait_for("n2 to leave", lambda: node.call("cluster.status")["members"]["left"])
         yield from commands(node, "cluster forget n2")

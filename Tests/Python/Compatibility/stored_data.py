@@ -2,17 +2,16 @@
 
 import gzip
 import hashlib
-import http.server
 import json
 import re
 import subprocess
-import threading
 
 from live_nodes import ENVIRONMENT, Node, Sandbox, job, wait_for
 
-from . import archives, attachments
+from . import archives, attachments, catalog
 from .behaviour import WEBHOOK_SECRET, metrics
 from .facts import shape, values
+from .receiver import Receiver
 
 FUTURE = "2090-01-01T00:00:00Z"
 BACKOFF = {"kind": "linear", "seconds": 0.01, "factor": 3, "max_seconds": 9, "jitter": 0}
@@ -53,19 +52,9 @@ SCHEDULES = {
 
 
 def node_with_webhook(sandbox, binary, kind, status):
-    """Returns a node, its database URL if it has one, and the bodies that its webhook receives."""
-    received = []
-
-    class Receiver(http.server.BaseHTTPRequestHandler):
-        def do_POST(self):
-            received.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
-            self.send_response_only(status)
-            self.end_headers()
-
-    server = sandbox.enter_context(http.server.HTTPServer(("127.0.0.1", 0), Receiver))
-    threading.Thread(target=server.serve_forever, args=[0.05], daemon=True).start()
-    sandbox.callback(server.shutdown)
-    webhook = {"name": "hook", "url": f"http://127.0.0.1:{server.server_port}/", "secret": WEBHOOK_SECRET}
+    """Returns a node, its database URL if it has one, and the receiver of its webhook."""
+    receiver = Receiver(sandbox, status)
+    webhook = {"name": "hook", "url": receiver.url, "secret": WEBHOOK_SECRET}
     store = sandbox.store(kind)
     config = {
         "store": store,
@@ -77,7 +66,7 @@ def node_with_webhook(sandbox, binary, kind, status):
         # Its job runs until the recording node is killed, and ends immediately on the next one.
         "executors": {"hang": {"command": ["/bin/echo", "recovered"] if status == 200 else ["/bin/sleep", "600"]}},
     }
-    return Node(sandbox, binary, "n1", config), store[kind].get("url"), received
+    return Node(sandbox, binary, "n1", config), store[kind].get("url"), receiver
 
 
 def fill(node):
@@ -112,14 +101,15 @@ def fill(node):
     limits = {"scopes": ["user", "worker"], "runners": ["main"], "caller_id": "shop", "expires_at": FUTURE}
     keys = {name: node.call("key.create", name=name, **limits)["key"] for name in ("valid", "revoked")}
     node.call("key.revoke", name="revoked")
-    return {"keys": keys, "lease": lease, "cursor": cursor}
+    return {"keys": keys, "lease": lease, "cursor": cursor} | catalog.fill(node)
 
 
 def record(binary, fixtures, kind):
     with Sandbox() as sandbox:
-        node, url, received = node_with_webhook(sandbox, binary, kind, status=503)
+        node, url, receiver = node_with_webhook(sandbox, binary, kind, status=503)
+        catalog.configure(node)
         issued = fill(node.start())
-        wait_for("a failed webhook delivery", lambda: received)
+        wait_for("a failed webhook delivery", receiver.messages)
         node.process.kill()
         node.process.wait()
         (sandbox.path / "issued.json").write_text(json.dumps(issued))
@@ -138,6 +128,10 @@ def record(binary, fixtures, kind):
 def is_first_format(fixtures):
     """Whether the release is 0.1.0, which has no attachments and exports only jobs and runners."""
     return fixtures.name == "3b32deae"
+
+
+def has_catalog(fixtures):
+    return fixtures.name not in ("3b32deae", "ac63b3cb")
 
 
 def output(node, name, attempt):
@@ -192,9 +186,11 @@ def continued(node):
 
 def reopened(binary, fixtures, kind):
     with Sandbox() as sandbox:
-        node, url, received = node_with_webhook(sandbox, binary, kind, status=200)
+        node, url, receiver = node_with_webhook(sandbox, binary, kind, status=200)
         archives.unpack(fixtures / f"{kind}.tar.xz", node)
-        issued = json.loads((sandbox.path / "issued.json").read_text())
+        issued = archives.issued(fixtures / f"{kind}.tar.xz")
+        if has_catalog(fixtures):
+            catalog.configure(node)
         if url:
             dump = gzip.decompress((fixtures / "postgres.sql.gz").read_bytes())
             subprocess.check_output(
@@ -207,7 +203,7 @@ def reopened(binary, fixtures, kind):
         yield from definitions(node)
         for name, key in issued["keys"].items():
             yield from values(f"key {name}", node.respond("key.current", {}, key), ["message", "data"])
-        yield from values("pending webhook", wait_for("the pending webhook", lambda: received)[0])
+        yield from values("pending webhook", wait_for("the pending webhook", receiver.messages)[0], ["url"])
         yield f"job leased has written {node.call('job.logs', job_id='leased')['data']!r}"
         finish = {"lease": issued["lease"], "success": "finished"}
         wait_for("the lease to be resumed", lambda: "result" in node.respond("work.finish", finish))
@@ -215,14 +211,18 @@ def reopened(binary, fixtures, kind):
         yield from continued(node)
         if not is_first_format(fixtures):
             yield from attachments.collect(node)
+        if has_catalog(fixtures):
+            yield from catalog.collect(node, Receiver(sandbox), issued, is_import=False)
         yield from shape("cluster.status", node.call("cluster.status"))
         yield from (fact for fact in metrics(node.http("GET", "/metrics")[1]) if " is a " in fact)
 
 
 def imported(binary, fixtures, kind):
     with Sandbox() as sandbox:
-        node, _, received = node_with_webhook(sandbox, binary, kind, status=200)
+        node, _, receiver = node_with_webhook(sandbox, binary, kind, status=200)
         (sandbox.path / "export.jsonl").write_bytes(gzip.decompress((fixtures / "export.jsonl.gz").read_bytes()))
+        if has_catalog(fixtures):
+            catalog.configure(node)
         node.cli("store", "import", "export.jsonl")
         if is_first_format(fixtures):
             # The export has no runner settings, and without this one the node would run the waiting jobs itself.
@@ -232,6 +232,9 @@ def imported(binary, fixtures, kind):
         else:
             yield from jobs(node.start(), has_history=True)
             yield from definitions(node)
-            yield from values("pending webhook", wait_for("the pending webhook", lambda: received)[0])
+            yield from values("pending webhook", wait_for("the pending webhook", receiver.messages)[0], ["url"])
             yield from attachments.collect(node)
         yield from continued(node)
+        if has_catalog(fixtures):
+            issued = archives.issued(fixtures / "sqlite.tar.xz")
+            yield from catalog.collect(node, Receiver(sandbox), issued, is_import=True)

@@ -100,7 +100,16 @@ def still_callable(recorded, current):
     overloads = collections.defaultdict(list)
     for fact in current:
         overloads[fact.partition("(")[0]].append(fact)
-    return {old for old in recorded - current if any(extends(new, old) for new in overloads[old.partition("(")[0]])}
+    missing = recorded - current
+    protocols = set(map(unordered, current))
+    extended = {old for old in missing if any(extends(new, old) for new in overloads[old.partition("(")[0]])}
+    return extended | {old for old in missing if unordered(old) in protocols}
+
+
+def unordered(fact):
+    """The compiler lists the protocols that one inherits by module name, so their order changes when one moves."""
+    match = re.fullmatch(r"(.*: protocol \w+: )([\w, ]+)", fact)
+    return match[1] + ", ".join(sorted(match[2].split(", "))) if match else fact
 
 
 def new_cases(recorded, added):

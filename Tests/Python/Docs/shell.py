@@ -35,7 +35,7 @@ def start(directory: str, flags: str = "") -> list[Step]:
 
 def node_steps(api: str) -> list[Step]:
     """Sets up what `make run` leaves running."""
-    register = Step(1, "hero-supervisor runner register default")
+    register = Step(1, "hero-supervisor runner register default --workers cluster")
     return [*start("data", f"--name n1 --api {api} --config .node.json"), register]
 
 

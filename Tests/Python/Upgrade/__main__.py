@@ -1,4 +1,4 @@
-"""The rolling upgrade. Run it with scripts/test-upgrade."""
+"""The rolling upgrade and its rollback. Run it with scripts/test-upgrade."""
 
 import itertools
 import os
@@ -8,10 +8,12 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from live_nodes import BINARY, STORES, Node, Sandbox, job, wait_for
+from live_nodes import BINARY, Node, Sandbox, job, wait_for
 
-from . import calls
+from . import alerts, calls, rollback
+from .catalog import Catalog
 from .features import Features
+from .inventory import Inventory
 from .workload import Workload
 
 OLD_BINARY = Path(os.environ["HERO_OLD_BINARY"]).resolve()
@@ -28,17 +30,19 @@ class Cluster:
         for index, address in enumerate(addresses):
             cluster = {"listen": address, "seeds": addresses[:index], "keys": keys}
             config = {"cluster": cluster, "store": store, "secrets": {"keys": ["5e" * 32]}}
-            self.nodes.append(Node(sandbox, OLD_BINARY, f"n{index + 1}", config).start())
+            name = f"n{index + 1}"
+            config["jobs"] = {"resources": {"cpus": 16, "memory": "8GiB", "gpus": [f"gpu-of-{name}"]}}
+            self.nodes.append(Node(sandbox, OLD_BINARY, name, config).start())
         self.wait_until_whole()
 
     def wait_until_whole(self):
         wait_for("three members at every node", lambda: all(len(present(node)) == 3 for node in self.nodes))
 
-    def replace(self, node):
+    def replace(self, node, binary):
         with self.lock:
             self.restarting = node
         node.stop()
-        node.binary = BINARY
+        node.binary = binary
         node.start()
         assert len(present(node)) == 3, f"{node.name} became ready with only {present(node)}"
         self.wait_until_whole()
@@ -54,37 +58,47 @@ class Cluster:
                     assert not missing, f"{node.name} has lost {missing}"
 
 
-def upgrade(store):
+def use_everything(nodes, node, step, features, catalog):
+    for entry, owner in (pair for pair in itertools.permutations(nodes, 2) if node in pair):
+        calls.forwarded(entry, owner, f"{step}-from-{entry.name}-to-{owner.name}")
+    calls.old_cli(node, OLD_BINARY, step)
+    calls.old_python(node, step)
+    features.use(node, OLD_BINARY)
+    features.use(nodes[-1], BINARY)
+    features.keep_metadata(node, OLD_BINARY, step)
+    features.page_through_all_nodes()
+    catalog.use(node, step)
+
+
+def roll(store):
+    """Upgrades each node, and then takes each back."""
     with Sandbox() as sandbox:
         cluster = Cluster(sandbox, sandbox.store(store))
-        workload = Workload(sandbox, cluster.nodes)
+        nodes = cluster.nodes
+        workload = Workload(sandbox, nodes)
         workload.start()
-        features = Features(sandbox, cluster.nodes)
+        features, catalog, inventory = Features(sandbox, nodes), Catalog(sandbox, nodes), Inventory(OLD_BINARY)
         pool = sandbox.enter_context(ThreadPoolExecutor())
         background = [pool.submit(workload.keep_submitting), pool.submit(cluster.keep_watching, workload.ended)]
         try:
             workload.wait_for_progress()
-            for node in cluster.nodes:
-                cluster.replace(node)
+            use_everything(nodes, nodes[0], "start", features, catalog)
+            for (direction, binary), node in itertools.product([("up", BINARY), ("back", OLD_BINARY)], nodes):
+                step = f"{direction}-{node.name}"
+                inventory.take(node)
+                cluster.replace(node, binary)
                 # Give it running jobs again, so that nodes of both versions work at the same time.
                 node.call("runner.move", name=f"load-{node.name}", node=node.name)
                 workload.wait_for_progress()
-                for entry, owner in itertools.permutations(cluster.nodes, 2):
-                    calls.forwarded(entry, owner, f"after-{node.name}-from-{entry.name}-to-{owner.name}")
-                calls.old_cli(node, OLD_BINARY)
-                calls.old_python(node)
-                features.use(node, OLD_BINARY)
-                features.use(cluster.nodes[-1], BINARY)
-                features.store_template(node, OLD_BINARY)
-                features.declare_resources(node, OLD_BINARY)
-                features.collect_pattern(node, OLD_BINARY)
-                features.page_through_all_nodes()
+                count = inventory.compare(node)
+                use_everything(nodes, node, step, features, catalog)
                 versions = {member["name"]: member["version"] for member in node.call("cluster.members")}
-                print(f"{store}: replaced {node.name}, versions {versions}", flush=True)
+                print(f"{store}: {step} kept {count} facts, versions {versions}", flush=True)
         finally:
             workload.ended.set()
             for task in background:
                 task.result()
+        catalog.finish_run(nodes[0], *catalog.in_flight)
         features.verify()
         print(f"ok: {store}: {workload.verify()}", flush=True)
 
@@ -122,8 +136,80 @@ def return_to_old_node(store):
         print(f"ok: {store}: jobs return to an old node", flush=True)
 
 
-if not set(sys.argv[1:]) <= set(STORES):
-    sys.exit("usage: scripts/test-upgrade [sqlite|postgres]")
-for name in sys.argv[1:] or STORES:
-    upgrade(name)
-    return_to_old_node(name)
+def refuse_retry_with_timeout(node):
+    """While a member is old, such a retry is refused, and leaves no note that would withhold the run."""
+
+    def call(method, /, **params):
+        wait_for(f"{method} to succeed", lambda: "result" in node.respond(method, params))
+
+    call("runner.move", name="main", node=node.name)
+    failing = {"runner": "main", "payload": "false"}
+    node.call("schedule.create", name="once", cron="@yearly", overlap="replace", job=failing)
+    run = node.call("schedule.trigger", name="once")
+    call("job.result", job_id=run)
+    assert "needs 0.4.0" in node.respond("job.retry", {"job_id": run, "timeout": 60})["error"]["message"]
+    call("schedule.update", name="once", overlap="allow")
+    call("runner.pause", name="main")
+    call("job.retry", job_id=run)
+    waiting = node.call("job.get", job_id=run)["waiting"]
+    assert "paused" in waiting, waiting
+    call("runner.resume", name="main")
+
+
+def use_new_feature(store):
+    """A new feature is refused while a member is old. Its first use keeps old nodes out."""
+    with Sandbox() as sandbox:
+        cluster = Cluster(sandbox, sandbox.store(store))
+        first, _, last = cluster.nodes
+        for name in ("main", "further"):
+            first.call("register_runner", name=name, queue=name)
+        service = {"name": "s", "runner": "main", "payload": "sleep 600", "worker": True, "worker_runners": ["further"]}
+        for node in cluster.nodes[:2]:
+            cluster.replace(node, BINARY)
+        error = first.respond("service.create", service).get("error", {})
+        assert error.get("code") == -32003 and last.name in error["message"], error
+        error = first.respond("runner.set_defaults", {"workers": "cluster"}).get("error", {})
+        assert error.get("code") == -32003 and last.name in error["message"], error
+        refuse_retry_with_timeout(first)
+        for control in {"node": first.name}, {"stop_target": "main"}, {"healthy_after": 5}:
+            plain = {"name": "s", "runner": "main", "payload": "sleep 600"}
+            assert first.respond("service.create", plain | control).get("error", {}).get("code") == -32003, control
+        cluster.replace(last, BINARY)
+        assert first.call("runner.defaults") == {"workers": None, "concurrency": None}
+        wait_for("the service", lambda: "result" in first.respond("service.create", service))
+        last.stop()
+        log = sandbox.path / f"{last.name}.log"
+        log.write_text("")
+        last.binary = OLD_BINARY
+        last.launch()
+        wait_for("the old node to be refused", lambda: "of the protocol, this node" in log.read_text())
+        assert last.name not in present(first), "an old node has rejoined"
+        print(f"ok: {store}: a new feature keeps old nodes out", flush=True)
+
+
+def refuse_move():
+    """A cluster with an old member does not move to PostgreSQL, whichever node is called."""
+    with Sandbox() as sandbox:
+        cluster, url = Cluster(sandbox, sandbox.store("sqlite")), sandbox.store("postgres")["postgres"]["url"]
+        first, _, last = cluster.nodes
+        for node in cluster.nodes[:2]:
+            cluster.replace(node, BINARY)
+        settings = [node.config.read_text() for node in cluster.nodes]
+        for node, words in (first, f"not supported by {last.name}"), (last, "upgrade all members"):
+            done = node.cli("store", "move", "--postgres", url, "--yes", binary=BINARY, check=False)
+            assert done.returncode == 4 and words in done.stderr, done.stderr
+        assert [node.config.read_text() for node in cluster.nodes] == settings
+        assert "store move" not in first.http("GET", "/ready")[1]
+        cluster.replace(first, OLD_BINARY)
+        print("ok: sqlite: a cluster with an old member refuses to move", flush=True)
+
+
+if __name__ == "__main__":
+    for name in sys.argv[1:]:
+        rollback.check(name, OLD_BINARY)
+        roll(name)
+        alerts.check(name, OLD_BINARY)
+        return_to_old_node(name)
+        use_new_feature(name)
+        if name == "sqlite":
+            refuse_move()

@@ -52,11 +52,11 @@ def forwarded(entry, owner, name):
     wait_for("the key", lambda: "result" in owner.respond("key.current", {}, key))
 
 
-def old_cli(node, binary):
+def old_cli(node, binary, step):
     def run(*arguments):
         return node.cli(*arguments, binary=binary).stdout
 
-    name = f"cli-{node.name}"
+    name = f"cli-{step}"
     run("runner", "register", name, "--concurrency", "2")
     expect(run("job", "run", "--runner", name, "--id", name, "echo hello"), "hello\n")
     expect(run("job", "logs", "--follow", name), "hello\n")
@@ -79,8 +79,8 @@ def old_cli(node, binary):
         assert text in run(*command.split()), f"the output of `{command}` lacks {text}"
 
 
-def old_python(node):
-    name = f"python-{node.name}"
+def old_python(node, step):
+    name = f"python-{step}"
     with hero_supervisor.Client(node.address, key=KEY) as client:
         cursor = client.list_events().cursor
         client.register_runner(name)

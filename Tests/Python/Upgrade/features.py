@@ -76,34 +76,13 @@ class Features:
         assert json.dumps(f"{name}.d") in run("store", "export", "--cluster")
         expect(len(json.loads(run("cluster", "top", "--json"))), 3)
 
-    def store_template(self, entry, old_binary):
-        """A template is refused until all members are upgraded. Then the old command line does not prune it."""
-        template = {"name": "t", "runner": "applied", "job": {"payload": "#" * 100_000}}
-        response = entry.respond("config.apply", {"name": "upgrade", "templates": [template]})
-        if any(node.binary == old_binary for node in self.nodes):
-            assert "a template is not supported by" in response["error"]["message"], response
-        else:
-            self.apply(entry, old_binary, next(self.numbers))
-            expect(entry.call("template.get", name="t")["job"], template["job"])
-
-    def declare_resources(self, entry, old_binary):
-        """Resources are refused until all members are upgraded."""
-        runner = {"name": "sized", "workers": "cluster", "resources": {"cpus": 1}}
-        response = entry.respond("config.apply", {"name": "sizes", "runners": [runner]})
-        if any(node.binary == old_binary for node in self.nodes):
-            assert "resources is not supported by" in response["error"]["message"], response
-        else:
-            expect(entry.cli("job", "run", "--runner", "sized", "echo $HERO_CPUS").stdout, "1\n")
-            entry.call("remove_runner", actor_id="sized")
-
-    def collect_pattern(self, entry, old_binary):
-        """A literal name with a star works throughout. The old command line downloads the matches of a pattern."""
-        name = f"star-{entry.name}"
-        entry.cli("job", "run", "--id", name, "--runner", "applied", "--artifact", f"{name}*", f"touch '{name}*'")
-        expect([file["path"] for file in entry.call("job.artifacts", job_id=name)["files"]], [f"{name}*"])
-        if all(node.binary != old_binary for node in self.nodes):
-            entry.call("job.run", job=job("pattern", "applied", "touch a.x b.y", artifacts=["*.x"]))
-            expect(entry.cli("job", "artifacts", "pattern", binary=old_binary).stdout, "a.x\n")
+    def keep_metadata(self, entry, binary, step):
+        """A pattern collects files, which keep their times and links."""
+        payload = "touch -d @1000000000 a.x b.y; ln -s a.x c.x"
+        entry.call("job.run", job=job(f"pattern-{step}", "applied", payload, artifacts=["*.x"]))
+        entry.cli("job", "artifacts", f"pattern-{step}", "--output", step, binary=binary)
+        expect(sorted(path.name for path in (self.path / step).iterdir()), ["a.x", "c.x"])
+        expect(((self.path / step / "c.x").readlink().name, (self.path / step / "a.x").stat().st_mtime), ("a.x", 1e9))
 
     def page_through_all_nodes(self):
         listed, cursor = [], None
@@ -113,7 +92,7 @@ class Features:
         expect([found["id"] for found in listed], [f"held-{number}" for number in reversed(range(8))])
 
     def verify(self):
-        """Checks the cursor and the leases from before the upgrade."""
+        """Checks the cursor and the leases from before the first step."""
         node = self.nodes[-1]
         rest = node.call("jobs.query", runner="held", cursor=self.first_page["next"])
         listed = [found["id"] for found in self.first_page["jobs"] + rest["jobs"]]

@@ -1,10 +1,13 @@
 import EventLoop
 import JSONRPC
 import SQLiteJobStore
+import Supervisor
 import TestKit
 import Testing
 
-@testable import Supervisor
+@testable import Placement
+@testable import Registry
+@testable import Scheduling
 
 /// The tests move the store's clock instead of waiting for firings.
 @Suite(.timeLimit(.minutes(5))) struct SchedulePolicyTests {

@@ -1,11 +1,11 @@
 // What no process can be given is refused when the job comes, not found when it runs.
 
 import JSONRPC
+import Supervisor
 import Testing
 
 @testable import Execution
 @testable import JobModel
-@testable import Supervisor
 
 @Suite("What a process can be given", .timeLimit(.minutes(5)))
 struct ArgumentLimitTests {

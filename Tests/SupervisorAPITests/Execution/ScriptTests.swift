@@ -1,10 +1,10 @@
 import Glibc
 import JSONRPC
+import Supervisor
 import TestKit
 import Testing
 
 @testable import Execution
-@testable import Supervisor
 
 /// A job runs as it was written, and affects nothing else.
 @Suite(.timeLimit(.minutes(5))) struct ScriptTests {

@@ -1,10 +1,12 @@
 import Cluster
 import JSONRPC
+import Supervisor
 import TestKit
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
+@testable import Registry
+@testable import Runners
 
 @Suite(.timeLimit(.minutes(5))) struct EarlyStopTests {
   @Test func `the history names who stopped a job that had no process yet`() async throws {

@@ -1,11 +1,13 @@
 import EventLoop
 import Foundation
 import JSONRPC
+import Supervisor
 import TestKit
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
+@testable import Registry
+@testable import Runners
 
 /// The optional fields of a job, as a client uses them.
 @Suite("Retries, times and priorities of jobs", .timeLimit(.minutes(5)))

@@ -1,7 +1,9 @@
+import Supervisor
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
+@testable import Placement
+@testable import Registry
 
 @Suite(.timeLimit(.minutes(5))) struct UniqueKeyTests {
   @Test func `a key blocks other jobs of the same runner only`() async throws {
@@ -9,7 +11,7 @@ import Testing
       var options = JobOptions()
       options.unique = UniqueKey(key: "a key")
       let holder = sampleJob(options: options)
-      try await node.registry.supervisor.create(holder)
+      try await node.registry.router.own.call(Calls.create, holder)
       await #expect(throws: SupervisorError.duplicate(of: holder.id)) {
         try await node.store.refuseDuplicate(sampleJob("k", options: options))
       }

@@ -1,12 +1,12 @@
 import EventLoop
 import Glibc
 import JSONRPC
+import Supervisor
 import TestKit
 import Testing
 
 @testable import Execution
 @testable import JobModel
-@testable import Supervisor
 
 /// Attempts of a valid key to get more than it was given.
 @Suite("A key that is abused", .timeLimit(.minutes(5)))

@@ -1,10 +1,12 @@
 // /metrics is what Prometheus reads: the text format, and numbers that are true.
 
 import JSONRPC
+import Supervisor
 import TestKit
 import Testing
 
-@testable import Supervisor
+@testable import Registry
+@testable import Runners
 @testable import SupervisorAPI
 
 /// The text exposition format, version 0.0.4, read strictly.

@@ -1,7 +1,7 @@
+import Supervisor
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
 @testable import SupervisorAPI
 
 struct RunnerFamiliesTests {

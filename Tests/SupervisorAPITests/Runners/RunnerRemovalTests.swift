@@ -1,11 +1,13 @@
 // remove_runner: the runner goes, and no job of it is left without an end.
 
 import JSONRPC
+import Supervisor
 import TestKit
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
+@testable import Registry
+@testable import Runners
 
 @Suite("Removing runners", .timeLimit(.minutes(5)))
 struct RunnerRemovalTests {

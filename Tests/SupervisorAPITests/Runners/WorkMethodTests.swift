@@ -1,10 +1,12 @@
 import EventLoop
 import JSONRPC
+import Supervisor
 import TestKit
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
+@testable import Registry
+@testable import Runners
 @testable import SupervisorAPI
 
 /// Jobs that workers on other machines fetch, as their calls see it.

@@ -1,9 +1,12 @@
+import Supervisor
 import Testing
 
 @testable import Cluster
 @testable import Gossip
+@testable import Hosting
 @testable import JobModel
-@testable import Supervisor
+@testable import Placement
+@testable import Registry
 
 /// What becomes of runners whose owner comes back while another node adopts them, part by part; and of what is kept of
 /// members and runners that are gone.

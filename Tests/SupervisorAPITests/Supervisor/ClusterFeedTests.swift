@@ -1,8 +1,9 @@
+import Supervisor
 import TestKit
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
+@testable import Registry
 
 @Suite(.timeLimit(.minutes(5))) struct ClusterFeedTests {
   @Test func `only changes after its creation are reported, each once`() async throws {

@@ -1,8 +1,10 @@
+import Supervisor
 import TestKit
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
+@testable import Registry
+@testable import Runners
 
 @Suite(.timeLimit(.minutes(5))) struct CrashRecoveryPagingTests {
   @Test func `the runners of one queue share one page at the start, and their jobs are leased in order`() async throws {

@@ -1,7 +1,10 @@
+import Supervisor
 import Testing
 
+@testable import Hosting
 @testable import JobModel
-@testable import Supervisor
+@testable import Registry
+@testable import Runners
 
 @Suite(.timeLimit(.minutes(5))) struct CrashRecoveryTests {
   @Test func `an interrupted job is requeued unless it has no attempt left or no runner`() async throws {

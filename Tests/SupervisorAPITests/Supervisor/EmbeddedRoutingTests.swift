@@ -1,10 +1,14 @@
+import Supervisor
 import Synchronization
 import Testing
 
 @testable import Cluster
 @testable import Gossip
 @testable import JobModel
-@testable import Supervisor
+@testable import Placement
+@testable import Registry
+@testable import Runners
+@testable import Wire
 
 /// What happens when a node asks a peer.
 private final class PeerCalls: Sendable {

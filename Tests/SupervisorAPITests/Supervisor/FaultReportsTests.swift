@@ -1,9 +1,12 @@
 import Gossip
+import Supervisor
 import Testing
 
 @testable import Cluster
+@testable import Hosting
 @testable import JobModel
-@testable import Supervisor
+@testable import Placement
+@testable import Registry
 
 @Suite(.timeLimit(.minutes(5))) struct FaultReportsTests {
   @Test func `only faults between live members are current`() async throws {

@@ -1,10 +1,14 @@
 import Gossip
+import Supervisor
 import TestKit
 import Testing
 
+@testable import Hosting
 @testable import JobModel
+@testable import Placement
+@testable import Registry
+@testable import Runners
 @testable import SQLiteJobStore
-@testable import Supervisor
 
 @Suite(.timeLimit(.minutes(5))) struct GossipOwnershipTests {
   @Test func `a released runner returns only with a newer epoch, which ends its transfer`() async throws {

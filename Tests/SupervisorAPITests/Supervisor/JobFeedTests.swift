@@ -1,7 +1,8 @@
+import Supervisor
 import TestKit
 import Testing
 
-@testable import Supervisor
+@testable import Registry
 
 @Suite(.timeLimit(.minutes(5))) struct JobFeedTests {
   @Test func `the output of a finished job comes before its final event`() async throws {

@@ -1,7 +1,9 @@
+import Supervisor
 import Testing
 
+@testable import Hosting
 @testable import JobModel
-@testable import Supervisor
+@testable import Registry
 
 @Suite(.timeLimit(.minutes(5))) struct JobGiverTests {
   @Test func `a job moves only to the new owner, under its latest offer`() async throws {

@@ -1,9 +1,11 @@
 import Foundation
+import Supervisor
 import TestKit
 import Testing
 
+@testable import Hosting
 @testable import JobModel
-@testable import Supervisor
+@testable import Registry
 
 @Suite(.timeLimit(.minutes(5))) struct JobReceiverTests {
   @Test func `jobs that a returning giver confirms start in their queue order`() async throws {

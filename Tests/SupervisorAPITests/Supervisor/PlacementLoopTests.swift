@@ -1,10 +1,14 @@
 import Cluster
+import Supervisor
 import TestKit
 import Testing
 
 @testable import Gossip
+@testable import Hosting
 @testable import JobModel
-@testable import Supervisor
+@testable import Placement
+@testable import Registry
+@testable import Runners
 
 @Suite(.timeLimit(.minutes(5))) struct PlacementLoopTests {
   @Test func `a claim that names this node makes it host the runner at the next epoch`() async throws {

@@ -2,6 +2,7 @@
 
 import EventLoop
 import SQLiteJobStore
+import Supervisor
 import Synchronization
 import TestKit
 import Testing
@@ -9,8 +10,12 @@ import Testing
 @testable import Cluster
 @testable import Execution
 @testable import Gossip
+@testable import Hosting
 @testable import JobModel
-@testable import Supervisor
+@testable import Placement
+@testable import Registry
+@testable import Runners
+@testable import Wire
 
 @Suite(.timeLimit(.minutes(5)))
 struct RunnerHostingTests {
@@ -64,8 +69,11 @@ struct RunnerHostingTests {
   func `a runner that comes back before its move has returned stays here`(hasSeenClaim: Bool) async throws {
     let duringMove = Mutex<(@Sendable () async -> Void)?>(nil)
     var options = TestNode.Options()
-    options.peers = { peer throws(ClusterError) in
-      guard let action = duringMove.withLock({ $0.take() }) else { throw .unreachable(peer, reason: "it is busy") }
+    options.peers = { _ throws(ClusterError) in
+      guard let action = duringMove.withLock({ $0.take() }) else {
+        // The takeover asks what the former owner still has.
+        return [ClusterSystem.Outcome.value.rawValue] + QueueLeftovers(runners: [], starts: [], now: .now).wireBytes
+      }
       await action()
       return [ClusterSystem.Outcome.value.rawValue]
     }
@@ -74,8 +82,7 @@ struct RunnerHostingTests {
       let (name, queue) = (RunnerName(trusted: "r"), QueueName(trusted: "q"))
       await registry.placement.open(at: nil)
       await registry.placement.stop()
-      // With protocol 5, a takeover makes no call back to the scripted peer.
-      let profile = MemberProfile(address: MemberAddress("127.0.0.1:1"), protocols: 5...5)
+      let profile = MemberProfile(address: MemberAddress("127.0.0.1:1"))
       registry.view.learn(sampleMember("n1", .alive))
       registry.view.learn(
         Member(name: peer.member, profile: profile, incarnation: Incarnation(1), state: .alive, since: .zero))
@@ -109,7 +116,7 @@ struct RunnerHostingTests {
       let (run, status) = (Task { try await registry.run(job) }, Task { try await registry.status(name) })
       let expected = SupervisorError.ownerUnreachable([owner], "runner moving is being moved or removed")
       let request = WorkRequest(runner: name, worker: WorkerName(trusted: "w"))
-      await #expect(throws: expected) { try await registry.fetch(request) }
+      await #expect(throws: expected) { try await registry.leases.fetch(request) }
       await #expect(throws: expected) { try await run.value }
       await #expect(throws: expected) { try await status.value }
     }

@@ -1,8 +1,7 @@
 import JSONRPC
+import Supervisor
 import TestKit
 import Testing
-
-@testable import Supervisor
 
 @Suite(.timeLimit(.minutes(5))) struct SchedulerTests {
   private func jobs(_ node: TestNode, _ status: JSON) async throws -> [JSON] {

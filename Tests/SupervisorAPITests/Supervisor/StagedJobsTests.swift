@@ -1,7 +1,10 @@
+import Supervisor
 import Testing
 
+@testable import Hosting
 @testable import JobModel
-@testable import Supervisor
+@testable import Registry
+@testable import Runners
 
 @Suite(.timeLimit(.minutes(5))) struct StagedJobsTests {
   @Test func `a job stays staged until a commit succeeds, and is committed once`() async throws {

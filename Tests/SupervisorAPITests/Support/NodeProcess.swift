@@ -4,12 +4,12 @@
 import EventLoop
 import Foundation
 import JSONRPC
+import Supervisor
 import SupervisorClient
 import TestKit
 import Testing
 
 @testable import Execution
-@testable import Supervisor
 
 struct NodeProcess {
   let client: SupervisorClient

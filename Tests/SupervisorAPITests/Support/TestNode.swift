@@ -9,13 +9,16 @@ import HTTPServer
 import JSONRPC
 import Logging
 import SQLiteJobStore
+import Supervisor
 import SupervisorClient
 import TestKit
 import Testing
 
 @testable import Execution
 @testable import JobModel
-@testable import Supervisor
+@testable import Registry
+@testable import Runners
+@testable import Scheduling
 @testable import SupervisorAPI
 
 struct TestNode {

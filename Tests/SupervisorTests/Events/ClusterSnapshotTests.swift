@@ -1,7 +1,7 @@
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
+@testable import Registry
 
 /// What has changed between two looks at a cluster.
 @Suite struct ClusterSnapshotTests {

@@ -3,8 +3,10 @@ import JobFixtures
 import TestKit
 import Testing
 
+@testable import Hosting
 @testable import JobModel
-@testable import Supervisor
+@testable import Registry
+@testable import Runners
 
 private let node = NodeName(trusted: "n")
 

@@ -2,7 +2,8 @@ import JobFixtures
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
+@testable import Registry
+@testable import Runners
 
 @Suite(.timeLimit(.minutes(5))) struct LocalJobsTests {
   @Test func `a job whose runner is gone cannot start, and the error gives the reason`() async throws {

@@ -3,8 +3,9 @@ import JobFixtures
 import Testing
 
 @testable import JobModel
+@testable import Placement
 @testable import Queueing
-@testable import Supervisor
+@testable import Runners
 
 @Suite(.timeLimit(.minutes(5))) struct LocalNodeTests {
   @Test func `runners share a queue, which goes with the last of them`() async throws {

@@ -2,7 +2,7 @@ import EventLoop
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
+@testable import Runners
 
 @Suite(.timeLimit(.minutes(5))) struct NodeLifecycleTests {
   @Test func `clients are refused from the start of a shutdown, peers only once jobs stop starting`() throws {

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Gossip
 @testable import JobModel
-@testable import Supervisor
+@testable import Placement
 
 @Suite(.timeLimit(.minutes(5))) struct ClusterViewTests {
   @Test func `a change wakes a waiter, and shutdown ends current and later waits`() async throws {

@@ -2,8 +2,9 @@ import Testing
 
 @testable import Gossip
 @testable import JobModel
+@testable import Placement
 @testable import Queueing
-@testable import Supervisor
+@testable import Runners
 
 struct DetoursTests {
   private let work = WorkKind(runner: RunnerName(trusted: "r"), executor: .shell)

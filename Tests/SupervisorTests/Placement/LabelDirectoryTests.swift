@@ -3,7 +3,7 @@ import Gossip
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
+@testable import Runners
 
 struct LabelDirectoryTests {
   @Test func `a record sets a node's labels, and a tombstone clears them`() {

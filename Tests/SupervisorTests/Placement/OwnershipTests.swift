@@ -3,7 +3,7 @@ import Testing
 
 @testable import Gossip
 @testable import JobModel
-@testable import Supervisor
+@testable import Placement
 
 /// Who shall own what: the rules alone, without a cluster.
 @Suite(.timeLimit(.minutes(5))) struct OwnershipTests {

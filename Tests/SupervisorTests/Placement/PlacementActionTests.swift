@@ -2,7 +2,7 @@ import Testing
 
 @testable import Gossip
 @testable import JobModel
-@testable import Supervisor
+@testable import Placement
 
 struct PlacementActionTests {
   @Test func `a newer claim releases or ends a hosted runner, and an older one does not`() {

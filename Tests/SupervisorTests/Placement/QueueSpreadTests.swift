@@ -2,7 +2,7 @@ import Gossip
 import TestKit
 import Testing
 
-@testable import Supervisor
+@testable import Placement
 
 @Suite struct QueueSpreadTests {
   private let nodes = ["a", "b", "c", "d"].map { MemberName($0) }

@@ -3,7 +3,7 @@ import Synchronization
 import TestKit
 import Testing
 
-@testable import Supervisor
+@testable import Placement
 
 @Suite(.timeLimit(.minutes(5))) struct ReconciliationScheduleTests {
   @Test func `requests coalesce, and only an urgent one bypasses the throttle`() async throws {

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Supervisor
+@testable import Hosting
 
 struct StoreVoteTests {
   @Test func `of two stores exactly one stays, and joining nodes never displace a serving one`() {

@@ -3,7 +3,9 @@ import Testing
 
 @testable import Cluster
 @testable import JobModel
-@testable import Supervisor
+@testable import Placement
+@testable import Registry
+@testable import Wire
 
 @Suite(.timeLimit(.minutes(5))) struct PeersTests {
   @Test func `a call that was never sent is distinguished from one that may have run`() async throws {
@@ -20,7 +22,7 @@ import Testing
           (_, _, _) throws(ClusterError) in throw failure
         }
         await #expect(throws: expected) {
-          try await Peers(system).ask(peer, "job j") { try await $0.has(JobID(trusted: "j")) }
+          try await Peers(system).ask(peer, "job j") { try await $0.call(Calls.has, JobID(trusted: "j")) }
         }
       }
     }

@@ -1,7 +1,7 @@
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
+@testable import Registry
 
 struct ClusterCursorTests {
   @Test func `advancing takes the later position of each node, and the text preserves it`() throws {

@@ -1,7 +1,7 @@
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
+@testable import Registry
 
 struct LocationCacheTests {
   @Test func `an entry survives two generations only if it is used`() {

@@ -3,8 +3,11 @@ import Gossip
 import JobFixtures
 import Testing
 
+@testable import Hosting
 @testable import JobModel
-@testable import Supervisor
+@testable import Placement
+@testable import Registry
+@testable import Runners
 
 @Suite(.timeLimit(.minutes(5))) struct SharedRoutingTests {
   @Test func `a job for an unreachable owner is created and queued in the store, within the caller's scope`()

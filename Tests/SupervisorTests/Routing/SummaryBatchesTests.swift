@@ -6,7 +6,10 @@ import Testing
 
 @testable import Cluster
 @testable import JobModel
-@testable import Supervisor
+@testable import Placement
+@testable import Registry
+@testable import Runners
+@testable import Wire
 
 /// Peers that have every job except `missing`, and note their calls.
 private final class ScriptedPeers: Sendable {

@@ -3,7 +3,7 @@ import Testing
 
 @testable import JobModel
 @testable import Queueing
-@testable import Supervisor
+@testable import Runners
 
 @Suite(.timeLimit(.minutes(5))) struct HeldJobsTests {
   @Test func `a replaced runner cannot end the hold of its successor`() async throws {

@@ -1,11 +1,11 @@
 import EventLoop
+import Supervisor
 import Synchronization
 import TestKit
 import Testing
 
 @testable import JobModel
 @testable import Queueing
-@testable import Supervisor
 
 @Suite(.timeLimit(.minutes(5))) struct JobDependenciesTests {
   private func ticket(_ id: String, after: [String], _ policy: DependencyPolicy = .fail) -> Backlog.Ticket {

@@ -5,7 +5,7 @@ import Testing
 
 @testable import JobModel
 @testable import Queueing
-@testable import Supervisor
+@testable import Runners
 
 /// A runner with one slot that only records the positions of the jobs that it is given.
 private final class Consumer: QueueConsumer {

@@ -2,7 +2,7 @@ import EventLoop
 import Testing
 
 @testable import JobModel
-@testable import Supervisor
+@testable import Runners
 
 @Suite(.timeLimit(.minutes(5))) struct LeasedWorkTests {
   private let granted = JobLease(number: 7, seconds: 3600, worker: WorkerName(trusted: "w"))

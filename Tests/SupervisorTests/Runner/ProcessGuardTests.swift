@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Supervisor
+@testable import Runners
 
 @Suite(.timeLimit(.minutes(5))) struct ProcessGuardTests {
   @Test func `each kill deadline replaces the one before`() async throws {

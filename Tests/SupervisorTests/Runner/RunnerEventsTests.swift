@@ -1,7 +1,7 @@
 import Synchronization
 import Testing
 
-@testable import Supervisor
+@testable import Runners
 
 @Suite struct RunnerEventsTests {
   @Test func `the stack does not deepen with each event`() {

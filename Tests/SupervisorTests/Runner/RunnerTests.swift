@@ -4,7 +4,7 @@ import Testing
 @testable import Execution
 @testable import JobModel
 @testable import Queueing
-@testable import Supervisor
+@testable import Runners
 
 @Suite("A runner and its store", .timeLimit(.minutes(5)))
 struct RunnerTests {

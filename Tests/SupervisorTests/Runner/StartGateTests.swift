@@ -4,7 +4,7 @@ import Testing
 
 @testable import JobModel
 @testable import Queueing
-@testable import Supervisor
+@testable import Runners
 
 @Suite(.timeLimit(.minutes(5))) struct StartGateTests {
   @Test func `a hold lasts until its queue has nothing to retry or is closed`() async throws {

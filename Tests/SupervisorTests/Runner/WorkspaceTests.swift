@@ -4,7 +4,7 @@ import Testing
 
 @testable import Execution
 @testable import JobModel
-@testable import Supervisor
+@testable import Runners
 
 @Suite(.timeLimit(.minutes(5))) struct WorkspaceTests {
   @Test(

@@ -4,7 +4,7 @@ import TestKit
 import Testing
 
 @testable import Catalog
-@testable import Supervisor
+@testable import Registry
 
 struct RunHistoryTests {
   /// The chain a, b, c and a report. Versions differ in the payload of b.

@@ -3,7 +3,7 @@ import TestKit
 import Testing
 
 @testable import Catalog
-@testable import Supervisor
+@testable import Scheduling
 
 struct FiringStepTests {
   @Test func `nodes that all believe to own a runner announce each firing once, and none stays owed`() {

@@ -2,7 +2,7 @@ import Gossip
 import TestKit
 import Testing
 
-@testable import Supervisor
+@testable import Services
 
 @Suite struct RolloutTests {
   /// Three nodes with two copies each, which act on outdated reports of each other.
@@ -69,6 +69,30 @@ import Testing
         replacements += 1
       }
     }
+  }
+
+  @Test func `a bad change costs no working copy while another is broken`() {
+    for seed in TestSeed.values(30) {
+      var history = History(seed: seed)
+      let broken = Int(seed % 6)
+      (history.copies[broken].state, history.copies[broken].isFailing) = (.backoff, true)
+      let (node, replica) = (history.copies[broken].node, history.copies[broken].replica)
+      history.change(to: 2, failingOn: node)
+      #expect(history.rollout.halt?.node == node && history.rollout.halt?.replica == replica, "seed \(seed)")
+      #expect(history.replacements == 1 && history.mostDown == 1, "seed \(seed)")
+    }
+  }
+
+  @Test func `a new copy must stay healthy, but may recycle itself`() {
+    let node = NodeName(trusted: "a")
+    var copies = History(seed: 1).copies.filter { $0.node == node }
+    let rollout = Rollout(target: 2, previous: 1, healthyAfterSeconds: 15)
+    (copies[0].revisionID, copies[0].restarts, copies[0].healthySeconds) = (2, 5, 14)
+    #expect(rollout.step(at: node, copies: copies, isComplete: true) == .wait)
+    copies[0].healthySeconds = 15
+    #expect(rollout.step(at: node, copies: copies, isComplete: true) == .replace(replica: 1))
+    (copies[0].failures, copies[0].healthySeconds) = (1, 1)
+    #expect(rollout.step(at: node, copies: copies, isComplete: true) == .halt(RolloutHalt(at: copies[0])))
   }
 
   @Test func `changes take one copy down at a time, and halt at a bad one`() {

@@ -3,7 +3,7 @@ import JobModel
 import TestKit
 import Testing
 
-@testable import Supervisor
+@testable import Hosting
 
 /// Three nodes that create, transfer and delete jobs with few ids and keys. Every message, read and commit is a step of
 /// its own, and steps run in random order.

@@ -2,7 +2,7 @@ import TestKit
 
 @testable import Gossip
 @testable import JobModel
-@testable import Supervisor
+@testable import Placement
 
 // Nodes of a cluster with embedded stores, each with its own view of members and claims, which arrive late, in any order,
 // or never. They do what `Ownership.actions` says, while nodes crash, return and are cut off, and while runners are

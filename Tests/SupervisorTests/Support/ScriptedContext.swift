@@ -6,7 +6,8 @@ import TestKit
 @testable import Execution
 @testable import JobModel
 @testable import Queueing
-@testable import Supervisor
+@testable import Registry
+@testable import Runners
 
 /// Runs a test on a loop of its own, with the context of a node `n` whose store does what the test says.
 func withContext(

@@ -1,8 +1,8 @@
 import EventLoop
+import Supervisor
 import TestKit
 
 @testable import JobModel
-@testable import Supervisor
 
 /// An event log in memory, whose positions are 1, 2, 3 and so on. Its reads can be made slow and unreliable.
 actor ScriptedLog {

@@ -1,5 +1,6 @@
+@testable import Hosting
 @testable import JobModel
-@testable import Supervisor
+@testable import Registry
 
 extension ScriptedStore: SharedJobStore {
   /// What the store reports about the cluster.
@@ -19,7 +20,7 @@ extension ScriptedStore: SharedJobStore {
   func declareLeaseOver() -> Bool { shared.isLeaseOver }
   func peerLeases() -> [PeerLease] { shared.leases }
   func end(_ leases: [NodeLease]) -> [NodeLease] {
-    shared.leases.removeAll { leases.contains(NodeLease($0)) }
+    shared.leases.removeAll { leases.map(\.asRead).contains($0) }
     return leases
   }
   func leaseholders() -> Set<NodeName> { [NodeName(trusted: "n")] }

@@ -1,8 +1,8 @@
 import EventLoop
 import JobFixtures
+import Supervisor
 
 @testable import JobModel
-@testable import Supervisor
 
 /// A store of jobs in memory that refuses what a test says, holds back what it wants to look at, and notes the order of
 /// the steps that it was asked for.

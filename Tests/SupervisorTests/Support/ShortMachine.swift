@@ -1,8 +1,8 @@
 import Glibc
 import JobFixtures
+import Supervisor
 
 @testable import Execution
-@testable import Supervisor
 
 /// A machine that cannot start jobs while a test says so, and finds that out late: a launcher before the launcher, which
 /// reports that there was no room for a process.

@@ -1,8 +1,8 @@
 import Gossip
 
+@testable import Hosting
 @testable import JobModel
 @testable import Queueing
-@testable import Supervisor
 
 // Nodes that each have a store of their own, and one runner that goes from node to node while they crash, stand still and
 // lose messages: the protocol of `JobTransfer.swift` over the values that the product uses, driven by a seed. What the

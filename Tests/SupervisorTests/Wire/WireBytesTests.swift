@@ -1,8 +1,9 @@
 import Cluster
 import Testing
 
+@testable import Hosting
 @testable import JobModel
-@testable import Supervisor
+@testable import Registry
 
 /// What distributed calls carry, to the byte: nodes of other versions read and write just this, and a field that moves on
 /// both sides would come back as it was. (docs/internals/peer-protocol.md, Channel 1)

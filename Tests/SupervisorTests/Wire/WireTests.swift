@@ -1,8 +1,8 @@
 import Cluster
 import Testing
 
+@testable import Hosting
 @testable import JobModel
-@testable import Supervisor
 
 /// What distributed calls carry comes back as it was.
 @Suite(.timeLimit(.minutes(5))) struct WireTests {

@@ -1,13 +1,50 @@
 """What happens to the cluster. An event may return a function that waits for its end once no job is running."""
 
+import contextlib
+import signal
+import time
+from http.client import HTTPException
+
+from database import outage
 from harness import Cluster, members, settled
-from live_nodes import KEY, PATIENCE, job, wait_for
+from live_nodes import KEY, PATIENCE, RPCError, job, wait_for
 from volumes import disk, low_disks
+
+from .scene import SHORT_LEASE
 
 
 def kill(scene):
     scene.kill(scene.owner)
+    scene.end_job()
     wait_for("the failure", lambda: members(scene.node)["n1"] == "failed")
+
+
+def long_absence(scene):
+    scene.kill(scene.owner)
+    back = time.monotonic() + SHORT_LEASE + 1
+    scene.end_job()
+    time.sleep(max(back - time.monotonic(), 0))
+    scene.cluster.start(scene.owner)
+
+
+def silent_host(scene):
+    def owners():
+        return {scene.call("get_runner_status", actor_id=name)["node"] for name in scene.runners}
+
+    scene.owner.process.send_signal(signal.SIGSTOP)
+    scene.end_job()
+    wait_for("the failure", lambda: members(scene.node)["n1"] == "failed")
+    wait_for("the takeover", lambda: owners() <= {"n2", "n3"})
+    scene.owner.process.send_signal(signal.SIGCONT)
+    scene.cluster.start()
+
+
+def database_outage(scene):
+    with outage(scene.cluster.config["store"]):
+        scene.end_job()
+        time.sleep(SHORT_LEASE + 1)
+    for node in scene.cluster.nodes:
+        wait_for(f"{node.name} to recover", node.is_ready)
 
 
 def move(scene):
@@ -98,8 +135,29 @@ def restore(scene):
     settled(scene.node, "schedule.resume", name="firings")
 
 
+def move_to_postgres(scene):
+    store, nodes = scene.new_database(), scene.cluster.nodes
+    url = store["postgres"]["url"]
+    assert scene.call("store.move", postgres=url)["state"] == "waiting"
+    assert scene.call("store.move", cancel=True)["state"] == "cancelled"
+
+    def has_moved(node):
+        with contextlib.suppress(OSError, HTTPException, RPCError):
+            return node.is_ready() and node.call("cluster.status")["store"]["shared"]
+
+    def finish():
+        scene.node.cli("store", "move", "--postgres", url, "--yes")
+        wait_for("all nodes to move", lambda: all(map(has_moved, nodes)))
+        scene.cluster.start()
+
+    return finish
+
+
 EVENTS = {
     "Kill": kill,
+    "Owner down longer than the lease": long_absence,
+    "Silent host": silent_host,
+    "Database outage": database_outage,
     "Move": move,
     "Sick node": sick_node,
     "Drain": drain,
@@ -110,4 +168,12 @@ EVENTS = {
     "Full disk": full_disk,
     "Lost disk": lost_disk,
     "Restore": restore,
+    "Move to PostgreSQL": move_to_postgres,
+}
+# The events that call `scene.end_job` once their fault is in effect, with the leases that they need.
+OUTAGES = {
+    kill: {},
+    long_absence: {"job_lease": SHORT_LEASE},
+    silent_host: {"job_lease": 600},
+    database_outage: {"job_lease": SHORT_LEASE, "node_lease": 120},
 }

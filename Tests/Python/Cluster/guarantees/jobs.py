@@ -4,7 +4,7 @@ import base64
 import hashlib
 import os
 
-from live_nodes import wait_for
+from live_nodes import KEY, wait_for
 
 from .scene import ON_OWNER, ON_PEERS, Feature
 
@@ -59,8 +59,14 @@ class Retries(Feature):
         backoff = {"kind": "constant", "seconds": 3600}
         self.submit("job", payload="echo tried; exit 3", max_attempts=2, retry_on=["failed"], backoff=backoff)
         self.due = wait_for("the backoff", lambda: self.get("job").get("not_before"))
+        self.submit("longer", payload="false", timeout=600)
+        self.wait("longer", "failed")
+        self.call("job.retry", job_id=self.id("longer"), timeout=900)
+        self.wait("longer", "failed")
 
     def check(self):
+        assert self.get("longer")["timeout"] == 900
+        assert "error" not in self.call("jobs.submit", jobs=[self.job("longer", payload="false", timeout=600)])[0]
         assert self.get("job")["not_before"] == self.due
         self.call("job.start", job_id=self.id("job"), now=True)
         self.wait("job", "failed")
@@ -123,18 +129,45 @@ class Running(Feature):
 
 class Peers(Running):
     title = ON_PEERS
-    settings = {"workers": "cluster", "lease_seconds": 10}
+    settings = {"workers": "cluster"}
 
     def arrange(self):
-        if not self.scene.is_shared:
-            # The job waits for a killed owner only while its lease lasts.
-            self.scene.owner.call("runner.update", name=self.runner, lease_seconds=600)
+        self.scene.owner.call("runner.update", name=self.runner, lease_seconds=self.scene.job_lease)
         # The owner may fill its own slots first.
         for number in range(os.cpu_count() + 1):
             self.hold(number)
             if ON_PEERS in self.held.values():
                 return
         raise AssertionError("no job ran on a peer")
+
+
+class Finished(Feature):
+    """A job on a worker exits during an outage, or else before the event."""
+
+    title = "A finished job does not run again"
+    settings = {"workers": "remote"}
+
+    def arrange(self):
+        scene, self.exited = self.scene, self.gates.path / self.id("exited")
+        scene.owner.call("runner.update", name=self.runner, lease_seconds=scene.job_lease)
+        endpoints = ",".join(node.address for node in reversed(scene.cluster.nodes))
+        command = [scene.node.binary, "worker", "--runner", self.runner]
+        scene.sandbox.spawn("worker", command, HERO_ENDPOINTS=endpoints, HERO_SECRET=KEY)
+        payload = self.job("job", held=True)["payload"] + f"; printf data >a; touch {self.exited}"
+        self.submit("job", payload=payload, artifacts=["a"])
+        self.gates.wait_for_start(self.id("job"))
+        scene.end_job = self.end
+
+    def end(self):
+        self.gates.open(self.id("job"))
+        wait_for("the job to exit", self.exited.exists)
+
+    def check(self):
+        self.wait("job")
+        assert [attempt["outcome"] for attempt in self.get("job")["attempts"]] == ["completed"]
+        assert self.call("job.logs", job_id=self.id("job"))["data"] == f"{self.id('job')}\n"
+        [file] = self.call("job.artifacts", job_id=self.id("job"))["files"]
+        assert file["chunks"] == [hashlib.sha256(b"data").hexdigest()]
 
 
 class History(Feature):

@@ -7,10 +7,12 @@ import json
 import threading
 from collections import Counter
 
-from harness import Cluster, Gates, settled
+from harness import Cluster, Gates, merged, settled
 from live_nodes import job, wait_for
 
 CALLER_LIMIT = 2
+# In seconds. A busy machine may delay a renewal by almost half of it.
+SHORT_LEASE = 10
 ON_OWNER, ON_PEERS = "Jobs that run on the owner", "Jobs that run on peers"
 
 
@@ -28,9 +30,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 
 class Scene:
-    def __init__(self, sandbox, kind, new_store):
+    def __init__(self, sandbox, kind, new_store, job_lease=None, node_lease=None):
         self.sandbox, self.is_shared, self.gates = sandbox, kind == "postgres", Gates(sandbox)
         self.new_store, self.runners = lambda: new_store(kind), []
+        self.new_database = lambda: new_store("postgres")
         self.overlap_lock = self.gates.path / "overlap.lock"
         self.receiver = sandbox.enter_context(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler))
         self.receiver.is_up, self.receiver.requests = False, []
@@ -47,7 +50,12 @@ class Scene:
         alerts = {"name": "alerts", "url": webhook["url"] + "alerts", "runner": "alerts", "events": ["schedule.missed"]}
         jobs = {"drain_seconds": 0, "max_output_bytes": 2 << 20, "max_running_per_caller": CALLER_LIMIT}
         config = {"webhooks": [webhook, webhook | alerts], "jobs": jobs, "secrets": {"keys": ["ab" * 32]}}
-        self.cluster = Cluster(sandbox, self.new_store(), config=config)
+        lease = {"postgres": {"lease_seconds": node_lease}} if node_lease and self.is_shared else {}
+        self.cluster = Cluster(sandbox, merged(self.new_store(), lease), config=config)
+        # With SQLite, a job waits for a killed owner only while its lease lasts.
+        self.job_lease = job_lease or (SHORT_LEASE if self.is_shared else 600)
+        # Lets a running job exit. `jobs.Finished` sets it.
+        self.end_job = None
         self.owner = self.cluster.nodes[0]
         # Those of ON_OWNER and ON_PEERS that the manual says start again.
         self.reruns = set()

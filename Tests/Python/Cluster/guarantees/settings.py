@@ -81,6 +81,17 @@ class Settings(Feature):
         assert self.call("runner.get", name=self.runner).items() >= (self.settings | {"paused": True}).items()
 
 
+class Defaults(Feature):
+    title = "Defaults for new runners"
+
+    def arrange(self):
+        # These values do not change the runners that events and other features create.
+        self.scene.owner.call("runner.set_defaults", workers="local", concurrency=1)
+
+    def check(self):
+        assert self.call("runner.defaults") == {"workers": "local", "concurrency": 1}
+
+
 class Schedules(Feature):
     title = "Schedules"
     payload = "echo large #".ljust(15_000, "x")
@@ -191,7 +202,7 @@ class Firings(Feature):
 
 class Overlap(Feature):
     title = "Schedule overlap"
-    settings, is_busy = {"concurrency": 4}, True
+    settings, is_busy, may_overlap = {"concurrency": 4}, True, False
 
     def arrange(self):
         run, clash = (self.job(name, held=name == "run")["payload"] for name in ("run", "clash"))
@@ -202,13 +213,17 @@ class Overlap(Feature):
 
     def check(self):
         before = len(self.starts())
-        assert before == 1 or ON_OWNER in self.scene.reruns
+        assert before == 1 or ON_OWNER in self.scene.reruns or self.may_overlap
         self.gates.open(self.id("run"))
         self.gates.wait_for_start(self.id("run"), before + 1)
         self.call("schedule.delete", name=self.runner)
 
+    def check_overlapping(self):
+        self.may_overlap = True
+        self.check()
+
     def check_starts(self):
-        assert "clash" not in self.starts()
+        assert "clash" not in self.starts() or self.may_overlap
 
 
 class Services(Feature):
@@ -218,6 +233,8 @@ class Services(Feature):
         for name, nodes in (("one", "one"), ("all", "all"), ("stopped", "all")):
             self.call("service.create", name=name, runner=self.runner, nodes=nodes, payload="sleep 9999")
         self.call("service.stop", name="stopped")
+        self.call("register_runner", name="further", queue="further")
+        self.call("service.update", name="stopped", worker=True, worker_runners=["further"])
         for name in ("one", "all"):
             wait_for_state(self.scene.node, name)
 
@@ -225,4 +242,23 @@ class Services(Feature):
         assert len(wait_for_state(self.scene.node, "one")["copies"]) == 1
         places = {copy["node"] for copy in wait_for_state(self.scene.node, "all")["copies"]}
         assert places | {"n1"} == {node.name for node in self.scene.cluster.running} | {"n1"}
-        wait_for_state(self.scene.node, "stopped", "stopped", nodes=[])
+        assert wait_for_state(self.scene.node, "stopped", "stopped", nodes=[])["worker_runners"] == ["further"]
+
+
+class Pins(Feature):
+    title = "Pinned services"
+    fields = {"node": "n1", "stop_target": "main", "healthy_after": 2}
+
+    def arrange(self):
+        self.log = self.gates.path / "pinned.starts"
+        payload = f"echo $HERO_NODE >>{self.log}; exec sleep 9999"
+        self.call("service.create", name="pinned", runner=self.runner, payload=payload, **self.fields)
+        wait_for_state(self.scene.node, "pinned")
+        wait_for("its start", self.log.exists)
+
+    def check(self):
+        is_up = any(node.name == "n1" for node in self.scene.cluster.running)
+        runs = is_up and not self.call("node.status", node="n1")["draining"]
+        service = wait_for_state(self.scene.node, "pinned", *(("running", ["n1"]) if runs else ("waiting",)))
+        assert self.fields.items() <= service.items()
+        assert set(self.log.read_text().split()) == {"n1"}

@@ -1,8 +1,8 @@
 import JobFixtures
 import Testing
 
+@testable import Hosting
 @testable import JobModel
-@testable import Supervisor
 
 struct IncomingTransfersTests {
   @Test func `one caller at a time resolves a transfer, until a write succeeds`() {

@@ -1,8 +1,8 @@
 import JobFixtures
 import Testing
 
+@testable import Hosting
 @testable import JobModel
-@testable import Supervisor
 
 struct OutgoingTransfersTests {
   @Test func `a claimed offer cannot be withdrawn, and its move is kept until it is forgotten`() {

@@ -2,7 +2,11 @@ import Foundation
 import TestKit
 import Testing
 
-@testable import Supervisor
+@testable import Hosting
+@testable import Placement
+@testable import Registry
+@testable import Runners
+@testable import Services
 
 // `HERO_TRANSFER_HISTORIES` is how many histories are tried, 1,000 by itself; the first seed is half of `HERO_SEED`.
 

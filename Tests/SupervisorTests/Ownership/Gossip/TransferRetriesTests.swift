@@ -1,6 +1,7 @@
 import Testing
 
-@testable import Supervisor
+@testable import Hosting
+@testable import Runners
 
 @Suite(.timeLimit(.minutes(5))) struct TransferRetriesTests {
   @Test func `a second start does not replace the round, which repeats while work remains`() async throws {

@@ -3,8 +3,11 @@ import Gossip
 import JobFixtures
 import Testing
 
+@testable import Hosting
 @testable import JobModel
-@testable import Supervisor
+@testable import Placement
+@testable import Registry
+@testable import Runners
 
 @Suite(.timeLimit(.minutes(5))) struct LeasedOwnershipTests {
   @Test func `a runner is yielded to a leaseholder, and adopted once that lease has ended`() async throws {

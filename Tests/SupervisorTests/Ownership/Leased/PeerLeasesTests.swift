@@ -1,7 +1,8 @@
 import Testing
 
+@testable import Hosting
 @testable import JobModel
-@testable import Supervisor
+@testable import Registry
 
 @Suite(.timeLimit(.minutes(5))) struct PeerLeasesTests {
   @Test func `only expired leases are ended, and a node reports only on its own`() async throws {

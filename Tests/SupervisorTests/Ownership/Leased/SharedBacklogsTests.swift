@@ -2,9 +2,11 @@ import JobFixtures
 import TestKit
 import Testing
 
+@testable import Hosting
 @testable import JobModel
 @testable import Queueing
-@testable import Supervisor
+@testable import Registry
+@testable import Runners
 
 @Suite(.timeLimit(.minutes(5))) struct SharedBacklogsTests {
   @Test func `a missed job is loaded, and one that runs elsewhere holds a slot until it ends`() async throws {

@@ -1,0 +1,70 @@
+import EventLoop
+import Gossip
+import Logging
+import Webhooks
+
+/// Passes this node's pending alerts to the webhooks' senders, and records those that they have finished.
+actor AlertDelivery {
+  private nonisolated let loop: EventLoop
+  nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
+  private let webhooks: Webhooks
+  private let records: AlertRecords
+  private let node: MemberName
+  private let logger: Logger
+  /// By webhook.
+  private var doubts: [String: DoubtfulAbsences] = [:]
+
+  init(_ webhooks: Webhooks, _ records: AlertRecords, node: MemberName, on loop: EventLoop, logger: Logger) {
+    (self.webhooks, self.records, self.node, self.loop, self.logger) = (webhooks, records, node, loop, logger)
+  }
+
+  /// Call it once a round.
+  func deliver(members: [Member]) async {
+    let names = await webhooks.hooks.map(\.name)
+    doubts = doubts.filter { names.contains($0.key) }
+    for webhook in names {
+      let pending = records.alerts.all.filter { $0.webhook == webhook && $0.pending != nil }
+      let keys = Set(pending.map(\.record.subject))
+      // A resolution must not overtake the event that announced its problem.
+      let own = pending.filter { $0.record.author == node && $0.eventKey.map(keys.contains) != true }
+      let verdicts = await judge(own, of: webhook, members: members)
+      let finished = await webhooks.setAlerts(own.compactMap(\.pending).filter { verdicts[$0.id] == nil }, of: webhook)
+      for alert in pending {
+        guard let id = alert.pending?.id else { continue }
+        if finished.contains(id) {
+          await records.replace(alert, with: alert.delivered)
+        } else if verdicts[id] == .drop {
+          await drop(alert, id: id)
+        }
+      }
+    }
+  }
+
+  private func judge(_ alerts: [StoredAlert], of webhook: String, members: [Member]) async
+    -> [String: DoubtfulAbsences.Verdict]
+  {
+    var pending: [String: DoubtfulAbsences.Subject] = [:]
+    for alert in alerts where alert.notice?.isResolved != true {
+      guard let id = alert.pending?.id, let name = alert.absentee,
+        let member = members.first(where: { $0.name == name })
+      else { continue }
+      pending[id] = DoubtfulAbsences.Subject(isPresent: member.isPresent, run: member.profile.startedAt)
+    }
+    let alive = members.count(where: { $0.state == .alive })
+    let expected = members.count(where: { $0.state != .left })
+    let isUnreachable = await webhooks.isUnreachable(webhook)
+    return doubts[webhook, default: DoubtfulAbsences()].round(
+      pending: pending, hasMajority: 2 * alive > expected, reachesReceiver: !isUnreachable)
+  }
+
+  /// Removes an undelivered alert, and the notice that would resolve it.
+  private func drop(_ alert: StoredAlert, id: String) async {
+    // Notices go first: without the event's record, a resolution would be free to leave.
+    for other in records.alerts.all.reversed() where other.webhook == alert.webhook {
+      if other.eventKey == alert.record.subject || other.pending?.id == id { await records.replace(other, with: nil) }
+    }
+    logger.info(
+      "dropped an alert about a member that kept running while this node was cut off",
+      metadata: ["webhook": "\(alert.webhook)", "alert": "\(id)"])
+  }
+}

@@ -1,0 +1,35 @@
+import ExactText
+import Gossip
+import Registry
+import Synchronization
+
+/// A thread-safe cache of the replicated alerts.
+package final class AlertDirectory: Sendable {
+  private let events = RecordCache<StoredAlert>(.alert) { StoredAlert($0) }
+  private let notices = RecordCache<StoredAlert>(.problemNotice) { StoredAlert($0) }
+  private let displaced = Mutex<[StoredAlert]>([])
+
+  package init() {}
+
+  /// Whether this version understands the record of a notice.
+  package static func canRead(notice record: Record) -> Bool { StoredAlert(record) != nil }
+
+  /// Events come first.
+  var all: [StoredAlert] { Array(events.all.values) + notices.all.values }
+
+  /// Returns, once, the open notices that another opening of the same problem has overwritten.
+  func takeDisplaced() -> [StoredAlert] {
+    displaced.withLock { list in
+      defer { list = [] }
+      return list
+    }
+  }
+
+  /// Applies an alert's record. Ignores records of other kinds.
+  package func learn(_ record: Record) {
+    events.learn(record)
+    let old = notices[record.name.rawValue]
+    guard notices.learn(record), let old, let new = notices[record.name.rawValue] else { return }
+    if old.notice?.isResolved == false, old.notice?.id != new.notice?.id { displaced.withLock { $0.append(old) } }
+  }
+}

@@ -1,0 +1,87 @@
+import ExactText
+import Gossip
+import JSONRPC
+import Registry
+import Webhooks
+
+/// A failed node, a failing schedule or a missed run, as this node sees it. Its message has no resolution.
+struct AlertEvent: Sendable {
+  let kind: Alert.Kind
+  /// The name of the schedule or node.
+  let subject: String
+  /// Grows when it occurs again: a run's time or a member's incarnation. 0 for a failing schedule.
+  let occurrence: Int64
+  private let fields: JSONObject
+  private var job: Job?
+  /// Distinguishes the message's id, if the nodes share a value that does.
+  private var stamp: String?
+
+  /// The events that a webhook can take in place of `problem.opened`.
+  static let kinds: [Problem.Kind: Alert.Kind] = [.nodeDown: .nodeFailed, .scheduleFailing: .scheduleFailing]
+
+  /// Returns the event that stands for a problem, if there is one.
+  static func derived(from problem: Problem, members: [Member], schedules: ScheduleDirectory) -> AlertEvent? {
+    let name = problem.subject
+    switch kinds[problem.kind] {
+    case .nodeFailed?:
+      guard let member = members.first(where: { $0.name == MemberName(name) }) else { return nil }
+      return AlertEvent(
+        kind: .nodeFailed, subject: name, occurrence: Int64(clamping: member.incarnation.rawValue),
+        fields: ["node": .string(name)], stamp: "\(member.profile.startedAt):\(member.incarnation.rawValue)")
+    case .scheduleFailing?:
+      guard let job = schedules[ScheduleName(trusted: name)]?.schedule.job else { return nil }
+      let fields: JSONObject = [
+        "schedule": .string(name), "runner": .string(job.runner.rawValue), "reason": .string(problem.cause),
+      ]
+      return AlertEvent(kind: .scheduleFailing, subject: name, occurrence: 0, fields: fields, job: job)
+    default: return nil
+    }
+  }
+
+  /// Returns the latest run without a job. Of consecutive skipped or refused runs, only the first counts.
+  /// - Parameter runs: newest first.
+  static func miss(of schedule: Schedule, in runs: [ScheduleRun]) -> AlertEvent? {
+    let outcomes = runs.map { FiringOutcome(exactly: $0.outcome) }
+    for (index, run) in runs.enumerated() {
+      guard let outcome = outcomes[index], let reason = reason(for: outcome) else { continue }
+      let isRepeat = index + 1 < runs.count ? outcomes[index + 1] == outcome : runs.count == ScheduleRun.maximumKept
+      if isRepeat, outcome != .missed { continue }
+      let fields: JSONObject = [
+        "schedule": .string(schedule.name.rawValue), "runner": .string(schedule.job.runner.rawValue),
+        "scheduled_at": .string("\(Timestamp(milliseconds: run.time * 1000))"), "outcome": .string(outcome.rawValue),
+        "reason": .string(reason),
+      ]
+      return AlertEvent(
+        kind: .scheduleMissed, subject: schedule.name.rawValue, occurrence: run.time, fields: fields,
+        job: schedule.job, stamp: "\(run.time)")
+    }
+    return nil
+  }
+
+  private static func reason(for outcome: FiringOutcome) -> String? {
+    switch outcome {
+    case .fired: nil
+    case .missed: "no node could start it in time"
+    case .skipped: "the previous run had not ended"
+    case .refused: "its job was refused"
+    }
+  }
+
+  func concerns(_ hook: Webhook) -> Bool {
+    guard hook.alerts.contains(kind) else { return false }
+    guard let job else { return true }
+    return hook.filter.runners?.contains(job.runner) != false && hook.filter.callerID?.isExactly(job.callerID) != false
+  }
+
+  func key(for hook: Webhook) -> Record.Subject { StoredAlert.key(.alert, hook.name, kind.rawValue, subject) }
+
+  func alert(from node: NodeName, at now: Timestamp, dashboard: String) -> Alert {
+    var data = fields
+    data["event"] = .string(kind.rawValue)
+    data["at"] = .string("\(now)")
+    data["reported_by"] = .string(node.rawValue)
+    data["url"] = .string("\(dashboard)/#/\(job == nil ? "overview" : "schedules")")
+    let prefix = kind.rawValue.split(separator: ".").joined(separator: "_")
+    return Alert(id: "\(prefix):\(subject):\(stamp ?? String(now.milliseconds))", data: .object(data))
+  }
+}

@@ -1,0 +1,24 @@
+import Gossip
+import Registry
+
+/// The problems that all members reported at one time, and which members could report.
+struct ProblemSurvey: Sendable {
+  let problems: [(open: OpenProblem, witnesses: [MemberName])]
+  private(set) var standings: [MemberName: AlertDuty.Standing]
+
+  /// Calls every member.
+  /// - Parameter witnesses: those of the stored notices, which may no longer be members.
+  init(by node: MemberName, of members: [Member], witnesses: [MemberName], _ registry: RunnerRegistry) async {
+    let (open, silent) = await registry.problemChecks.problems()
+    problems = open.map { ($0, registry.problemChecks.witnesses(of: $0)) }
+    standings = [node: .responding(run: 0)]
+    for member in members {
+      standings[member.name] = member.isPresent ? .responding(run: member.profile.startedAt) : .down
+    }
+    for name in silent { standings[name.member] = .silent }
+    for name in await registry.membership.replacedMembers() { standings[name] = .removed }
+    for name in witnesses where standings[name] == nil {
+      if await registry.membership.isForgotten(name) { standings[name] = .removed }
+    }
+  }
+}

@@ -1,0 +1,99 @@
+import Cluster
+import EventLoop
+import ExactText
+import Gossip
+import Logging
+
+/// Checks this node's health, publishes it, and keeps that of all members in the view.
+package actor HealthGossip: NodeActor {
+  package nonisolated let services: NodeServices
+  private var writeFault: String?
+  private var loggedCauses: Set<String> = []
+
+  init(_ services: NodeServices) { self.services = services }
+
+  private var starts: StartHealth { local.execution.work.execution.health }
+
+  package var own: NodeHealth {
+    NodeHealth(
+      canWrite: writeFault == nil, hasSlots: local.execution.slots.total > 0,
+      broken: starts.assumeIsolated { Array($0.faults.keys) })
+  }
+
+  private var causes: [String] {
+    (writeFault.map { [$0] } ?? []) + starts.assumeIsolated { Set($0.faults.values).sorted() }
+  }
+
+  package var problems: [Problem] {
+    if causes.isEmpty { return [] }
+    return [
+      Problem(
+        .nodeUnhealthy, subject: node.rawValue, cause: causes.joined(separator: "; "),
+        remedy: "repair the node; it returns to work by itself")
+    ]
+  }
+
+  /// Runs until it is cancelled.
+  package func probePeriodically() async {
+    await services.loop.repeating(every: .seconds(1)) {
+      await starts.probe()
+      await check()
+      logChanges()
+    }
+  }
+
+  private func logChanges() {
+    let current = Set(causes)
+    for cause in current.subtracting(loggedCauses) {
+      services.logger.warning("this node is unhealthy", metadata: ["reason": "\(cause)"])
+    }
+    if current.isEmpty, !loggedCauses.isEmpty { services.logger.notice("this node is healthy again") }
+    loggedCauses = current
+  }
+
+  /// Looks at the disk, and publishes a change of this node's health.
+  func check() async {
+    var fault = await starts.diskFault()
+    // With a shared store, the leases tell which nodes can write to it.
+    if fault == nil, case .embedded = services.store.kind { fault = await services.store.unavailability() }
+    writeFault = fault
+    await publish()
+  }
+
+  /// Has all members check their health now, before queues are moved.
+  package func survey() async {
+    guard view.ownership.allPresentSupport(.health) else { return }
+    _ = await view.ownership.peers.concurrentMap { peer in
+      try? await self.peers.ask(peer, within: .seconds(1), "its health") { try await $0.call(Calls.checkHealth) }
+    }
+    await check()
+  }
+
+  /// Announces the record directly, since the usual way waits for a disk write.
+  package func publish() async {
+    guard let cluster = view.cluster else { return }
+    let subject = Self.subject(node.member)
+    let known = await cluster.record(subject)
+    if NodeHealth(known) != own, view.ownership.allPresentSupport(.health) {
+      let version = max(GossipNode.date, (known?.version ?? 0) + 1)
+      await cluster.announce([
+        Record(kind: subject.kind, name: subject.name, version: version, author: node.member, body: own.body)
+      ])
+    }
+    await read()
+  }
+
+  /// Updates the view. Health counts only once all members know of it, or they would disagree on who adopts a runner.
+  package func read() async {
+    guard let cluster = view.cluster else { return }
+    var impaired = await cluster.memberRecords(of: .health).mapValues { NodeHealth($0) }.filter { $1.grade != .healthy }
+    if !impaired.isEmpty, !view.ownership.allPresentSupport(.health) { impaired = [:] }
+    guard impaired != view.ownership.impaired else { return }
+    view.setImpaired(impaired)
+    reconciliation.request()
+  }
+
+  private static func subject(_ member: MemberName) -> Record.Subject {
+    Record.Subject(kind: .health, name: ExactText(member.rawValue))
+  }
+}

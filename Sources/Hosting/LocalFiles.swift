@@ -1,0 +1,123 @@
+import Cluster
+import EventLoop
+import JobFiles
+import Logging
+
+/// The files in this node's store. With a store for each node, it copies from peers what arriving jobs need.
+package struct LocalFiles: NodeComponent {
+  private static let concurrentSets = 16
+
+  package let services: NodeServices
+
+  package func using<Value>(_ body: (any FileStore) async throws -> Value) async throws(SupervisorError) -> Value {
+    guard let store = services.abilities.full else { throw .files("the store of node \(node) keeps no files") }
+    do { return try await body(store) } catch let error as JobStoreError { throw .store(error) } catch {
+      throw error as? SupervisorError ?? .files("\(error)")
+    }
+  }
+
+  /// Brings the files of these jobs into this store. A job whose files no member has fails when it starts.
+  package func gather(for jobs: some Sequence<Job>, from giver: NodeName? = nil) async throws(SupervisorError) {
+    var seen: Set<String> = []
+    var sets: [(id: String, runner: RunnerName)] = []
+    for job in jobs where job.features.contains(.files) {
+      for id in job.attachments.fileSets where seen.insert(id).inserted {
+        sets.append((id, job.runner))
+      }
+    }
+    // The first brings the chunks that an array's members share. The others overlap, so that they share commits.
+    guard let first = sets.first else { return }
+    try await gather(first.id, of: first.runner, from: giver)
+    for start in stride(from: 1, to: sets.count, by: Self.concurrentSets) {
+      try await withEach(Array(sets[start...].prefix(Self.concurrentSets))) { (set) async throws(SupervisorError) in
+        _ = try await self.gather(set.id, of: set.runner, from: giver)
+      }
+    }
+  }
+
+  package func gather(for jobs: [WholeJob]) async throws(SupervisorError) {
+    try await gather(for: jobs.map(\.record.job))
+    for job in jobs { if let id = job.artifacts { try await gather(id, of: job.record.job.runner) } }
+  }
+
+  /// Returns whether this store has the set afterwards, and throws if that is open because a peer failed.
+  @discardableResult
+  package func gather(_ id: String, of runner: RunnerName, from giver: NodeName? = nil) async throws(SupervisorError)
+    -> Bool
+  {
+    if try await using({ try await $0.retain(id, of: runner) }) { return true }
+    guard case .embedded = services.store.kind else { return false }
+    var failure: SupervisorError?
+    for peer in giver.map({ [$0] }) ?? view.ownership.peers {
+      do throws(SupervisorError) {
+        let set = try await peers.ask(peer, "files of runner \(runner)") { try await $0.call(Calls.fileSet, id) }
+        guard let set, set.runner == runner else { continue }
+        try await copy(set, from: peer)
+        return true
+      } catch {
+        failure = error
+      }
+    }
+    if let failure { throw failure }
+    return false
+  }
+
+  private func copy(_ set: FileSet, from peer: NodeName) async throws(SupervisorError) {
+    try await using { store in
+      let missing = try await store.commit(set)
+      if missing.isEmpty { return }
+      for batch in set.files.places.once(missing).batches {
+        let chunks = try await peers.ask(peer, "files of runner \(set.runner)") {
+          try await $0.call(Calls.chunks, (batch.map(\.name), ofSet: set.id))
+        }
+        try await store.put(chunks.map(\.bytes), for: set.runner)
+      }
+      guard try await store.commit(set).isEmpty else {
+        throw JobStoreError.unavailable("files expired while they were copied")
+      }
+    }
+  }
+
+  package func chunks(_ names: [String], ofSet id: String) async throws(SupervisorError) -> [WireBytes] {
+    guard let chunks = try await using({ try await $0.chunks(names, ofSet: id) }) else {
+      throw .files("the chunks do not belong to the job's files, or exceed \(Chunk.bytes) bytes")
+    }
+    return chunks.map { WireBytes($0) }
+  }
+
+  package func attach(artifacts id: String, to job: JobID, attempt: Int) async throws(SupervisorError) {
+    try await using { try await $0.attach(artifacts: id, to: job, attempt: attempt) }
+  }
+
+  package func state(of stored: JobRecord) async throws(SupervisorError) -> JobFileState {
+    var record = stored
+    // An attempt that lost its job must not write under the number of the next one.
+    if case .running(let held)? = await local.held.holder(of: stored.job.id)?.running[stored.job.id]?.phase {
+      record = held
+    }
+    let (job, attempt) = (record.job, record.attempt)
+    let hasArtifacts = record.status.isFinal && !job.attachments.artifacts.isEmpty
+    return JobFileState(
+      node: node, runner: job.runner, status: record.status, attempt: attempt, lease: record.lease?.number,
+      attachments: job.attachments,
+      artifacts: hasArtifacts ? try await using { try await $0.artifacts(of: job.id, attempt: attempt) } : nil,
+      returnedBytes: record.returnValue?.count)
+  }
+
+  package func sweepPeriodically() async {
+    let time = local.execution.settings.uploadTime
+    guard services.abilities.full != nil else { return }
+    await services.loop.repeating("delete unused files", every: time / 6, logger: services.logger) {
+      try await using { try await $0.deleteUnusedFiles(olderThan: time) }
+    }
+  }
+}
+
+extension NodeComponent {
+  package var files: LocalFiles { LocalFiles(services: services) }
+}
+
+extension SupervisorError {
+  /// A lasting problem with a job's files.
+  package static func files(_ reason: String) -> SupervisorError { .nodeUnavailable(nil, reason) }
+}

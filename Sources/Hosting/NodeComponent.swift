@@ -1,0 +1,64 @@
+import EventLoop
+import Logging
+
+/// The bottom layer of a node, on which ownership, placement and routing are built.
+package final class NodeServices: Sendable {
+  let local: LocalNode
+  let view: ClusterView
+  package let peers: Peers
+  let reconciliation: ReconciliationSchedule
+  package let node: NodeName
+  package let store: any JobStore
+  package let abilities: StoreAbilities
+  package let disk = VolumeGauge()
+  package let serviceKeeper: ServiceKeeper
+  package let lifecycle: NodeLifecycle
+  package let tasks: BackgroundTasks
+  package let loop: EventLoop
+  package let logger: Logger
+  /// The loop as the executor of a node's actors. Stored, because every call of one reads it.
+  let serialExecutor: UnownedSerialExecutor
+
+  package init(
+    context: RunnerContext, local: LocalNode, view: ClusterView, peers: Peers, reconciliation: ReconciliationSchedule
+  ) {
+    self.local = local
+    self.view = view
+    self.peers = peers
+    self.reconciliation = reconciliation
+    node = context.node
+    store = context.store
+    abilities = context.abilities
+    lifecycle = context.lifecycle
+    tasks = context.tasks
+    loop = context.loop
+    logger = context.logger
+    serialExecutor = context.loop.asUnownedSerialExecutor()
+    var shared: (any SharedJobStore)?
+    if case .shared(let database) = context.store.kind { shared = database }
+    serviceKeeper = ServiceKeeper(
+      node: context.node, local: local, peers: ServicePeers(view: view, peers: peers, shared: shared),
+      lifecycle: context.lifecycle, tasks: context.tasks, logger: context.logger)
+  }
+}
+
+/// A part of a node that uses `NodeServices`. It can write `view` for `services.view`, and likewise for the others.
+package protocol NodeComponent: Sendable {
+  var services: NodeServices { get }
+}
+
+extension NodeComponent {
+  package var local: LocalNode { services.local }
+  package var view: ClusterView { services.view }
+  package var peers: Peers { services.peers }
+  package var reconciliation: ReconciliationSchedule { services.reconciliation }
+  /// The name of this node.
+  package var node: NodeName { services.node }
+}
+
+/// A component that is an actor on the node's event loop.
+package protocol NodeActor: Actor, NodeComponent {}
+
+extension NodeActor {
+  package nonisolated var unownedExecutor: UnownedSerialExecutor { services.serialExecutor }
+}

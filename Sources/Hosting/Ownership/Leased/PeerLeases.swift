@@ -1,0 +1,115 @@
+import Cluster
+import EventLoop
+import Gossip
+import Logging
+
+/// Ends the leases of other nodes, so that their runners can be adopted, and reports to them on this node's lease.
+///
+/// A lease is ended for one of three reasons: its holder reports that it has stopped, the holder is absent and has not
+/// renewed for a full lease period, or its process is certainly gone.
+package actor PeerLeases: NodeActor {
+  package nonisolated let services: NodeServices
+  private let shared: any SharedJobStore
+
+  init(_ services: NodeServices, _ shared: any SharedJobStore) {
+    self.services = services
+    self.shared = shared
+  }
+
+  // MARK: This node's lease
+
+  /// Reports the state of this node's lease to a peer that wants to take over its runners.
+  /// - Parameter session: the store's id for the process whose lease is meant (`PeerLease.session`).
+  func leaseState(_ session: Int64) async -> LeaseState {
+    guard session == shared.session else { return .unknown }
+    // If the lease is lost, declare it over before looking at the runners. From then on, renewals in flight no longer
+    // count, so only a new renewal lets this node start jobs again. Such a renewal changes the number in the lease's
+    // row (`PeerLease.beat`). The peer can end the lease only while that number is the one that it read before this
+    // call, so it cannot end a lease under which jobs run again.
+    guard await shared.declareLeaseOver() else { return .inForce }
+    for runner in await local.held.runners where await !runner.isQuiescent { return .inForce }
+    if await local.execution.work.execution.isExecutingLeases { return .inForce }
+    return await services.serviceKeeper.hasExclusiveCopies() ? .inForce : .over
+  }
+
+  /// After a lease loss, waits until no job runs here, then tells the peers that they may take over immediately.
+  func announceLoss() async {
+    guard services.lifecycle.isSuspended else { return }
+    for runner in await local.held.runners { await runner.waitUntilQuiescent() }
+    while services.lifecycle.isSuspended, await local.execution.work.execution.isExecutingLeases {
+      guard (try? await services.loop.sleep(for: .milliseconds(20))) != nil else { return }
+    }
+    await services.serviceKeeper.waitForExclusiveCopies()
+    let session = Int(shared.session)
+    guard services.lifecycle.isSuspended, !Task.isCancelled else { return }
+    await peers.notify(view.ownership.peers) { try await $0.call(Calls.leaseIsOver, session) }
+  }
+
+  // MARK: Leases of others
+
+  /// Handles a peer's report that it has lost its lease.
+  func leaseIsOver(_ session: Int64) {
+    guard !services.lifecycle.isSuspended, services.lifecycle.phase == .open else { return }
+    services.tasks.start {
+      await self.tryToEndLeases(declaredOver: session)
+      self.reconciliation.request()
+    }
+  }
+
+  /// Ends the leases that are over. Only logs a failure, so as not to delay the adoption of known orphans.
+  func tryToEndLeases(declaredOver: Int64? = nil) async {
+    do throws(SupervisorError) { try await endLeases(declaredOver: declaredOver) } catch {
+      services.logger.debug("cannot end leases, trying again", metadata: ["reason": "\(error)"])
+    }
+  }
+
+  /// Ends the leases of nodes that no longer run jobs.
+  /// - Parameter declaredOver: the session of a lease that its holder has just reported as over.
+  private func endLeases(declaredOver: Int64?) async throws(SupervisorError) {
+    // Read the leases before asking their holders. A node may renew its lease after it has answered that it is over;
+    // the renewal changes the beat, so `end` fails with the beat read here and the renewed lease survives.
+    let leases = try await mappingStoreErrors(await shared.peerLeases())
+    for lease in leases {
+      var verdict = lease.verdict(
+        isPresent: view.isPresent(lease.node.member), isDeclaredOver: lease.session == declaredOver)
+      var ending = NodeLease(lease)
+      if case .ask = verdict {
+        let answer = try? await peers.ask(lease.node, within: .seconds(2), "the state of its lease") {
+          try await $0.call(Calls.leaseState, Int(lease.session))
+        }
+        verdict = answer.map(lease.verdict(after:)) ?? .wait
+        ending.isSurrendered = answer == .over
+      }
+      guard case .end = verdict else { continue }
+      let ended = try await mappingStoreErrors(await shared.end([ending]))
+      if !ended.isEmpty {
+        services.logger.notice(
+          "a node's lease has expired", metadata: ["node": "\(lease.node)", "silent": "\(lease.silence)"])
+      }
+    }
+  }
+
+  // MARK: Processes known to be dead
+
+  /// Ends a failed member's lease early if its host refuses connections to its port: the process is then gone, and its
+  /// guard has killed its jobs. A timeout proves nothing.
+  ///
+  /// The lease of a process that has just started, and does not listen yet, is never ended: the store returns only the
+  /// leases of processes that have already listened at this address, and they are read before the connection attempt.
+  func endLease(of member: Member) async {
+    guard services.lifecycle.phase == .open, member.name != node.member else { return }
+    let name = member.nodeName
+    do throws(SupervisorError) {
+      let leases = try await mappingStoreErrors(await shared.leases(of: name, at: member.profile.address.rawValue))
+      guard !leases.isEmpty, await PortProbe.isRefused(at: member.profile.address.rawValue, on: services.loop) else {
+        return reconciliation.request()
+      }
+      try? await services.loop.sleep(for: PortProbe.guardTime)
+      _ = try await mappingStoreErrors(await shared.end(leases))
+      services.logger.notice("a node's process has exited; its lease was ended", metadata: ["node": "\(name)"])
+    } catch {
+      services.logger.debug("cannot end a lease, waiting for it to expire", metadata: ["reason": "\(error)"])
+    }
+    reconciliation.request()
+  }
+}

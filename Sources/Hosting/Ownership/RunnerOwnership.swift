@@ -1,0 +1,77 @@
+import Cluster
+
+/// How a node acquires and releases runners, and how their jobs reach the next owner.
+///
+/// With a store for each node, gossip decides and jobs are transferred (`GossipOwnership`). With a shared store, the
+/// store's leases decide and jobs stay where they are (`LeasedOwnership`). Make all calls on the loop.
+package protocol RunnerOwnership: Sendable {
+  // MARK: Lifecycle
+
+  /// Kills the processes of the node's previous run and recovers its state. No job starts yet.
+  /// - Parameter isStandalone: whether the node has no cluster, so that nobody else can own the configured runners.
+  func recover(isStandalone: Bool) async throws(SupervisorError)
+  /// Adds the runners that only the store knows to the view. An open node reports any others as nonexistent.
+  func learnRunners() async throws(SupervisorError)
+  /// Returns the placement actions to carry out when the node opens, before its runners start taking jobs.
+  /// - Parameter address: where peers reach the node; `nil` without a cluster.
+  func open(at address: String?) async -> [PlacementAction]
+  /// Reacts to a cluster event that the `ClusterView` already reflects.
+  func handle(_ event: ClusterNode.Event)
+  /// Waits until the new owners have the jobs that this node has queued again while it stopped.
+  func handOver() async
+  /// Stops waiting for writes that hold up a shutdown.
+  func abandonWrites() async
+  /// Ends all background work.
+  func close() async
+
+  // MARK: Placement
+
+  /// Returns the actions that make this node host what it owns, and its share of the orphaned runners.
+  func failovers() async -> [PlacementAction]
+  /// Whether `failovers` must be asked again soon, even without an event.
+  var hasPendingFailovers: Bool { get }
+  /// The nodes that are able to acquire a runner, which with a shared store are those that hold a lease; `nil` for all
+  /// members.
+  func candidates() async -> Set<NodeName>?
+  /// Records this node as the owner of runners, and hosts them.
+  /// - Parameter former: their present owner, if it is releasing them to this node; otherwise `nil`.
+  /// - Returns: the runners that this node now owns. Other nodes may have been first for the rest.
+  func acquire(_ entries: [RegisteredRunner], from former: NodeName?) async throws(SupervisorError)
+    -> [RegisteredRunner]
+  /// Releases a runner to the node that owns it as of `epoch`. Its running jobs finish here.
+  func release(_ name: RunnerName, to owner: NodeName, epoch: UInt64) async
+  /// Keeps the other runners of a released runner's queue from starting the jobs that `abandon` is about to fail.
+  func withdrawJobs(of name: RunnerName) async
+  /// Cleans up after a released runner that its new owner has removed.
+  func abandon(_ name: RunnerName) async throws(SupervisorError)
+  /// Waits until the new owner of these released runners has their backlog.
+  func waitForTransfers(of names: [RunnerName]) async
+
+  // MARK: Jobs
+
+  /// The owner of a released runner that still has jobs here.
+  func newOwner(of name: RunnerName) async -> NodeName?
+  /// Throws `moving` for a job that is in transit between two stores.
+  func refuseIfMoving(_ id: JobID) throws(SupervisorError)
+  /// Requeues a finished job whose runner this node does not host.
+  func retryForOwner(_ job: Job, timeout: Double?) async throws(SupervisorError)
+  /// Call this before waiting for a job's end. If this node has an unstarted copy of a job that another node has
+  /// started, the copy is deleted, because a wait for it would never end (`DuplicateJobs`).
+  func prepareWait(for id: JobID) async
+
+  // MARK: Status
+
+  func status() async -> OwnershipStatus
+  /// What happens to this node's runners when no peer can call it for long (`ClusterView.lastingIsolation`), as text
+  /// for operators; `nil` if there is nothing to report.
+  var isolationOutcome: String? { get }
+}
+
+/// The part of `ClusterStatus` that depends on the kind of ownership.
+package struct OwnershipStatus {
+  /// The waiting jobs of released runners that are still in this store.
+  package var jobsToTransfer = 0
+  /// The jobs that this node has received in a transfer which their giver has not confirmed or withdrawn yet.
+  package var jobsInDoubt = 0
+  package var sharedStore: SharedStoreStatus?
+}

@@ -1,0 +1,231 @@
+import Cluster
+import EventLoop
+import Gossip
+import Synchronization
+
+/// The executing side of `workers: "cluster"`: keeps one call open at each owner, and orders the jobs that are offered
+/// when this node has slots for them.
+actor ClusterWorker {
+  nonisolated let loop: EventLoop
+  nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
+  private let execution: NodeExecution
+  private let view: ClusterView
+  private let peers: Peers
+  private let routing: any JobRouting
+  private let lifecycle: NodeLifecycle
+  private let tasks: BackgroundTasks
+  private var slots: NodeSlots { execution.slots }
+  /// What this node can execute; `nil` until `start`.
+  private var me: ExecutingNode?
+  private var owners: [NodeName: Owner] = [:]
+  /// The orders that are being collected or are in flight. A runner has one at a time, so that a silent owner does not
+  /// tie up every slot that becomes free.
+  private var orders: [SlotClaim: Order] = [:] {
+    didSet { execution.peerJobs.store(jobCount, ordering: .relaxed) }
+  }
+  /// The jobs whose outcome is not delivered yet.
+  private var jobs: [WorkLease: Stage] = [:] {
+    didSet { execution.peerJobs.store(jobCount, ordering: .relaxed) }
+  }
+  private let changes: Waiters
+
+  private struct Owner {
+    /// The runners that have jobs for this node, and what each job needs.
+    var offered: [RunnerName: ResourceAmounts] = [:]
+    var wait: Task<Void, Never>?
+  }
+
+  private enum Order {
+    case collecting([Slot])
+    case sent
+  }
+
+  private enum Stage {
+    case executing(Slot)
+    case reporting
+  }
+
+  /// The pause after a failed call. It is short because a node that joins should take work within a second.
+  private static var retryDelay: Duration { .milliseconds(250) }
+
+  init(
+    _ execution: NodeExecution, view: ClusterView, peers: Peers, routing: any JobRouting, lifecycle: NodeLifecycle,
+    on loop: EventLoop
+  ) {
+    self.execution = execution
+    self.view = view
+    self.peers = peers
+    self.routing = routing
+    self.lifecycle = lifecycle
+    self.loop = loop
+    tasks = BackgroundTasks(on: loop)
+    changes = Waiters(on: loop)
+  }
+
+  /// The jobs that this node executes for other owners, or has ordered.
+  private var jobCount: Int { jobs.count + orders.count }
+
+  // MARK: Lifecycle
+
+  func start(as node: ExecutingNode) {
+    me = node
+    if slots.total > 0 { tasks.start { await self.followCluster() } }
+  }
+
+  /// Takes no more jobs, and gives the running ones `time` to finish before it interrupts them.
+  func shutDown(within time: Duration) async {
+    await execution.work.declineLeases()
+    tasks.cancelAll()
+    await changes.waitUnlessCancelled(while: { jobCount > 0 }, atMost: time)
+    await execution.work.interruptLeasedJobs("the node was stopped", kills: false)
+    var patience = execution.stoppingTime
+    while await !changes.waitUnlessCancelled(while: { jobCount > 0 }, atMost: patience), !Task.isCancelled {
+      await execution.work.abandonLeases()
+      patience = Self.retryDelay
+    }
+    await tasks.cancelAndWait()
+  }
+
+  private var takesWork: Bool { lifecycle.unreadiness == nil && !view.ownership.isDrained }
+
+  private func followCluster() async {
+    while !Task.isCancelled {
+      let seen = view.changeCount
+      let wanted = takesWork ? view.ownership.workOwners : []
+      for name in owners.keys where !wanted.contains(name) { owners.removeValue(forKey: name)?.wait?.cancel() }
+      for name in wanted where owners[name] == nil {
+        owners[name] = Owner()
+        renewWait(at: name)
+      }
+      // Finding the owners scans all claims, so do it once for a burst of changes.
+      try? await loop.sleep(for: .milliseconds(50))
+      if seen == view.changeCount, await !view.change(within: takesWork ? nil : Self.retryDelay) { return }
+    }
+  }
+
+  // MARK: Offers
+
+  /// Replaces the open call at an owner, which ignores the runners that were offered when it was sent.
+  private func renewWait(at owner: NodeName, after delay: Duration? = nil) {
+    owners[owner]?.wait?.cancel()
+    owners[owner]?.wait = tasks.start { await self.awaitOffers(of: owner, after: delay) }
+  }
+
+  private func awaitOffers(of owner: NodeName, after delay: Duration?) async {
+    if let delay { try? await loop.sleep(for: delay) }
+    while !Task.isCancelled, let me, let known = owners[owner]?.offered {
+      let limit = WorkOffers.longestWait + ClusterSystem.defaultLimit
+      let capacity = slots.allocator.capacity.amounts
+      let knowsSizes = view.ownership.members[owner.member]?.supports(.resources) == true
+      let offers: [WorkOffer]? = try? await peers.ask(owner, within: limit, "work") {
+        (node) async throws -> [WorkOffer] in
+        guard knowsSizes else {
+          return try await node.call(Calls.awaitWork, (me, known: Array(known.keys))).map { WorkOffer($0) }
+        }
+        return try await node.call(
+          Calls.awaitOffers, (me, capacity: capacity, known: known.map { WorkOffer(runner: $0.key, size: $0.value) }))
+      }
+      if offers == nil { try? await loop.sleep(for: Self.retryDelay) }
+      for offer in offers ?? [] where !Task.isCancelled {
+        owners[owner]?.offered[offer.runner] = offer.size
+        reserveSlots(for: offer.runner, of: owner)
+      }
+    }
+  }
+
+  private func forgetOffer(of runner: RunnerName, by owner: NodeName, retryingAfter delay: Duration? = nil) {
+    if owners[owner]?.offered.removeValue(forKey: runner) != nil { renewWait(at: owner, after: delay) }
+  }
+
+  // MARK: Orders
+
+  /// `nil` if the runner has no jobs for this node.
+  private func offeredClaim(of runner: RunnerName, by owner: NodeName) -> SlotClaim? {
+    guard takesWork, let size = owners[owner]?.offered[runner] else { return nil }
+    return SlotClaim(runner, clusterOwner: owner, size: size)
+  }
+
+  private nonisolated func isOffered(_ claim: SlotClaim, by owner: NodeName) -> Bool {
+    assumeIsolated { $0.offeredClaim(of: claim.runner, by: owner) == claim }
+  }
+
+  private func reserveSlots(for runner: RunnerName, of owner: NodeName) {
+    guard let claim = offeredClaim(of: runner, by: owner) else { return }
+    while case .collecting(let held) = orders[claim] ?? .collecting([]), held.count < WorkOrder.maximum,
+      slots.mayTake(
+        claim, orWake: handler { $0.reserveSlots(for: runner, of: owner) }, while: { self.isOffered(claim, by: owner) })
+    {
+      orders[claim] = .collecting(held + [slots.take(claim)])
+      guard held.isEmpty else { continue }
+      // The order is not attributed to the client whose call has freed a slot.
+      ClusterSystem.$origin.withValue(nil) {
+        _ = Task(executorPreference: loop) { await self.order(claim, from: owner) }
+      }
+    }
+  }
+
+  /// Sends an order. It is never cancelled, because its response may already carry leases.
+  private func order(_ claim: SlotClaim, from owner: NodeName) async {
+    guard case .collecting(let held)? = orders.updateValue(.sent, forKey: claim), let me else { return }
+    let (order, requestedAt) = (WorkOrder(node: me, runner: claim.runner, count: held.count), ContinuousClock.now)
+    let leased = try? await peers.ask(owner, "jobs of runner \(claim.runner)") { (node) async throws -> [LeasedJob] in
+      guard let size = claim.size else { return try await node.call(Calls.takeWork, order) }
+      return try await node.call(Calls.takeSizedWork, (order, size: size))
+    }
+    orders[claim] = nil
+    begin(leased, in: held, from: owner, requestedAt: requestedAt)
+    reserveSlots(for: claim.runner, of: owner)
+    changes.resumeAll()
+  }
+
+  /// Starts the jobs of an order, and frees the slots that got none.
+  /// - Parameter leased: `nil` if the call failed.
+  func begin(_ leased: [LeasedJob]?, in held: [Slot], from owner: NodeName, requestedAt: ContinuousClock.Instant) {
+    for (job, slot) in zip(leased ?? [], held) {
+      jobs[job.lease] = .executing(slot)
+      Task(executorPreference: loop) { await self.execute(job, in: slot, from: owner, requestedAt: requestedAt) }
+    }
+    let unused = held.dropFirst(leased?.count ?? 0)
+    guard let runner = unused.first?.claim.runner else { return }
+    forgetOffer(of: runner, by: owner, retryingAfter: leased == nil ? Self.retryDelay : nil)
+    slots.release(all: unused)
+  }
+
+  private func execute(_ job: LeasedJob, in slot: Slot, from owner: NodeName, requestedAt: ContinuousClock.Instant)
+    async
+  {
+    let source = PeerSource(
+      leased: job, owner: owner, worker: self, view: view, peers: peers, routing: routing,
+      maxResultBytes: execution.settings.maxResultBytes)
+    await execution.work.run(
+      job.record.job, by: job.lease, lasting: .seconds(job.seconds), requestedAt: requestedAt, from: source,
+      holding: slot.resources)
+    if case .executing? = jobs.removeValue(forKey: job.lease) { slots.release(slot) }
+    changes.resumeAll()
+  }
+
+  func freeSlot(of lease: WorkLease) {
+    guard case .executing(let slot)? = jobs[lease] else { return }
+    jobs[lease] = .reporting
+    slots.release(slot)
+  }
+
+  /// Frees the slot of a job whose processes are gone, or reserves it for the runner's next job.
+  /// - Returns: the order to send with the report. `begin` must follow.
+  func vacateSlot(of lease: WorkLease, from owner: NodeName, after report: AttemptReport) -> (WorkOrder, Slot)? {
+    guard case .executing(let slot)? = jobs.updateValue(.reporting, forKey: lease) else { return nil }
+    if let obstacle = report.obstacle { execution.pauseClusterWork(after: obstacle, of: lease.job) }
+    guard takesWork, owners[owner] != nil, slots.allocator.mayKeep(slot.claim), let me else {
+      slots.release(slot)
+      return nil
+    }
+    return (WorkOrder(node: me, runner: lease.runner, count: 1), slot)
+  }
+}
+
+extension Ownership {
+  /// The live peers that own runners.
+  fileprivate var workOwners: Set<NodeName> {
+    Set(Set(claims.values.lazy.map(\.owner)).filter { $0 != me && isPresent($0) }.map(\.nodeName))
+  }
+}

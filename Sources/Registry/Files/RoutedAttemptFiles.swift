@@ -1,0 +1,177 @@
+import Cluster
+import EventLoop
+import ExactText
+import JobFiles
+
+/// Serves an attempt's files, to this node or to a worker. Every call checks the lease and the submitter's access.
+///
+/// The sources are `stdin`, `inputs`, `NAME/artifacts`, `NAME/stdout` and `NAME/result`. Chunks of the last two are
+/// named `ATTEMPT:OFFSET`.
+struct RoutedAttemptFiles: AttemptFiles {
+  let files: ClusterFiles
+  let job: JobID
+  let lease: WorkLease?
+  /// The number of an attempt without a lease, which may outlive the start of the next one.
+  let attempt: Int?
+
+  func limits() -> FileLimits { files.limits }
+  func isTransient(_ error: any Error) -> Bool { (error as? SupervisorError)?.isTransient ?? false }
+
+  func inputs() async throws -> [InputGroup] {
+    let own = try await running()
+    var groups: [InputGroup] = []
+    var (bytes, count) = (0, 0)
+    func add(_ group: InputGroup) throws {
+      groups.append(group)
+      (bytes, count) = (bytes + group.tree.files.totalBytes, count + group.tree.files.count)
+      try files.limits.check(bytes: bytes, count: count)
+    }
+    for case (let source, let id?) in [(InputGroup.stdin, own.attachments.stdin), ("inputs", own.attachments.inputs)] {
+      try add(InputGroup(source: source, tree: await files.tree(ofSet: id, own)))
+    }
+    for name in own.attachments.inputFrom.keys.sorted() {
+      for group in try await results(name, of: own) { try add(group) }
+    }
+    let entries = groups.filter { $0.source != InputGroup.stdin }.flatMap(\.tree.files)
+    try await SideThreads.files.run { try entries.checkDistinct() }
+    return groups
+  }
+
+  /// What one entry of `input_from` provides.
+  private func results(_ name: ExactText, of own: JobFileState) async throws -> [InputGroup] {
+    let (id, source) = try await source(name, of: own)
+    let output = try await stdout(of: id, source, from: .max / 2, limit: 1)
+    let artifacts = try await files.artifacts(of: source)
+    var masked: MaskCounts?
+    if !source.attachments.secretEnvironment.isEmpty {
+      masked = try await files.routing.details(id, of: .all).history.masked(inAttempt: source.attempt)
+    }
+    func file(_ path: String, size: Int, masked: Int) -> InputGroup {
+      let chunks = stride(from: 0, to: size, by: Chunk.bytes).map { "\(source.attempt):\($0)" }
+      return InputGroup(
+        source: path, tree: FileTree([FileEntry(path: path, size: size, chunks: chunks)]),
+        warning: masked > 0 ? MaskCounts.warning(about: path, count: masked) : nil)
+    }
+    func directory(_ path: String) -> FileTree { FileTree([FileEntry(path: path, kind: .directory)]) }
+    let (log, folder) = ("\(name)/stdout", "\(name)/artifacts")
+    var groups: [InputGroup] = []
+    if output.dropped == 0 {
+      groups.append(file(log, size: output.offset, masked: masked?.stdout ?? 0))
+    } else {
+      if artifacts.files.isEmpty, source.returnedBytes == nil { throw Self.truncation(of: id) }
+      let warning = "\(log) cannot be read: \(Self.truncation(of: id))"
+      groups.append(InputGroup(source: log, tree: directory(log), isUnreadable: true, warning: warning))
+    }
+    if let size = source.returnedBytes {
+      groups.append(file("\(name)/result", size: size, masked: masked?.result ?? 0))
+    }
+    let tree = artifacts.files.isEmpty ? directory(folder) : artifacts.moved(into: folder)
+    return groups + [InputGroup(source: folder, tree: tree)]
+  }
+
+  private static func truncation(of id: JobID) -> FileError {
+    FileError("the output of job \"\(id)\" is truncated; raise jobs.max_output_bytes, or write it to an artifact")
+  }
+
+  func chunks(_ names: [String], from origin: String) async throws -> [[UInt8]] {
+    let own = try await running()
+    if origin == InputGroup.stdin { return try await files.chunks(names, ofSet: own.attachments.stdin, own) }
+    if origin == "inputs" { return try await files.chunks(names, ofSet: own.attachments.inputs, own) }
+    let parts = RelativePath.components(origin)
+    let (id, source) = try await source(ExactText(parts[0]), of: own)
+    if parts.dropFirst() == ["artifacts"] { return try await files.artifactChunks(names, of: source) }
+    let numbers = names.flatMap { $0.split(separator: ":") }.compactMap { UInt32($0) }.map { Int($0) }
+    let isResult = parts.dropFirst() == ["result"]
+    guard isResult || parts.dropFirst() == ["stdout"], numbers.count == 2 else {
+      throw FileError("the job has no such chunks")
+    }
+    guard numbers[0] == source.attempt else { throw FileError("job \"\(id)\" was retried while its output was read") }
+    if isResult {
+      let chunk = try await files.router.ask(source.node, "job \(id)") {
+        try await $0.call(
+          Calls.returnValue, (id, of: JobScope(runners: [source.runner]), attempt: source.attempt, from: numbers[1]))
+      }
+      return [chunk.bytes]
+    }
+    var bytes: [UInt8] = []
+    while bytes.count < Chunk.bytes {
+      let part = try await stdout(of: id, source, from: numbers[1] + bytes.count, limit: Chunk.bytes - bytes.count)
+      guard part.dropped == 0 else { throw Self.truncation(of: id) }
+      bytes += part.bytes
+      if part.isAtEnd || part.bytes.isEmpty { break }
+    }
+    return [bytes]
+  }
+
+  func put(_ chunks: [[UInt8]]) async throws {
+    let own = try await running()
+    try await files.router.ask(own.node, "files") {
+      try await $0.call(Calls.putChunks, (chunks.map { WireBytes($0) }, for: own.runner))
+    }
+  }
+
+  func commit(_ tree: FileTree) async throws -> FileCommit {
+    let own = try await running()
+    try await tree.check(declared: own.attachments.artifacts)
+    let kept = files.keepsMetadata ? tree : FileTree(tree.files)
+    let set = await SideThreads.files.run { FileSet(kept, of: own.runner) }
+    let missing = try await files.router.ask(own.node, "files") { try await $0.call(Calls.commitFiles, set) }
+    guard missing.isEmpty else { return .missing(missing) }
+    try await files.router.ask(own.node, "files") {
+      try await $0.call(Calls.attachFiles, (set.id, to: job, attempt: own.attempt))
+    }
+    return .stored(id: set.id)
+  }
+
+  private func running() async throws(SupervisorError) -> JobFileState {
+    do throws(SupervisorError) {
+      let state = try await files.state(of: job, .all, isLocal: lease == nil)
+      if state.status == .running, state.lease == lease?.number, state.attempt == attempt ?? state.attempt {
+        return state
+      }
+      guard let lease, state.lease != lease.number, !files.routing.storeHasAllJobs else { throw .leaseOver(job) }
+      return try await duplicate(under: lease)
+    } catch .store(.notFound) {
+      throw .leaseOver(job)
+    }
+  }
+
+  /// Searches all members, since another job may have the same id.
+  private func duplicate(under lease: WorkLease) async throws(SupervisorError) -> JobFileState {
+    let all = await files.router.askMembers { [job] member -> [JobFileState] in
+      do { return [try await member.call(Calls.fileState, (job, of: .all))] } catch SupervisorError.store(.notFound) {
+        return []
+      }
+    }
+    let own = all.values.joined().first { $0.lease == lease.number }
+    if own == nil, !all.unreachable.isEmpty { throw .ownerUnreachable(all.unreachable, "job \(job) may run there") }
+    guard let own, own.status == .running else { throw .leaseOver(job) }
+    return own
+  }
+
+  private func source(_ name: ExactText, of own: JobFileState) async throws -> (JobID, JobFileState) {
+    guard let id = own.attachments.inputFrom[name] else { throw FileError("the job has no such source") }
+    do throws(SupervisorError) {
+      return (id, try await files.ended(id, of: JobScope(runners: own.attachments.inputRunners.map { Set($0) })))
+    } catch {
+      switch error {
+      case .store(.notFound), .outOfScope:
+        throw FileError("job \"\(id)\" was deleted, or the submitter's key has no access to its runner")
+      case .store(.wrongState(_, let status)):
+        throw FileError("job \"\(id)\" is \(status.rawValue) again")
+      default: throw error
+      }
+    }
+  }
+
+  private func stdout(of id: JobID, _ source: JobFileState, from offset: Int, limit: Int) async throws
+    -> OutputPart.Stream
+  {
+    let part = try await files.routing.askHolder(of: id) {
+      try await $0.call(
+        Calls.output, (id, of: JobScope(runners: [source.runner]), OutputRequest(stdout: offset, limit: limit)))
+    }
+    guard part.attempt == source.attempt else { throw FileError("job \"\(id)\" was retried while its output was read") }
+    return part.stdout
+  }
+}

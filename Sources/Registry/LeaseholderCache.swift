@@ -1,0 +1,15 @@
+import Synchronization
+
+/// Remembers briefly which nodes hold a lease on the shared store, so that checking many schedules takes one query.
+package final class LeaseholderCache: Sendable {
+  private let latest = Mutex<(nodes: Set<NodeName>, until: ContinuousClock.Instant)?>(nil)
+
+  /// Returns `false` if the store is not shared or cannot be read.
+  package func contains(_ node: NodeName, in store: any JobStore) async -> Bool {
+    guard case .shared(let shared) = store.kind else { return false }
+    if let known = latest.withLock({ $0 }), known.until > .now { return known.nodes.contains(node) }
+    let nodes = (try? await shared.leaseholders()) ?? []
+    latest.withLock { $0 = (nodes, ContinuousClock.now + .milliseconds(400)) }
+    return nodes.contains(node)
+  }
+}

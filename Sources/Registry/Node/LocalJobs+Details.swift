@@ -1,0 +1,168 @@
+import EventLoop
+import ExactText
+
+// Queries about the history of jobs and about why a job is waiting.
+
+extension LocalJobs {
+  func details(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> JobDetails {
+    let record = try await record(id)
+    try scope.check(record.job)
+    let history = try await mappingStoreErrors(await services.store.history(id))
+    return JobDetails(
+      record: record, history: history, node: services.node, waiting: await reasonForWaiting(record))
+  }
+
+  /// - Parameter ignored: a limit key that does not count as a reason.
+  package func reasonForWaiting(_ record: JobRecord, besides ignored: ExactText? = nil) async -> String? {
+    let name = record.job.runner
+    switch record.status {
+    case .created where record.job.runMark != nil:
+      return "its run waits for its turn in a schedule, or for all its steps to be stored and reachable"
+    case .created: return "not started (call job.start)"
+    case .queued: break
+    default: return nil
+    }
+    guard let runner = await local.runners[name] else {
+      guard let owner = view.claim(of: name)?.ownerName else { return "its runner \(name) is not registered" }
+      return "being transferred to node \(owner), which owns runner \(name)"
+    }
+    if let reason = await local.gate.reason(of: runner.queue.name) {
+      return "queue \(runner.queue.name) is on hold: \(reason)"
+    }
+    guard await runner.state == .running else { return "runner \(name) is stopped" }
+    if local.overrides.isHeld { return RestoreHold.notice }
+    if services.lifecycle.isPausedForMove { return ClusterMove.notice }
+    if let note = local.runNotes.withholding(record.job.id) { return note.reasonForWaiting }
+    if local.overrides[name].isPaused { return "runner \(name) is paused" }
+    if let found = await missingResources(of: runner) { return found.cause }
+    if let reason = await missingLabels(of: runner) { return reason }
+    // What is known of a watched job may not be stored yet.
+    let watched = await local.dependencies.unmet(for: record.job.id)
+    let unmet = watched.isEmpty ? (record.unmetDependencies ?? record.job.options?.after ?? []).sorted() : watched
+    if let reason = await lostDependency(among: unmet) { return reason }
+    if let missing = await local.dependencies.firstMissing(of: unmet) {
+      let others = unmet.filter { $0 != missing }.map(\.rawValue).joined(separator: ", ")
+      return "waiting for job \"\(missing)\", which does not exist\(others.isEmpty ? "" : ", and for \(others)")"
+    }
+    if !unmet.isEmpty { return "after \(unmet.map(\.rawValue).joined(separator: ", "))" }
+    if let time = record.notBefore, time > services.store.time.now {
+      return "\(record.attempt == 0 ? "until" : "in retry backoff until") \(time)"
+    }
+    let needs = Backlog.Needs(executor: record.job.executor, features: record.job.features)
+    if let reason = await missingWorker(for: needs, runner) { return reason }
+    if let reason = await missingNode(for: needs, runner) { return reason }
+    switch await runner.queue.blockingKey(of: record) {
+    case .named(let key):
+      if key == ignored { break }
+      let limit = record.job.options?.limit
+      let rateText = limit?.rate.map { ", \($0.starts) starts in \($0.seconds) s" } ?? ""
+      // A rate without a concurrency implies the maximum, which the caller never chose.
+      let count = limit?.concurrency == 10_000 && limit?.rate != nil ? "" : ", \(limit?.concurrency ?? 1) at a time"
+      return "behind other jobs with limit key \(key.rawValue)\(count)\(rateText)"
+    case .caller:
+      let maximum = local.execution.settings.maxRunningPerCaller ?? 1
+      return "behind other jobs of its caller_id, \(maximum) at a time in a queue (jobs.max_running_per_caller)"
+    case nil: break
+    }
+    let count = await runner.queue.count(before: record) ?? 0
+    var limit = "\(runner.settings.concurrency) at a time"
+    if let rate = runner.settings.rate { limit += ", \(rate.starts) starts in \(rate.seconds) s" }
+    let orMore = count == JobQueue.maximumCounted ? " or more" : ""
+    let place = "\(count > 0 ? "behind \(count)\(orMore) of" : "next in") queue \(runner.queue.name)"
+    if let cause = await local.execution.detours.cause(for: record.job, of: runner) {
+      return "waiting for another node or worker, since \(cause); \(place)"
+    }
+    guard await runner.lacksCapacity else { return "\(place), \(limit)" }
+    if !runner.resources.isEmpty {
+      let site = runner.workers == .cluster ? "no suitable node has" : "node \(node) has no"
+      return "waiting for capacity: \(site) room for \(runner.resources); \(place)"
+    }
+    let nodes = runner.workers == .cluster ? "no suitable node has a" : "node \(node) has no"
+    return "waiting for capacity: \(nodes) free slot (jobs.slots); \(place)"
+  }
+
+  /// Explains why a runner's queue starts nothing on this node.
+  func missingLabels(of runner: Runner) async -> String? {
+    guard let other = await runner.queue.misplaced.min(), let settings = await local.runners[other]?.settings else {
+      return nil
+    }
+    return "runner \(other) requires labels that this node lacks: \(settings.nodes.text)"
+  }
+
+  /// Explains why no node can execute a job of a cluster runner, however long it waits.
+  func missingNode(for job: Backlog.Needs, _ runner: Runner) async -> String? {
+    guard runner.workers == .cluster else { return nil }
+    let demands = await runner.queue.demands.values
+    if local.execution.slots.total > 0, runner.executors.contains(job.executor),
+      demands.allSatisfy({ $0.isMet(by: local.labels[node]) })
+    {
+      return nil
+    }
+    let capable = await offers?.nodes(for: job, of: runner) ?? []
+    if capable.contains(where: { view.ownership.takesRunners($0.member) }) { return nil }
+    let labels = demands.isEmpty ? "" : " and the labels \(demands.map(\.text).sorted().joined(separator: ", "))"
+    return "waiting for capacity: no node with slots has executor \"\(job.executor)\"\(labels)"
+  }
+
+  /// Explains a dependency that no reachable node has, while a node that may have it is down or forgotten.
+  private func lostDependency(among ids: [JobID]) async -> String? {
+    for id in ids {
+      let gone = await local.dependencies.unreachedNodes(for: id).filter { !view.isPresent($0.member) }
+      guard !gone.isEmpty else { continue }
+      let down = gone.filter { view.ownership.members[$0.member] != nil }
+      let names = (down.isEmpty ? gone : down).map(\.rawValue).joined(separator: ", ")
+      return down.isEmpty
+        ? "waiting for job \"\(id)\", which does not exist and may have been on forgotten node \(names); submit it again"
+        : "waiting for job \"\(id)\", which may be on unreachable node \(names)"
+    }
+    return nil
+  }
+
+  /// Explains why a job that only a remote worker can execute has none. A busy worker does not poll, so it is unknown
+  /// which executors it has.
+  func missingWorker(for job: Backlog.Needs, _ runner: Runner) async -> String? {
+    let workers = runner.settings.workers
+    guard workers == .remote || workers == .both && !runner.executors.contains(job.executor),
+      await !runner.queue.hasFetcher(of: runner.name, for: job)
+    else { return nil }
+    let hasBusyWorker = await runner.running.values.contains { $0.lease != nil }
+    if await runner.queue.hasFetcher(of: runner.name) {
+      let features = job.features.isEmpty ? "" : " with the features \(job.features.names.joined(separator: ", "))"
+      return "no \(hasBusyWorker ? "idle" : "connected") worker handles executor \"\(job.executor)\"\(features)"
+    }
+    return hasBusyWorker ? nil : "no worker is connected to runner \(runner.name)"
+  }
+
+  /// A long poll that is woken returns its progress once it has passed this many positions without a match: half the
+  /// smallest `retention.events`. `EventLogTail` wakes it in time.
+  private static var longestSilentScan: Int64 { 500 }
+
+  /// Reads a page of an event log. Waits for an event that matches, if there is none yet.
+  func log(_ request: LogRequest) async throws(SupervisorError) -> LogPage {
+    let deadline = ContinuousClock.now + .milliseconds(request.waitMilliseconds)
+    var place = request.place
+    let watch = await tail.watch(request.filter)
+    defer { tail.remove(watch) }
+    while true {
+      let from = place
+      let page = try await mappingStoreErrors(
+        await services.store.log(of: request.node, from: from, limit: request.limit, matching: request.filter)
+      ).only(request.filter)
+      let remaining = ContinuousClock.now.duration(to: deadline)
+      // `oldest` is set if requested events were pruned, which the caller must learn at once.
+      if !page.events.isEmpty || page.oldest != nil || remaining <= .zero && !page.isFull || Task.isCancelled {
+        return page
+      }
+      // A long poll that is cancelled reports no position. So report progress before retention can overtake the
+      // caller's position, which would expire its cursor although it has missed nothing.
+      if request.waitMilliseconds > 0, case .after(let start) = request.place,
+        page.last - Self.longestSilentScan >= start
+      {
+        return page
+      }
+      let quietUpTo = page.isFull ? nil : await tail.wait(for: watch, atMost: remaining)
+      // The tail follows only this node's log.
+      place = .after(request.node == node ? max(page.last, quietUpTo ?? 0) : page.last)
+    }
+  }
+}

@@ -1,0 +1,97 @@
+import Cluster
+
+/// The job at the head of a runner's queue.
+package struct QueueWait: Sendable {
+  package let runner: RunnerName
+  package let since: Timestamp
+  /// Its age on the clock of its own store.
+  package let milliseconds: Int
+}
+
+extension QueueWait: WireValue {
+  package func encode(into writer: inout WireWriter) {
+    writer.add(runner)
+    writer.add(since)
+    writer.add(milliseconds)
+  }
+
+  package init(from reader: inout WireReader) throws(MalformedWire) {
+    self.init(runner: try reader.value(), since: try reader.value(), milliseconds: try reader.value())
+  }
+}
+
+/// Supplies this node's part of counts, waits and schedule outcomes.
+package actor JobSurvey: NodeActor {
+  package nonisolated let services: NodeServices
+  /// Large totals of a shared store, which takes linear time to count them. It caches only those of single runners.
+  private var endedTotals: [[RunnerName]: (jobs: EndedJobs, expiry: ContinuousClock.Instant)] = [:]
+
+  init(_ services: NodeServices) { self.services = services }
+
+  private func store() throws(JobStoreError) -> any JobSurveyStore {
+    guard let store = services.abilities.full else { throw .unavailable("this store cannot count jobs") }
+    return store
+  }
+
+  /// Counts the matching jobs, up to `query.limit` for each state unless the store knows the total.
+  func count(_ query: JobQuery) async throws(JobStoreError) -> JobCounts {
+    let (store, statuses) = (try store(), query.status.map { [$0] } ?? JobStatus.allCases)
+    var (found, limit) = (JobCounts(), min(query.limit, 1 << 30))
+    if query.callerID == nil, query.contextID == nil, query.minimumAttempts == nil, query.createdFrom == nil,
+      query.createdBefore == nil
+    {
+      let runners = if let selected = query.selectedRunners { selected } else { try await store.runnersWithJobs() }
+      found.counts = await totals(of: runners).filter { statuses.contains($0.key) }
+      limit = max(limit, 10_000)
+    }
+    let rest = statuses.filter { found.counts[$0] == nil }
+    for (status, count) in try await store.count(query, statuses: rest, limit: limit + 1) {
+      found.counts[status] = min(count, limit)
+      if count > limit { found.capped.insert(status) }
+    }
+    return found
+  }
+
+  /// Returns the totals that the store keeps, without those that it cannot supply in time.
+  private func totals(of runners: [RunnerName]) async -> [JobStatus: Int] {
+    var totals: [JobStatus: Int] = [:]
+    totals[.queued] = try? await services.store.countWaiting(of: runners)
+    guard let ended = try? await endedJobs(of: runners) else { return totals }
+    (totals[.completed], totals[.failed], totals[.timeout]) = (ended.completed, ended.failed, ended.timeout)
+    return totals
+  }
+
+  private func endedJobs(of runners: [RunnerName]) async throws(JobStoreError) -> EndedJobs {
+    endedTotals = endedTotals.filter { $0.value.expiry > .now }
+    if let known = endedTotals[runners] { return known.jobs }
+    let ended = try await services.store.endedJobs(of: runners).values.reduce(EndedJobs(), +)
+    if case .shared = services.store.kind, runners.count > 1, ended.total >= 10_000 {
+      endedTotals[runners] = (ended, .now + .microseconds(10 * ended.total))
+    }
+    return ended
+  }
+
+  /// - Parameter runners: `nil` for all local runners.
+  func oldestWait(of runners: [RunnerName]?) async -> QueueWait? {
+    let hosted = await local.runners
+    var oldest: QueueWait?
+    for name in runners ?? hosted.keys.sorted() {
+      guard let since = await hosted[name]?.queue.waitingSince(), oldest.map({ since < $0.since }) ?? true else {
+        continue
+      }
+      let age = services.store.time.now.milliseconds - since.milliseconds
+      oldest = QueueWait(runner: name, since: since, milliseconds: Int(max(0, age)))
+    }
+    return oldest
+  }
+
+  /// Returns the latest stored jobs of each schedule.
+  package func jobs(of schedules: [ScheduleName], until time: Int64? = nil, limit: Int) async throws(JobStoreError)
+    -> [JobSummary]
+  {
+    let latest = time ?? ScheduleRun.latestTime(at: services.store.time.now.milliseconds / 1000)
+    return try await store().datedJobs(
+      prefixes: schedules.map { "\($0)@" }, times: (Schedule.idSuffix(at: 0), Schedule.idSuffix(at: latest)),
+      limit: min(max(limit, 1), ScheduleRun.maximumKept))
+  }
+}

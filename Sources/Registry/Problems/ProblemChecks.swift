@@ -1,0 +1,113 @@
+import Cluster
+import Gossip
+import Synchronization
+
+/// Finds this node's problems, and collects those of the cluster.
+package actor ProblemChecks: NodeActor {
+  package nonisolated let services: NodeServices
+  private nonisolated let router: Router
+  private nonisolated let hosting: RunnerHosting
+  private nonisolated let localJobs: LocalJobs
+  private nonisolated let membership: Membership
+  private nonisolated let schedules: ScheduleDirectory
+  /// The runners that had ready jobs at the latest search.
+  private var busyRunners: [RunnerName] = []
+  private var checksUntilSearch = 0
+
+  /// A node with more runners searches them less often, so that idle ones add no CPU time.
+  private static let runnersPerCheck = 100
+
+  init(
+    _ services: NodeServices, _ router: Router, _ hosting: RunnerHosting, _ localJobs: LocalJobs,
+    _ membership: Membership, _ schedules: ScheduleDirectory
+  ) {
+    self.services = services
+    self.router = router
+    self.hosting = hosting
+    self.localJobs = localJobs
+    self.membership = membership
+    self.schedules = schedules
+  }
+
+  /// The problems that this node reports.
+  package nonisolated var ownProblems: [OpenProblem] { local.problemList.withLock { $0.open } }
+
+  /// Collects the problems of all live members.
+  package func problems() async -> (problems: [OpenProblem], unreachable: [NodeName]) {
+    let answers = await router.askAll(view.ownership.present(with: .problemList), within: .seconds(2)) {
+      try await $0.call(Calls.openProblems)
+    }
+    return (OpenProblem.merge(answers.values.joined()), answers.unreachable)
+  }
+
+  /// Returns the nodes that can tell when a problem has ended.
+  package nonisolated func witnesses(of open: OpenProblem) -> [MemberName] {
+    if open.problem.kind == .nodeDown { return [MemberName(open.problem.subject)] }
+    let reporters = open.reporters.map(\.member)
+    // Other nodes only repeat what a runner's owner has told them.
+    guard let runner = open.problem.runner, let owner = view.claim(of: runner)?.owner, reporters.contains(owner) else {
+      return reporters
+    }
+    return [owner]
+  }
+
+  /// Checks members, queues and schedules, and updates this node's problems. Call it every second.
+  /// - Parameter others: the current findings of the node's other parts.
+  package func checkProblems(besides others: [Problem]) async {
+    let common = await commonProblems(among: Array(view.ownership.members.values))
+    var findings = await others + unservedQueues() + common
+    findings += await services.serviceKeeper.problems()
+    findings += await databaseProblems() + local.leaseLosses.withLock { $0.problems(at: .now) }
+    findings += await localJobs.missingDependencies() + runProblems
+    local.problemList.withLock { $0.update(findings, of: node, at: .now) }
+  }
+
+  private func unservedQueues() async -> [Problem] {
+    checksUntilSearch -= 1
+    if checksUntilSearch < 0 {
+      let (names, total) = await localJobs.runnersWithReadyJobs()
+      (busyRunners, checksUntilSearch) = (names, total / Self.runnersPerCheck)
+    }
+    return await localJobs.unservedQueues(among: busyRunners)
+  }
+
+  /// All nodes use one subject, so that an outage is one problem.
+  private func databaseProblems() async -> [Problem] {
+    guard local.abilities.shared != nil, let cause = await services.store.unavailability() else { return [] }
+    let remedy = "repair the PostgreSQL server or the network to it; nodes reconnect by themselves"
+    return [Problem(.databaseUnavailable, subject: "database", cause: cause, remedy: remedy)]
+  }
+
+  /// Returns the problems that every node finds by itself, however briefly they have lasted.
+  package func commonProblems(among members: [Member]) async -> [Problem] {
+    failed(members, except: await membership.replacedMembers()) + failingSchedules
+  }
+
+  private func failed(_ members: [Member], except replaced: Set<MemberName>) -> [Problem] {
+    members.filter { $0.state == .failed && !replaced.contains($0.name) }.map { member in
+      Problem(
+        .nodeDown, subject: member.name.rawValue, cause: "it does not respond at \(member.profile.address)",
+        remedy: "start it, or remove it with `cluster forget`")
+    }
+  }
+
+  private var failingSchedules: [Problem] {
+    schedules.problems.map { name, cause in
+      Problem(
+        .scheduleFailing, subject: name.rawValue, runner: schedules[name]?.schedule.job.runner, cause: cause,
+        remedy: "correct the schedule or its runner, or pause the schedule")
+    }
+  }
+
+  private var runProblems: [Problem] {
+    let now = services.store.time.now.milliseconds / 1000
+    return schedules.runNotes.all.filter { view.keepsRunNotes(of: $0.runner) }.compactMap { $0.problem(at: now) }
+  }
+
+  package func spaceProblems() async -> [Problem] { await ownSpace().problems(isShared: local.abilities.shared != nil) }
+
+  /// This node's own faults, and the nodes and workers that fail the jobs of its queues.
+  package var healthProblems: [Problem] {
+    hosting.health.assumeIsolated { $0.problems } + local.execution.detours.assumeIsolated { $0.problems }
+  }
+}

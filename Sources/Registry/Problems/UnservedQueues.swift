@@ -1,0 +1,52 @@
+extension LocalJobs {
+  /// Returns the runners of this node whose queue has ready jobs, and the number of all its runners.
+  func runnersWithReadyJobs() async -> (names: [RunnerName], total: Int) {
+    let all = await local.runners.values
+    return (all.filter { $0.queue.assumeIsolated { !$0.waitingNeeds.isEmpty } }.map(\.name), all.count)
+  }
+
+  /// Finds those of these runners whose queue has ready jobs that nothing can execute, however long they wait.
+  /// A pause or a stop is deliberate, and so is no problem.
+  func unservedQueues(among names: [RunnerName]) async -> [Problem] {
+    if local.overrides.isHeld || services.lifecycle.isPausedForMove { return [] }
+    var problems: [Problem] = []
+    let hosted = await local.runners
+    let waiting = names.compactMap { hosted[$0] }
+    for runners in Dictionary(grouping: waiting, by: \.queue.name).values {
+      var active: [Runner] = []
+      for runner in runners where await runner.state == .running && !local.overrides[runner.name].isPaused {
+        active.append(runner)
+      }
+      // The runners of a queue execute each other's jobs, so one that is able suffices.
+      for needs in await runners[0].queue.waitingNeeds {
+        var found: [Problem] = []
+        for runner in active {
+          guard let (cause, remedy) = await obstacle(to: needs, at: runner) else { break }
+          found.append(
+            Problem(.queueUnserved, subject: runner.name.rawValue, runner: runner.name, cause: cause, remedy: remedy))
+        }
+        guard found.count == active.count else { continue }
+        problems += found
+        break
+      }
+    }
+    return problems
+  }
+
+  package func obstacle(to needs: Backlog.Needs, at runner: Runner) async -> (cause: String, remedy: String)? {
+    if let reason = await local.gate.reason(of: runner.queue.name) {
+      return ("its queue is on hold: \(reason)", "repair node \(node), or move the runner")
+    }
+    if let found = await missingResources(of: runner) { return found }
+    if let reason = await missingLabels(of: runner) {
+      return (reason, "start a node with these labels, or change the runner's requirement")
+    }
+    if runner.workers == .local, local.execution.slots.limit == 0 {
+      return ("node \(node) has no slots", "raise jobs.slots, or move the runner")
+    }
+    if let reason = await missingNode(for: needs, runner) { return (reason, "start, undrain or repair such a node") }
+    // A busy worker may be able to take the job next.
+    guard await !runner.running.values.contains(where: { $0.lease != nil }) else { return nil }
+    return await missingWorker(for: needs, runner).map { ($0, "start a worker for this runner and executor") }
+  }
+}

@@ -1,0 +1,101 @@
+import Cluster
+import Gossip
+
+// The peer calls about jobs that run on remote workers, or on other nodes than their owner.
+
+extension Calls {
+  /// Leases jobs of a local runner to a long-polling worker.
+  static let fetch = Call<WorkRequest, [LeasedJob]>(
+    "$s10Supervisor04NodeA0C5fetchySayAA9LeasedJobVGAA11WorkRequestVYaKFTE")
+  static let renew = Call<WorkLease, RenewalState>("$s10Supervisor04NodeA0C5renewyAA12RenewalStateOAA9WorkLeaseVYaKFTE")
+  /// Stores output uploaded by a worker. Returns `true` once it is on disk, or `false` if it exceeds the limit.
+  static let keep = Call<(OutputPiece, WorkLease), Bool>(
+    "$s10Supervisor04NodeA0C4keep_2ofSbAA11OutputPieceV_AA9WorkLeaseVtYaKFTE")
+  /// Records the outcome that a worker reports. Returns once it is on disk.
+  static let finish = Call<(WorkLease, WorkOutcome), Void>(
+    "$s10Supervisor04NodeA0C6finishyyAA9WorkLeaseV_AA0D7OutcomeVtYaKFTE")
+  /// A worker gives a job back.
+  static let giveBack = Call<WorkLease, Void>("$s10Supervisor04NodeA0C8giveBackyyAA9WorkLeaseVYaKFTE")
+  /// Lists the remote workers that this node has heard from.
+  static let workers = Call<[RunnerName]?, [WorkerStatus]>("workers.list")
+  /// Waits until local runners other than `known` have a job that the caller could execute. Reserves nothing.
+  static let awaitWork = Call<(ExecutingNode, [RunnerName]), [RunnerName]>("work.await")
+  /// Like `awaitWork`, but includes the runners that declare resources.
+  static let awaitOffers = Call<(ExecutingNode, ResourceAmounts, [WorkOffer]), [WorkOffer]>("work.offers")
+  /// Like `takeWork`, for a caller that has reserved `size` for each job.
+  static let takeSizedWork = Call<(WorkOrder, ResourceAmounts), [LeasedJob]>("work.takeSized")
+  /// Leases jobs to the caller, without waiting for any.
+  static let takeWork = Call<WorkOrder, [LeasedJob]>("work.take")
+  /// Records the end of an attempt, and leases the caller's next jobs in the same commit.
+  static let reportWork = Call<(WorkLease, AttemptReport, WorkOrder?), [LeasedJob]>("work.report")
+  /// Like `reportWork`, for an attempt in whose output secrets were replaced.
+  static let reportMaskedWork = Call<(WorkLease, AttemptReport, MaskCounts, WorkOrder?), [LeasedJob]>(
+    "work.reportMasked")
+  /// Reports a job that the caller could not start. The report applies only if no other site is left to try.
+  static let reportUnstarted = Call<(WorkLease, AttemptReport, StartFault), Void>("work.unstarted")
+  /// Reports a failure together with what its worker wants to become of the job.
+  static let reportAdvised = Call<(WorkLease, AttemptReport, FailureAdvice, MaskCounts?), Void>("work.reportAdvised")
+  /// Stops a job that this node executes for the caller. Returns whether it has the job.
+  static let stopWork = Call<WorkLease, Bool>("work.stop")
+}
+
+extension LocalJobs {
+  nonisolated func serveWork(in calls: inout CallTable, _ clusterWork: ClusterWork) {
+    let jobs = self
+    @Sendable func finish(_ lease: WorkLease, _ report: AttemptReport, next: WorkOrder?) async throws -> [LeasedJob] {
+      try await jobs.finish(lease, report) { if let next { await clusterWork.offers.take(next) } else { [] } }
+    }
+    calls.serve(Calls.fetch) { request in try await jobs.fetch(request) }
+    calls.serve(Calls.renew) { lease in try await jobs.renew(lease) }
+    calls.serve(Calls.keep) { piece, lease in try await jobs.keep(piece, of: lease) }
+    calls.serve(Calls.finish) { lease, outcome in try await jobs.finish(lease, AttemptReport(.finished(outcome))) }
+    calls.serve(Calls.giveBack) { lease in try await jobs.finish(lease, AttemptReport(.released)) }
+    calls.serve(Calls.workers) { runners in await jobs.workers(of: runners) }
+    calls.serve(Calls.awaitWork) { node, known in
+      await clusterWork.offers.wait(node, capacity: ResourceAmounts(), known: known.map { WorkOffer($0) }).map(\.runner)
+    }
+    calls.serve(Calls.awaitOffers) { node, capacity, known in
+      await clusterWork.offers.wait(node, capacity: capacity, known: known)
+    }
+    calls.serve(Calls.takeSizedWork) { order, size in await clusterWork.offers.take(order, size: size) }
+    calls.serve(Calls.takeWork) { order in await clusterWork.offers.take(order) }
+    calls.serve(Calls.reportWork) { lease, report, next in try await finish(lease, report, next: next) }
+    calls.serve(Calls.reportMaskedWork) { lease, report, masked, next in
+      var report = report
+      report.masked = masked
+      return try await finish(lease, report, next: next)
+    }
+    calls.serve(Calls.reportUnstarted) { lease, report, fault in
+      var report = report
+      report.startFault = fault
+      try await jobs.finish(lease, report)
+    }
+    calls.serve(Calls.reportAdvised) { lease, report, advice, masked in
+      var report = report
+      report.advice = advice
+      report.masked = masked
+      try await jobs.finish(lease, report)
+    }
+    calls.serve(Calls.stopWork) { lease in await clusterWork.stop(lease) }
+  }
+}
+
+extension Peer {
+  /// Reports an attempt with its `StartFault`, `FailureAdvice` or `MaskCounts`, unless this node is too old to take them.
+  func report(_ report: AttemptReport, of lease: WorkLease, next: WorkOrder? = nil, in view: ClusterView)
+    async throws -> [LeasedJob]
+  {
+    if let fault = report.startFault, view.ownership.members[name.member]?.supports(.health) == true {
+      try await call(Calls.reportUnstarted, (lease, report, fault))
+      return []
+    }
+    if let advice = report.advice, view.ownership.members[name.member]?.supports(.failureAdvice) != false {
+      try await call(Calls.reportAdvised, (lease, report, advice, report.masked))
+      return []
+    }
+    guard let masked = report.masked, view.ownership.members[name.member]?.supports(.countedMasks) == true else {
+      return try await call(Calls.reportWork, (lease, report, next: next))
+    }
+    return try await call(Calls.reportMaskedWork, (lease, report, masked, next: next))
+  }
+}

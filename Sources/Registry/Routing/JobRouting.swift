@@ -1,0 +1,51 @@
+import Cluster
+
+/// Finds the node for a call about a job, which depends on where jobs are stored: on their runner's owner
+/// (`EmbeddedRouting`) or in one store for all nodes (`SharedRouting`). The calls are those of `RunnerRegistry`.
+package protocol JobRouting: Sendable {
+  /// Whether this node's store has the jobs and event logs of all nodes.
+  var storeHasAllJobs: Bool { get }
+
+  func create(_ job: Job) async throws(SupervisorError)
+  func run(_ job: Job) async throws(SupervisorError) -> JobResult
+  func start(_ id: JobID, of scope: JobScope) async throws(SupervisorError)
+  func retry(_ id: JobID, of scope: JobScope, timeout: Double?) async throws(SupervisorError)
+  func summary(_ id: JobID) async throws(SupervisorError) -> JobSummary
+  func details(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> JobDetails
+  func result(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> JobResult
+
+  /// Calls the node that is responsible for an existing job, following the job if it moves meanwhile.
+  /// - Parameter limit: the timeout of a remote call; `nil` waits for as long as the node is alive.
+  func askHolder<Value: Sendable>(
+    of id: JobID, within limit: Duration?, _ body: @Sendable (Peer) async throws -> Value
+  ) async throws(SupervisorError) -> Value
+
+  /// Renews a worker's lease at the node that holds its job.
+  func renew(_ lease: WorkLease) async throws(SupervisorError) -> RenewalState
+
+  /// Calls a node that has the store in which this job would be created. Unlike a search by id, this works while other
+  /// members are unreachable.
+  func askStore<Value: Sendable>(
+    of job: Job, _ body: @Sendable (Peer) async throws -> Value
+  ) async throws(SupervisorError) -> Value
+
+  /// Adds the ended jobs that the owners' statuses do not include, and names the nodes that could not be counted.
+  func addingJobsElsewhere(_ statuses: [RunnerStatus]) async -> [RunnerStatus]
+
+  /// Drops what is cached about a deleted job.
+  func forget(_ id: JobID) async
+}
+
+extension JobRouting {
+  /// Like `askHolder(of:within:_:)` with the default timeout, for a call that does not wait for a job to run or end.
+  func askHolder<Value: Sendable>(
+    of id: JobID, _ body: @Sendable (Peer) async throws -> Value
+  ) async throws(SupervisorError) -> Value {
+    try await askHolder(of: id, within: ClusterSystem.defaultLimit, body)
+  }
+
+  /// It has no timeout, since stopping a job may take the whole kill grace period.
+  package func stop(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
+    try await askHolder(of: id, within: nil) { try await $0.call(Calls.stop, (id, of: scope)) }
+  }
+}

@@ -1,0 +1,189 @@
+import Cluster
+import EventLoop
+import Gossip
+import Logging
+
+/// Routes calls about jobs when all nodes share a store. Reads go to the store, and changes to the runner's owner.
+///
+/// If the owner is unreachable, this node writes a new job to the store itself, and the store notifies the owner.
+actor SharedRouting: NodeActor, JobRouting {
+  nonisolated let services: NodeServices
+  private let shared: any SharedJobStore
+  private let placement: PlacementLoop
+  private let router: Router
+  private let jobs: LocalJobs
+  /// Where leases were renewed, if not at their runner's owner.
+  private var formerOwners = LocationCache()
+
+  init(
+    _ services: NodeServices, _ shared: any SharedJobStore, _ placement: PlacementLoop, _ router: Router,
+    _ jobs: LocalJobs
+  ) {
+    self.services = services
+    self.shared = shared
+    self.placement = placement
+    self.router = router
+    self.jobs = jobs
+  }
+
+  nonisolated var storeHasAllJobs: Bool { true }
+
+  func create(_ job: Job) async throws(SupervisorError) {
+    do { try await router.askOwner(of: job.runner, waits: false) { try await $0.call(Calls.create, job) } } catch {
+      guard error.isUnreachable else { throw error }
+      try await storeForOwner(job, .created)
+    }
+  }
+
+  /// Runs a job on its runner's owner. If the owner is unreachable or lost, enqueues the job in the store and waits for
+  /// its result there. The owner may have stored it already; the job's id prevents a duplicate.
+  func run(_ job: Job) async throws(SupervisorError) -> JobResult {
+    do {
+      return try await router.askOwner(of: job.runner, within: nil, waits: false) { try await $0.call(Calls.run, job) }
+    } catch {
+      guard error.isUnreachable else { throw error }
+    }
+    try await storeForOwner(job, .queued)
+    // Have the next owner adopt this runner before other orphans.
+    await placement.prioritizeAdoption(of: job.runner)
+    defer { placement.stopPrioritizingAdoption(of: job.runner) }
+    return try await result(job.id, of: JobScope(runners: [job.runner]))
+  }
+
+  func start(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
+    do {
+      try await askHolder(of: id, within: ClusterSystem.defaultLimit, waits: false) {
+        try await $0.call(Calls.start, (id, of: scope))
+      }
+    } catch {
+      guard error.isUnreachable else { throw error }
+      let record = try await mappingStoreErrors(await shared.record(id))
+      try scope.check(record.job)
+      guard record.job.steps == nil else { throw .closesRun }
+      try await enqueue(record)
+    }
+  }
+
+  func retry(_ id: JobID, of scope: JobScope, timeout: Double?) async throws(SupervisorError) {
+    let runner = try await mappingStoreErrors(await shared.place(id)).runner
+    try await router.askOwner(of: runner) { try await $0.retry(id, of: scope, timeout: timeout) }
+  }
+
+  func summary(_ id: JobID) async throws(SupervisorError) -> JobSummary { try await jobs.summary(id) }
+
+  func details(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> JobDetails {
+    let runner = try await mappingStoreErrors(await shared.place(id)).runner
+    // Only the owner knows why the job waits. If it does not respond, the store has everything else.
+    do {
+      return try await router.askOwner(of: runner, within: .seconds(2), waits: false) {
+        try await $0.call(Calls.details, (id, of: scope))
+      }
+    } catch {
+      return try await jobs.details(id, of: scope)
+    }
+  }
+
+  func result(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> JobResult {
+    try await jobs.result(id, of: scope)
+  }
+
+  func askHolder<Value: Sendable>(
+    of id: JobID, within limit: Duration?, _ body: @Sendable (Peer) async throws -> Value
+  ) async throws(SupervisorError) -> Value {
+    try await askHolder(of: id, within: limit, waits: true, body)
+  }
+
+  /// Asks the likely holder first, so that running jobs do not depend on the database.
+  func renew(_ lease: WorkLease) async throws(SupervisorError) -> RenewalState {
+    let isHere = await local.held.contains(lease.job)
+    let likely = isHere ? node : formerOwners[lease.job] ?? view.claim(of: lease.runner)?.ownerName
+    if let likely, view.isPresent(likely.member),
+      let state = try? await router.ask(likely, "job \(lease.job)", { try await $0.call(Calls.renew, lease) })
+    {
+      return state
+    }
+    let (holder, state) = try await askHolder(of: lease.job) { ($0.name, try await $0.call(Calls.renew, lease)) }
+    formerOwners[lease.job] = holder
+    return state
+  }
+
+  func askStore<Value: Sendable>(
+    of job: Job, _ body: @Sendable (Peer) async throws -> Value
+  ) async throws(SupervisorError) -> Value {
+    try await router.ask(node, "job \(job.id)", body)
+  }
+
+  /// Counts the ended jobs of unavailable runners only. The status from a reachable owner already includes all of the
+  /// runner's jobs, because the owner counts them in the shared store.
+  func addingJobsElsewhere(_ statuses: [RunnerStatus]) async -> [RunnerStatus] {
+    let names = statuses.filter { $0.state == .unavailable }.map(\.name)
+    guard router.isClustered, !names.isEmpty, let counts = try? await shared.endedJobs(of: names) else {
+      return statuses
+    }
+    return statuses.map { $0.state == .unavailable ? $0.with(counts[$0.name] ?? EndedJobs()) : $0 }
+  }
+
+  func forget(_ id: JobID) {}
+
+  /// Calls the node that runs a job, or else its runner's owner. Calls this node if the job has
+  /// ended or the runner has no owner.
+  /// - Parameter waits: whether to wait for the runner's next owner when the present one cannot be reached.
+  private func askHolder<Value: Sendable>(
+    of id: JobID, within limit: Duration?, waits: Bool,
+    _ body: @Sendable (Peer) async throws -> Value
+  ) async throws(SupervisorError) -> Value {
+    var mayMove = false
+    // The time counts from the first error, since a call may wait long before it finds that the job has moved.
+    return try await router.retrying(until: nil) { () async throws(SupervisorError) -> Value in
+      let place = try await mappingStoreErrors(await shared.place(id))
+      let owner = view.claim(of: place.runner).map(\.ownerName)
+      let target = place.status.isFinal ? node : place.node ?? owner ?? node
+      mayMove = router.isClustered && (owner != nil || target != node)
+      guard view.isPresent(target.member) else {
+        throw .nodeNotReached(target, "job \(id): runner \(place.runner) has no owner at present")
+      }
+      return try await router.ask(target, within: limit, "job \(id)", body)
+    } when: {
+      mayMove && $0.awaitsHolder && (waits || !$0.isUnreachable)
+    }
+  }
+
+  /// Writes a job to the shared store on behalf of its runner's owner.
+  /// - Parameter status: `created` or `queued`.
+  private func storeForOwner(_ job: Job, _ status: JobStatus) async throws(SupervisorError) {
+    guard let claim = view.claim(of: job.runner) else { throw .runnerNotFound(job.runner) }
+    try await local.check(job, queue: claim.queueName)
+    try await local.callers.refuseExcess(job)
+    let record = JobRecord(new: job, isQueued: status == .queued)
+    let creation = try await local.uniqueKeys.unlessDuplicate(job) { () async throws(SupervisorError) in
+      do throws(JobStoreError) { return try await self.shared.createForOwner(record) } catch .fenced {
+        throw .runnerNotFound(job.runner)
+      } catch { throw .store(error) }
+    }
+    guard case .existed(let present) = creation else {
+      return services.logger.info(
+        "wrote a job directly to the store, because the owner of its runner is unreachable",
+        metadata: ["job": "\(job.id)", "runner": "\(job.runner)", "owner": "\(claim.owner.rawValue)"])
+    }
+    if status == .queued, present.status == .created { try await enqueue(present) }
+  }
+
+  /// Queues a created job for its owner. One that is queued or running stays as it is.
+  private func enqueue(_ record: JobRecord) async throws(SupervisorError) {
+    guard record.status == .created, record.job.takesKeyAtStart else { return try await enqueue(record.job.id) }
+    try await local.uniqueKeys.unlessDuplicate(record.job, isRetry: true) { () async throws(SupervisorError) in
+      try await self.enqueue(record.job.id)
+    }
+  }
+
+  private func enqueue(_ id: JobID) async throws(SupervisorError) {
+    do { _ = try await shared.enqueueForOwner(id) } catch {
+      switch error {
+      case .wrongState(_, .queued), .wrongState(_, .running): break
+      case .fenced:
+        throw .runnerNotFound(try await mappingStoreErrors(await shared.place(id).runner))
+      default: throw .store(error)
+      }
+    }
+  }
+}

@@ -1,0 +1,123 @@
+import Gossip
+
+// What the writers of definitions need to know about the running cluster.
+
+extension RunnerRegistry: CatalogHost {
+  /// Whether the cluster has another member.
+  package nonisolated var hasPeers: Bool { view.ownership.members.keys.contains { $0 != node.member } }
+
+  /// Whether a node is this one or a known member, which may be down.
+  package nonisolated func isMember(_ name: NodeName) -> Bool { view.ownership.isMember(name) }
+
+  /// The runners that may declare resources.
+  package nonisolated var sizedRunners: [RunnerName] {
+    local.overrides.sized + local.configured.values.filter { !$0.resources.isEmpty }.map(\.name)
+  }
+
+  /// The `RunnerSettings.size` that a runner would have with these overrides.
+  package nonisolated func size(of name: RunnerName, queue: QueueName, overrides: RunnerOverrides) -> ResourceAmounts? {
+    overrides.applied(to: local.settings(for: name, queue: queue), withheld: []).size
+  }
+
+  /// Returns the runners in the configuration of any member that is up.
+  package func configuredRunners() async throws(SupervisorError) -> Set<RunnerName> {
+    var names = Set(local.configured.keys)
+    for member in view.ownership.members.keys where member != node.member && view.isPresent(member) {
+      let theirs = try await router.ask(NodeName(trusted: member.rawValue), "its configured runners") {
+        try await $0.call(Calls.configuredRunners)
+      }
+      names.formUnion(theirs)
+    }
+    return names
+  }
+
+  /// Whether this node's configuration has settings for a runner in this queue.
+  package nonisolated func isConfigured(_ name: RunnerName, queue: QueueName) -> Bool {
+    local.configured[name]?.queue == queue
+  }
+
+  /// Whether a runner's owner responds and reports it as stopped.
+  package func isStopped(runner name: RunnerName) async -> Bool {
+    let found: RunnerStatus? = try? await status(name)
+    return found?.state == .stopped
+  }
+
+  /// Says that a runner has, or may have, unfinished jobs; `nil` if it has none.
+  package func unfinishedJobs(of name: RunnerName) async throws(SupervisorError) -> String? {
+    var filter = JobQuery()
+    (filter.runner, filter.limit, filter.parts) = (name, 1, [])
+    // This follows a job that moves on between two queries, even into a retry.
+    for status in [JobStatus.created, .queued, .running, .queued] {
+      filter.status = status
+      let page = try await query(filter)
+      if !page.jobs.isEmpty { return "it has unfinished jobs" }
+      if let node = page.unreachable.first { return "node \(node), which is down, may have unfinished jobs" }
+    }
+    return nil
+  }
+
+  /// Why this node would not run a check beside a service's program; `nil` if it would, or lacks the executor.
+  package nonisolated func checkRefusal(of job: Job, queue: QueueName, overrides: RunnerOverrides) -> String? {
+    local.execution.executors.checkRefusal(
+      of: job, allowed: local.allowedExecutors(of: job.runner, queue: queue, overrides: overrides))
+  }
+
+  /// Whether a runner would escape its configured executors in this queue, where its configuration does not apply.
+  package nonisolated func shedsExecutors(of name: RunnerName, queue: QueueName) -> Bool {
+    local.configured[name].map { $0.executors != nil && $0.queue != queue } ?? false
+  }
+
+  /// Collects the members' executors that are exempt from isolation; `nil` if this node isolates no jobs.
+  package func exemptExecutors() async -> ExemptExecutors? {
+    guard local.execution.executors.isolations.values.contains(where: { $0 > .unconfined }) else { return nil }
+    let reports = await survey.isolations()
+    return ExemptExecutors(
+      Set(reports.flatMap(\.exempt)), among: Set(reports.flatMap(\.executors.keys) + [.echo]),
+      isComplete: reports.count >= view.ownership.members.values.count { $0.state != .left })
+  }
+
+  /// Why this node would reject a job if its runner had these overrides; `nil` if it would not.
+  package func problem(of job: Job, queue: QueueName, overrides: RunnerOverrides) async -> String? {
+    let runner = local.unhostedRunner(
+      RegisteredRunner(name: job.runner, queue: queue, isStopped: true), with: overrides)
+    do throws(SupervisorError) { _ = try await runner.check(job) } catch { return "\(error)" }
+    return nil
+  }
+
+  /// The names of the webhooks that any reachable member serves. Each first applies the changes that it knows of.
+  package func webhookNames() async -> Set<String> { Set(await webhooks().webhooks.map(\.name)) }
+
+  /// Whether this node remembers that the runner was removed, and knows no newer one of its name.
+  package nonisolated func wasRemoved(_ name: RunnerName) -> Bool { !isKnown(name) && view.isRemoved(name) }
+
+  /// The clock of all schedules, in seconds since 1970: the database's with a shared store.
+  package nonisolated var scheduleTime: Int64 { context.store.time.now.milliseconds / 1000 }
+
+  /// Throws if a member could not read a schedule. Otherwise no such member can join from now on.
+  package func requireSupport(for schedule: Schedule) async throws(SupervisorError) {
+    if schedule.template != nil { try await require(.templates) }
+    for feature in schedule.job.clusterFeatures { try await require(feature) }
+    if schedule.lateAfterSeconds != Schedule.defaultLateAfterSeconds { try await require(.lateRuns) }
+  }
+
+  /// Returns the firing to record before a paused schedule is resumed, so that the runner's owner runs only what the
+  /// catch-up policy keeps; `nil` if there is nothing to record.
+  package nonisolated func firing(forResuming name: ScheduleName) -> Firing? {
+    guard let entry = schedules[name], entry.schedule.isPaused,
+      let time = entry.schedule.droppedByResume(after: entry.last, at: scheduleTime)
+    else { return nil }
+    // This node is still completing a firing, which the new record would not list as owed.
+    if entry.last?.isDone == false, entry.author == node.member { return nil }
+    return Firing(time: time, isDone: true, formerJobTime: entry.last?.jobTime ?? Firing.noJob)
+      .following(entry.last.map { ($0, entry.author ?? node.member) }, at: node.member)
+  }
+
+  package func require(_ feature: ClusterFeature, for subject: String? = nil) async throws(SupervisorError) {
+    try await membership.require(feature, for: subject)
+  }
+
+  package func register(_ name: RunnerName, queue: QueueName, overrides: RunnerOverrides) async throws(SupervisorError)
+  {
+    try await runners.register(name, queue: queue, overrides: overrides)
+  }
+}

@@ -1,0 +1,244 @@
+import Cluster
+import EventLoop
+import Gossip
+import Logging
+
+/// The entry point to a node's runners and jobs. It wires the parts of one node, starts and stops them, and has no
+/// state of its own.
+///
+/// Each subject has a part of its own, such as `JobControl`. The registry itself forwards only released methods.
+public actor RunnerRegistry {
+  package nonisolated let context: RunnerContext
+  package nonisolated let view: ClusterView
+  package nonisolated let leaseholders = LeaseholderCache()
+  nonisolated let snapshots = ClusterSnapshots()
+  package nonisolated let local: LocalNode
+  nonisolated let ownership: any RunnerOwnership
+  nonisolated let hosting: RunnerHosting
+  nonisolated let placement: PlacementLoop
+  private nonisolated let healthRouting: HealthRouting
+  nonisolated let faultReports: FaultReports
+  nonisolated let maintenance: NodeMaintenance
+  nonisolated let providers: NodeProviders
+  package nonisolated let localJobs: LocalJobs
+  nonisolated let clusterWork: ClusterWork
+  nonisolated let clusterWorker: ClusterWorker
+  package nonisolated let router: Router
+  package nonisolated let routing: any JobRouting
+  package nonisolated let files: ClusterFiles
+  package nonisolated let membership: Membership
+  package nonisolated let runners: RunnerControl
+  package nonisolated let submissions: JobSubmitter
+  package nonisolated let lists: JobLists
+  package nonisolated let jobs: JobControl
+  package nonisolated let runControl: RunControl
+  package nonisolated let eventLogs: EventLogs
+  package nonisolated let leases: WorkerLeases
+  package nonisolated let exports: ClusterExport
+  package nonisolated let moves: ClusterMove
+  package nonisolated let operations: ClusterMaintenance
+  package nonisolated let survey: ClusterSurvey
+  package nonisolated let services: ServiceControl
+  package nonisolated let problemChecks: ProblemChecks
+  /// How long calls to other nodes take.
+  public nonisolated let peerCalls: Histogram
+  package nonisolated var node: NodeName { context.node }
+  package nonisolated var loop: EventLoop { context.loop }
+  package nonisolated var store: any JobStore { context.store }
+  public nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
+
+  /// Creates a registry that does not serve yet; call `recover` next.
+  /// - Parameters:
+  ///   - preferences: the configured placement preferences.
+  ///   - system: the cluster's actor system, or `nil` for a standalone node.
+  public init(
+    context: RunnerContext, configured: [RunnerSettings] = [], preferences: [QueueName: NodeName] = [:],
+    system: ClusterSystem? = nil
+  ) {
+    let isClustered = system != nil
+    let system =
+      system
+      ?? ClusterSystem(node: context.node.member, loop: context.loop, errors: SupervisorError.self) {
+        (peer, _, _) throws(ClusterError) in throw .unreachable(peer, reason: "this node is not in a cluster")
+      }
+    let peers = Peers(system)
+    self.context = context
+    peerCalls = peers.latencies
+    view = ClusterView(Ownership(me: context.node, preferences: preferences), on: context.loop)
+    let reconciliation = ReconciliationSchedule(on: context.loop)
+    local = LocalNode(context, configured: configured)
+    let services = NodeServices(
+      context: context, local: local, view: view, peers: peers, reconciliation: reconciliation)
+    // Kept here, since a dynamic cast of `ownership` would make each start scan all protocol conformances.
+    var (transfers, leases): (GossipOwnership?, PeerLeases?)
+    switch context.store.kind {
+    case .shared(let store):
+      let leased = LeasedOwnership(services, store)
+      (ownership, leases) = (leased, leased.leases)
+    case .embedded(let store):
+      let gossiped = GossipOwnership(services, store)
+      (ownership, transfers) = (gossiped, gossiped)
+    }
+    let admission = isClustered ? transfers.map { ClusterAdmission(services, $0.names, $0.duplicates) } : nil
+    let offers = WorkOffers(local, tasks: context.tasks, on: context.loop)
+    let holders = LeaseHolders(
+      view: view, peers: peers, shared: context.abilities.shared, tasks: context.tasks, on: context.loop,
+      logger: context.logger)
+    clusterWork = ClusterWork(
+      offers, holders, execution: context.execution, local: local, view: view, events: context.events)
+    let jobs = LocalJobs(services, ownership, admission: admission, offers: offers)
+    localJobs = jobs
+    hosting = RunnerHosting(services, ownership)
+    placement = PlacementLoop(services, ownership, hosting)
+    healthRouting = HealthRouting(services, hosting, offers, jobs)
+    faultReports = FaultReports(services)
+    maintenance = NodeMaintenance(services, hosting, transfers: transfers)
+    providers = NodeProviders(on: context.loop)
+    var calls = CallTable()
+    services.serviceKeeper.serve(in: &calls)
+    placement.serve(in: &calls, hosting, faultReports)
+    calls.serveOwnership(transfers: transfers, leases: leases)
+    jobs.serveJobs(in: &calls, maintenance)
+    jobs.serveFiles(in: &calls)
+    jobs.serveWork(in: &calls, clusterWork)
+    calls.serveNode(jobs, clusterWork, maintenance, providers)
+    router = Router(services, placement, calls, isClustered: isClustered)
+    if case .shared(let store) = context.store.kind {
+      routing = SharedRouting(services, store, placement, router, jobs)
+    } else {
+      routing = EmbeddedRouting(services, router, jobs)
+    }
+    files = ClusterFiles(router, routing, limits: context.settings.fileLimits)
+    membership = Membership(services, router, placement, ownership, faultReports)
+    runners = RunnerControl(services, router, routing, hosting)
+    submissions = JobSubmitter(services, router, routing)
+    lists = JobLists(services, router, routing)
+    runControl = RunControl(
+      router: router, routing: routing, submissions: submissions, lists: lists, schedules: context.schedules)
+    self.jobs = JobControl(services, router, routing, runControl, submissions)
+    eventLogs = EventLogs(services, router, routing)
+    self.leases = WorkerLeases(services, router, routing, localJobs)
+    exports = ClusterExport(services, router, routing, providers)
+    moves = ClusterMove(services, router, ownership, maintenance, providers)
+    operations = ClusterMaintenance(services, router, routing, hosting, maintenance, membership, runners)
+    survey = ClusterSurvey(services, router, clusterWork)
+    self.services = ServiceControl(services, router)
+    problemChecks = ProblemChecks(services, router, hosting, localJobs, membership, context.schedules)
+    clusterWorker = ClusterWorker(
+      context.execution, view: view, peers: peers, routing: routing, lifecycle: context.lifecycle, on: context.loop)
+  }
+
+  // MARK: Lifecycle
+
+  /// Restores the runners and jobs of the node's previous run. Call it once, before the API listens. No job starts
+  /// until `open` or, in a cluster, `join`.
+  public func recover() async throws(SupervisorError) {
+    let responder = LookupResponder(loop: context.loop) { [weak self] (id, waits) async throws(SupervisorError) in
+      guard let self else { throw .stopping }
+      guard waits else { return try await self.summary(id).status }
+      return if case .success = try await self.result(id) { .completed } else { .failed }
+    }
+    context.tasks.start { [events = context.dependencies.lookups.events] in await responder.answer(events) }
+    await context.execution.work.execution.provideFiles { [weak files] in files?.attempt(of: $0, by: $1, number: $2) }
+    context.tasks.start { [localJobs] in await localJobs.files.sweepPeriodically() }
+    context.tasks.start { [healthRouting] in await healthRouting.run() }
+    context.tasks.start { [hosting] in await hosting.health.probePeriodically() }
+    await placement.observeSettings()
+    local.runNotes.observe { [weak local, view, loop] in
+      loop.execute { [weak local] in
+        local?.assumeIsolated { $0.readmitWithheld() }
+        view.changed()
+      }
+    }
+    do { try await ownership.recover(isStandalone: !router.isClustered) } catch {
+      await local.shutDown(within: .zero)
+      await context.tasks.cancelAndWait()
+      await context.workspaces.close()
+      throw error
+    }
+    for claim in await hosting.claims() { view.learn(claim) }
+  }
+
+  /// Lets the runners of a standalone node take jobs. Call it before the API listens.
+  public func open() async { await placement.open(at: nil) }
+
+  /// Joins a cluster. Returns once this node knows what it owns and its runners accept jobs.
+  public func join(_ cluster: ClusterNode) async {
+    await placement.join(cluster)
+    await clusterWorker.start(as: clusterWork.profile(labels: context.labels[node]))
+  }
+
+  /// Applies a cluster event. Must be called on the loop.
+  public nonisolated func handle(_ event: ClusterNode.Event) {
+    if case .faults(let faults) = event { faultReports.assumeIsolated { $0.publish(faults) } }
+    placement.assumeIsolated { $0.handle(event) }
+  }
+
+  /// Shuts down gracefully: transfers runners to peers, gives running jobs `time` to end, then leaves the cluster.
+  public func shutDown(within time: Duration) async {
+    let deadline = ContinuousClock.now + time
+    let wasOpen = context.lifecycle.phase == .open
+    context.lifecycle.enter(.leaving)
+    view.changed()
+    // A store outage may last long, so pending writes get only a little longer than the jobs.
+    context.tasks.start { [context, ownership] in
+      let limit = time + context.settings.killGrace + .seconds(2)
+      if (try? await context.loop.sleep(for: limit)) != nil { await ownership.abandonWrites() }
+    }
+    let peerJobs = Task(executorPreference: context.loop) { await self.clusterWorker.shutDown(within: time) }
+    let (keeper, jobsEnd) = (router.services.serviceKeeper, deadline + context.settings.killGrace)
+    let workers = Task(executorPreference: context.loop) { await keeper.shutDown(onlyWorkers: true, by: jobsEnd) }
+    await placement.stop()
+    if let cluster = view.cluster, wasOpen, await !cluster.isClosed, !view.ownership.peers.isEmpty {
+      await cluster.setDraining(true)
+      await context.loop.withTimeout(max(.milliseconds(500), time)) { [context, hosting] in
+        do { try await hosting.moveAll() } catch {
+          context.logger.warning("not all runners could be moved", metadata: ["reason": "\(error)"])
+        }
+      }
+    }
+    await local.shutDown(within: max(.zero, deadline - ContinuousClock.now))
+    await peerJobs.value
+    // Workers report their last results through this node.
+    await workers.value
+    // Jobs may have needed the other services. The unit and the chart wait 25 s longer than the jobs can take.
+    let copies = Task(executorPreference: context.loop) {
+      await keeper.shutDown(onlyWorkers: false, by: jobsEnd + .seconds(15))
+    }
+    await context.rates?.flush()
+    if wasOpen, await view.cluster?.isClosed == false { await ownership.handOver() }
+    await copies.value
+    await context.tasks.cancelAndWait()
+    await maintenance.leave()
+    await view.cluster?.close()
+    await ownership.close()
+  }
+
+  /// Stops serving: ends calls that wait for updates, and leaves nothing pending on the loop.
+  public func end() async {
+    view.end()
+    await context.workspaces.close()
+  }
+
+  // MARK: Status
+
+  /// Workspaces and payload files of ended jobs that could not be removed so far.
+  public var workspacesNotRemoved: Int { get async { await context.workspaces.notRemoved } }
+
+  /// How many jobs were handed to a launcher that had run another (docs/internals/decisions/0011).
+  public var launcherReuses: Int { context.processes.pool?.reuses ?? 0 }
+
+  /// The number of this node's runners that have more blocked jobs than they watch (docs/internals/decisions/0022).
+  public var runnersWithParkedJobs: Int {
+    local.assumeIsolated { $0.queues.values.reduce(0) { $0 + $1.assumeIsolated { $0.runnersWithParkedJobs } } }
+  }
+
+  /// Which queues of this node may start jobs, and which are on hold.
+  public nonisolated var gate: StartGate { context.gate }
+
+  /// The runner settings that were changed at run time.
+  public nonisolated var overrides: RunnerDirectory { context.overrides }
+
+  /// The schedules of the cluster.
+  public nonisolated var schedules: ScheduleDirectory { context.schedules }
+}

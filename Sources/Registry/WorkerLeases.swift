@@ -1,0 +1,184 @@
+import Cluster
+import EventLoop
+
+/// Routes remote workers' calls: a fetch goes to the runner's owner, calls about a lease to the node that holds the job.
+package actor WorkerLeases: NodeActor {
+  package nonisolated let services: NodeServices
+  private nonisolated let router: Router
+  private nonisolated let routing: any JobRouting
+  private nonisolated let localJobs: LocalJobs
+
+  init(_ services: NodeServices, _ router: Router, _ routing: any JobRouting, _ localJobs: LocalJobs) {
+    self.services = services
+    self.router = router
+    self.routing = routing
+    self.localJobs = localJobs
+  }
+
+  /// The bytes that this node keeps of each of a job's output streams.
+  package nonisolated var maxOutputBytes: Int { local.execution.settings.maxOutputBytes }
+
+  /// Leases jobs of a runner to a worker and records them as started. Returns an empty array on timeout.
+  package func fetch(_ request: WorkRequest) async throws(SupervisorError) -> [LeasedJob] {
+    try services.lifecycle.requireOpen()
+    let deadline = ContinuousClock.now + .milliseconds(request.waitMilliseconds)
+    do throws(SupervisorError) {
+      return try await router.retrying(until: deadline) { () async throws(SupervisorError) -> [LeasedJob] in
+        var asked = request
+        let remaining = max(.zero, ContinuousClock.now.duration(to: deadline))
+        asked.waitMilliseconds = Int(remaining / .milliseconds(1))
+        return try await router.askOwner(of: request.runner, within: remaining + ClusterSystem.defaultLimit) {
+          [asked] in
+          try await $0.call(Calls.fetch, asked)
+        }
+      } when: {
+        // The runner changed owner while the worker waited.
+        $0 == .runnerNotFound(request.runner) && view.claim(of: request.runner) != nil
+      }
+    } catch {
+      throw router.forClient(error)
+    }
+  }
+
+  /// Like `fetch`, but stops waiting when the client hangs up. TCP does not tell whether such a client still reads, and
+  /// a job leased to one that does not would lose an attempt. It still gets the jobs that are ready, since some clients
+  /// half-close after each request.
+  package func fetch(_ request: WorkRequest, until hangUp: HangUp?) async throws(SupervisorError) -> [LeasedJob] {
+    guard let hangUp, request.waitMilliseconds > 0 else { return try await fetch(request) }
+    try services.lifecycle.requireOpen()
+    let start = ContinuousClock.now
+    var asked = request
+    if try router.owner(of: request.runner) == router.node {
+      do { return try await localJobs.fetch(request, until: hangUp) } catch {
+        guard error.awaitsOwner(of: request.runner) else { throw error }
+      }
+    } else {
+      asked.waitMilliseconds = 0
+      let ready = try await fetch(asked)
+      guard ready.isEmpty else { return ready }
+    }
+    asked.waitMilliseconds = max(0, request.waitMilliseconds - Int(start.duration(to: .now) / .milliseconds(1)))
+    return try await fetch(asked, cancelledBy: hangUp).get()
+  }
+
+  /// A hang-up reaches another node as the cancellation of the call.
+  private func fetch(_ request: WorkRequest, cancelledBy hangUp: HangUp) async -> Result<[LeasedJob], SupervisorError> {
+    await withTaskGroup(of: Result<[LeasedJob], SupervisorError>?.self) { group in
+      group.addTask { await Result.of { () async throws(SupervisorError) in try await self.fetch(request) } }
+      group.addTask {
+        await hangUp.waitUnlessCancelled()
+        return nil
+      }
+      let first = await group.next()
+      group.cancelAll()
+      if case let result?? = first { return result }
+      if case .success(let jobs)?? = await group.next() { for job in jobs { try? await giveBack(job.lease) } }
+      return .success([])
+    }
+  }
+
+  /// Extends a worker's lease and returns whether the job should continue.
+  /// - Throws: if the node that holds the job is unreachable. The lease may still be valid.
+  package func renew(_ lease: WorkLease) async throws(SupervisorError) -> RenewalState {
+    do throws(SupervisorError) {
+      return try await routing.renew(lease)
+    } catch .store(.notFound) {
+      return .lost
+    }
+  }
+
+  /// Stores output that a worker uploads for a running job, and returns once it is on disk. Idempotent.
+  /// - Returns: `false` if the piece would exceed the node's output limit.
+  /// - Throws: `leaseOver` if the worker no longer holds the job.
+  package func keep(_ piece: OutputPiece, of lease: WorkLease) async throws(SupervisorError) -> Bool {
+    try await askHolder(of: lease) { try await $0.call(Calls.keep, (piece, of: lease)) }
+  }
+
+  /// Records the outcome that a worker reports, and returns once it is on disk. Idempotent.
+  /// - Throws: `leaseOver` if the worker no longer holds the job; the outcome is discarded.
+  package func finish(_ lease: WorkLease, _ outcome: WorkOutcome) async throws(SupervisorError) {
+    try await askHolder(of: lease) { try await $0.call(Calls.finish, (lease, outcome)) }
+  }
+
+  /// Like `finish`, with what the attempt consumed.
+  package func finish(_ lease: WorkLease, _ outcome: WorkOutcome, usage: ResourceUsage?) async throws(SupervisorError) {
+    guard usage != nil else { return try await finish(lease, outcome) }
+    let report = AttemptReport(.finished(outcome), usage: usage)
+    _ = try await askHolder(of: lease) { [view] in try await $0.report(report, of: lease, in: view) }
+  }
+
+  /// Like `finish`, but also leases the jobs that are ready. A fetch that fails returns none.
+  package func finish(
+    _ lease: WorkLease, _ outcome: WorkOutcome, usage: ResourceUsage? = nil, fetching request: WorkRequest
+  )
+    async throws(SupervisorError) -> [LeasedJob]
+  {
+    let next: @Sendable () async -> [LeasedJob] = { (try? await self.fetch(request)) ?? [] }
+    guard await local.held.contains(lease.job) else {
+      try await finish(lease, outcome, usage: usage)
+      return await next()
+    }
+    do {
+      return try await localJobs.finish(lease, AttemptReport(.finished(outcome), usage: usage), fetching: next)
+    } catch .store(
+      .notFound)
+    {
+      throw .leaseOver(lease.job)
+    }
+  }
+
+  /// Ends the lease of a job that its worker has killed in order to shut down.
+  package func interrupt(_ lease: WorkLease) async throws(SupervisorError) {
+    let report = AttemptReport(.interrupted("the worker was stopped"))
+    _ = try await askHolder(of: lease) { try await $0.call(Calls.reportWork, (lease, report, next: nil)) }
+  }
+
+  /// Ends the lease of a job that its worker has killed because it could not renew the lease.
+  package func reportFence(_ lease: WorkLease) async throws(SupervisorError) {
+    _ = try await askHolder(of: lease) {
+      try await $0.call(Calls.reportWork, (lease, AttemptReport(.fenced), next: nil))
+    }
+  }
+
+  /// Fails a leased job that cannot start, without retries.
+  /// - Parameter fault: if set, other workers try first.
+  package func abort(_ lease: WorkLease, _ reason: String, fault: StartFault? = nil) async throws(SupervisorError) {
+    _ = try await askHolder(of: lease) { [view] in try await $0.report(.notStarted(reason, fault), of: lease, in: view)
+    }
+  }
+
+  /// Leaves a job that a worker could not start to the others. Once all have failed, it is like `finish` with this error.
+  package func finish(_ lease: WorkLease, unstarted error: String, _ fault: StartFault) async throws(SupervisorError) {
+    let outcome = WorkOutcome(.error(error))
+    var report = AttemptReport(.finished(outcome), summary: String(decoding: error.utf8.prefix(500), as: UTF8.self))
+    report.startFault = fault
+    _ = try await askHolder(of: lease) { [view, report] in try await $0.report(report, of: lease, in: view) }
+  }
+
+  /// Like `finish`, for a failure with advice. An owner that is too old for advice applies the job's retry policy.
+  package func finish(_ lease: WorkLease, _ outcome: WorkOutcome, usage: ResourceUsage?, advice: FailureAdvice)
+    async throws(SupervisorError)
+  {
+    var report = AttemptReport(.finished(outcome), usage: usage)
+    report.advice = advice
+    if case .decline = advice, case .error(let text) = outcome.result {
+      report.summary = String(decoding: text.utf8.prefix(200), as: UTF8.self)
+    }
+    _ = try await askHolder(of: lease) { [view, report] in try await $0.report(report, of: lease, in: view) }
+  }
+
+  /// Returns a leased job to its position in the backlog without counting the attempt.
+  /// - Throws: `leaseOver` if the worker no longer holds the job.
+  package func giveBack(_ lease: WorkLease) async throws(SupervisorError) {
+    try await askHolder(of: lease) { try await $0.call(Calls.giveBack, lease) }
+  }
+
+  /// Calls the node that holds a leased job. The lease of a job that no longer exists is over.
+  private func askHolder<Value: Sendable>(
+    of lease: WorkLease, _ body: @Sendable (Peer) async throws -> Value
+  ) async throws(SupervisorError) -> Value {
+    do { return try await routing.askHolder(of: lease.job, body) } catch .store(.notFound) {
+      throw .leaseOver(lease.job)
+    }
+  }
+}

@@ -1,0 +1,56 @@
+import EventLoop
+import Logging
+import Synchronization
+
+/// A node's means of executing jobs, its own and those of its peers.
+package final class NodeExecution: Sendable {
+  package let work: WorkLoop
+  package let slots: NodeSlots
+  package let detours: DetourKeeper
+  package let executors: Executors
+  package let processes: ProcessGuard
+  package let settings: JobSettings
+  /// The jobs of other owners that this node has ordered, and whose outcomes it has not delivered yet.
+  package let peerJobs = Atomic(0)
+  private let tasks: BackgroundTasks
+  private let loop: EventLoop
+  private let logger: Logger
+
+  /// How long a node that could not start a job leaves those of cluster runners to others.
+  private static let shortagePause = Duration.seconds(1)
+
+  init(
+    _ engine: WorkExecution, executors: Executors, processes: ProcessGuard, settings: JobSettings,
+    tasks: BackgroundTasks, on loop: EventLoop,
+    logger: Logger
+  ) {
+    work = WorkLoop(engine, logger: logger)
+    slots = NodeSlots(limit: settings.slots, capacity: settings.resources.completed(), timing: (tasks, loop))
+    detours = DetourKeeper(node: settings.node, on: loop)
+    self.executors = executors
+    self.settings = settings
+    self.processes = processes
+    self.tasks = tasks
+    self.loop = loop
+    self.logger = logger
+  }
+
+  /// The `Assignment.maxResultBytes` of this node's own jobs.
+  var maxResultBytes: Int? {
+    settings.maxOutputBytes > OutputPiece.inlineBytes ? settings.maxResultBytes : nil
+  }
+
+  /// How long a job may take to end and to be reported, once it is told to stop.
+  package var stoppingTime: Duration { settings.killGrace + .seconds(1) }
+
+  package func pauseClusterWork(after obstacle: AttemptReport.Obstacle, of job: JobID) {
+    guard !slots.refusesClusterWork else { return }
+    slots.refusesClusterWork = true
+    if case .shortage(let error, _) = obstacle {
+      logger.error("cannot start a job; leaving it to other nodes", metadata: ["job": "\(job)", "reason": "\(error)"])
+    }
+    tasks.start { [loop, slots] in
+      if (try? await loop.sleep(for: Self.shortagePause)) != nil { slots.refusesClusterWork = false }
+    }
+  }
+}

@@ -1,0 +1,66 @@
+import Synchronization
+
+/// The single source of truth for whether this node takes work and, if it does not, why.
+package final class NodeLifecycle: Sendable {
+  /// The phases in the order in which a node passes them.
+  package enum Phase: Comparable {
+    /// The node does not know yet which runners it owns.
+    case joining
+    case open
+    /// The node is shutting down and moves its runners to peers. It still accepts what peers forward to it.
+    case leaving
+    /// The node starts no more jobs, and waits for those that run.
+    case stopping
+  }
+
+  // All users share one loop, so the lock is never contended.
+  private let state = Mutex<(phase: Phase, opened: ContinuousClock.Instant?, suspension: String?)>((.joining, nil, nil))
+  private let movePause = Atomic(false)
+
+  package var phase: Phase { state.withLock { $0.phase } }
+  /// When the node entered the `open` phase, in which it takes calls from clients; `nil` if it never has.
+  package var opened: ContinuousClock.Instant? { state.withLock { $0.opened } }
+  /// Whether the node may not run jobs at present, as after losing its lease on a shared store.
+  package var isSuspended: Bool { state.withLock { $0.suspension != nil } }
+
+  /// Whether a move of the store keeps this node's runners from starting jobs. All other work continues.
+  package var isPausedForMove: Bool {
+    get { movePause.load(ordering: .relaxed) }
+    set { movePause.store(newValue, ordering: .relaxed) }
+  }
+
+  package func enter(_ phase: Phase) {
+    state.withLock {
+      $0.phase = phase
+      if phase == .open { $0.opened = .now }
+    }
+  }
+
+  /// Forbids the node to run jobs until `resume`, whatever its phase.
+  package func suspend(_ reason: String) { state.withLock { $0.suspension = reason } }
+  package func resume() { state.withLock { $0.suspension = nil } }
+
+  /// Why the node takes no calls from clients; `nil` if it does.
+  package var unreadiness: String? {
+    switch phase {
+    case .joining: "the node is joining its cluster"
+    case .open: state.withLock { $0.suspension }
+    case .leaving, .stopping: "the node is stopping"
+    }
+  }
+
+  /// Throws unless the node takes new work from clients.
+  package func requireOpen() throws(SupervisorError) {
+    switch phase {
+    case .joining: throw .joining
+    case .open: try refuseIfSuspended()
+    case .leaving, .stopping: throw .stopping
+    }
+  }
+
+  func refuseIfSuspended() throws(SupervisorError) {
+    if let reason = state.withLock({ $0.suspension }) { throw .store(.unavailable(reason)) }
+  }
+
+  package func refuseIfStopping() throws(SupervisorError) { if phase == .stopping { throw .stopping } }
+}

@@ -1,0 +1,150 @@
+import EventLoop
+
+/// The owner's side of one attempt that a peer or remote worker executes: adds the clock and the store to `LeaseHold`.
+package actor LeasedWork {
+  private nonisolated let loop: EventLoop
+  private let store: StoreAbilities
+  private let maxOutputBytes: Int
+  package nonisolated let lease: JobLease
+  private let attempt: Int
+  /// The state machine of the lease; unrelated to a queue being on hold.
+  private var hold: LeaseHold
+  private var output = UploadedOutput()
+  /// The number for a piece that comes without one, and whether it allows for those that an earlier owner stored.
+  private var nextPiece = (number: 0, coversStore: false)
+  /// What the worker has reported, if that has ended the lease.
+  private(set) var report: AttemptReport?
+  private var stage = Stage.held
+  /// Tasks that wait for the lease to end or for the next stage.
+  private let changes: Waiters
+  /// Signalled when the worker uploads output, and when the job leaves its runner.
+  package nonisolated let outputSignal: ChangeSignal
+  package nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
+
+  /// How far the runner is with the end of the attempt.
+  private enum Stage: Comparable {
+    case held
+    /// The store has queued it for writing, and the job's slot is free.
+    case accepted
+    /// It will not be written.
+    case abandoned
+    case recorded
+  }
+
+  init(
+    _ lease: JobLease, attempt: Int, timeLeft: Duration? = nil, isResumed: Bool = false, store: StoreAbilities,
+    maxOutputBytes: Int,
+    on loop: EventLoop
+  ) {
+    self.lease = lease
+    self.store = store
+    self.maxOutputBytes = maxOutputBytes
+    self.loop = loop
+    self.attempt = attempt
+    hold = LeaseHold(lease, at: .now, timeLeft: timeLeft, isResumed: isResumed)
+    changes = Waiters(on: loop)
+    outputSignal = ChangeSignal(on: loop)
+  }
+
+  // MARK: The runner
+
+  /// A timer that is this late shows that this process was paused.
+  private static var stallTime: Duration { .seconds(2) }
+
+  /// Waits until the lease has ended or is detached.
+  func ended() async -> LeaseHold {
+    while true {
+      if hold.end + Self.stallTime < .now { hold.resume(at: .now) }
+      hold.elapse(at: .now)
+      if hold.ending != nil { return hold }
+      await changes.waitUnlessCancelled(while: { hold.ending == nil }, atMost: hold.end - .now)
+    }
+  }
+
+  package var hasEnded: Bool { hold.ending != nil }
+  package var isDetached: Bool { hold.ending == .detached }
+
+  /// Stops the job; a remote worker finds out at its next renewal.
+  func stop(_ reason: String) { hold.stop(reason) }
+
+  /// Ends the lease without a report: as `detached`, or as `expired` if its holder is certainly gone.
+  package func end(_ ending: AttemptEnd) {
+    hold.end(by: ending)
+    changes.resumeAll()
+  }
+
+  func noteAccepted() {
+    stage = .accepted
+    changes.resumeAll()
+  }
+
+  /// Notes that the runner has finished with this attempt: the end of the lease is on disk, or will not be written.
+  func dropped(isRecorded: Bool) {
+    stage = isRecorded ? .recorded : .abandoned
+    changes.resumeAll()
+    outputSignal.signal()
+  }
+
+  // MARK: The worker
+
+  package func renew(_ lease: WorkLease) async -> RenewalState {
+    if store.shared != nil, await store.jobs.unavailability() != nil { hold.postponeTimeout(at: .now) }
+    return hold.renew(lease.number, at: .now)
+  }
+
+  /// Stores a piece of the job's output.
+  /// - Returns: `false` if it would exceed this node's output limit; `nil` if the lease is not in force.
+  package func keep(_ piece: OutputPiece, of lease: WorkLease) async throws(SupervisorError) -> Bool? {
+    guard hold.lease.number == lease.number, hold.ending == nil else { return nil }
+    var piece = piece
+    if piece.number == OutputPiece.unnumbered {
+      try await mappingStoreErrors(await countStoredPieces(of: lease.job))
+      guard hold.ending == nil else { return nil }
+      piece.number = nextPiece.number
+    }
+    notePiece(piece.number)
+    // The setting is per stream, and there are two: stdout and stderr.
+    let replacement = output.replacement(for: piece, limit: 2 * maxOutputBytes)
+    try await mappingStoreErrors(await store.jobs.keep(replacement ?? [piece], of: lease.job, attempt: attempt))
+    outputSignal.signal()
+    // The job may have been offered to its next owner without this piece.
+    if isDetached, store.embedded != nil { return nil }
+    return replacement == nil
+  }
+
+  private func notePiece(_ number: Int) {
+    // The last two numbers are for what follows dropped bytes.
+    if number < OutputPiece.tailNumber - 1 { nextPiece.number = max(nextPiece.number, number + 1) }
+  }
+
+  private func countStoredPieces(of id: JobID) async throws(JobStoreError) {
+    guard !nextPiece.coversStore, let store = store.full else { return }
+    if case .pieces(let stored) = try await store.storedOutput(of: store.record(id), attempt: attempt) {
+      for outline in stored { notePiece(outline.piece.number) }
+    }
+    nextPiece.coversStore = true
+  }
+
+  /// Ends the lease and waits until the resulting transition is on disk.
+  /// - Parameter meanwhile: runs once the job's slot is free, if it was this call that ended the lease.
+  /// - Returns: whether it was this call that ended it.
+  package func close(_ lease: WorkLease, with report: AttemptReport, meanwhile: (@Sendable () async -> Void)? = nil)
+    async
+    -> Bool
+  {
+    guard hold.lease.number == lease.number else { return false }
+    let isFirst = hold.close(lease.number, by: report.end, at: .now)
+    if isFirst { self.report = report }
+    changes.resumeAll()
+    if isFirst, let meanwhile, await changes.waitUnlessCancelled(while: { stage == .held }) { await meanwhile() }
+    await changes.waitUnlessCancelled(while: { stage <= .accepted })
+    return isFirst
+  }
+
+  func close(_ lease: WorkLease, by ending: AttemptEnd) async -> Bool {
+    await close(lease, with: AttemptReport(ending))
+  }
+
+  /// Whether the end of the attempt is on disk.
+  package var isRecorded: Bool { stage == .recorded }
+}

@@ -1,0 +1,129 @@
+import Cluster
+import EventLoop
+
+// The owner's side of the attempts that this node executes itself (`LocalSource`).
+
+extension Runner {
+  /// How the node's slots count this runner's jobs.
+  private nonisolated var claim: SlotClaim {
+    SlotClaim(name, clusterOwner: workers == .cluster ? execution.settings.node : nil, size: resources)
+  }
+
+  package nonisolated var needsSlots: Bool { execution.slots.allocator.caps(claim) }
+
+  package nonisolated func hasSlot(orWake wake: @escaping @Sendable () -> Void) -> Bool {
+    let wanted = claim
+    return execution.slots.mayTake(wanted, orWake: wake, while: { self.hasJob(for: wanted) })
+  }
+
+  private nonisolated func hasJob(for wanted: SlotClaim) -> Bool {
+    wanted == claim && workers != .remote && queue.assumeIsolated { $0.hasLocalJob(for: name) }
+  }
+
+  /// Whether the runner could start a job if a node had a slot for it.
+  package var lacksCapacity: Bool {
+    guard workers != .remote, queue.assumeIsolated({ $0.hasRoom(for: name) }) else { return false }
+    return workers == .cluster || !execution.slots.allocator.hasRoom(for: claim)
+  }
+
+  /// Whether a local runner has a job that waits only for this node's resources.
+  package var isCrowdedOut: Bool { workers == .local && !resources.isEmpty && lacksCapacity && hasJob(for: claim) }
+
+  /// Takes a slot for a dequeued job, and has it executed.
+  func execute(_ ticket: Backlog.Ticket) {
+    let slot = execution.slots.take(claim)
+    let attempt = Attempt(of: name, executor: ticket.executor, resources: slot.resources)
+    var held = HeldAttempt()
+    held.slot = slot
+    held.site = .local(attempt, Task(executorPreference: loop) { await self.execute(ticket, attempt) })
+    take(ticket, held)
+  }
+
+  private func execute(_ ticket: Backlog.Ticket, _ attempt: Attempt) async {
+    // Clear the origin: the execution is not attributed to the caller that freed a slot or enqueued the job.
+    await ClusterSystem.$origin.withValue(nil) {
+      await execution.work.run(attempt, from: LocalSource(ticket, of: self))
+      guard let held = running[ticket.id], held.local === attempt else { return }
+      if attempt.process != nil, held.isEnding { await gate.capacityFreed() }
+      await conclude(ticket)
+    }
+  }
+
+  /// Records a job's start, and returns what to execute.
+  func assign(_ ticket: Backlog.Ticket) async -> Assignment? {
+    let id = ticket.id
+    guard let record = await recordStart(ticket, by: nil) else { return nil }
+    // A queue on hold starts one trial job, and resumes when that job's command runs.
+    var onExec: (@Sendable () -> Void)?
+    if await gate.isTrial(id, of: queue) { onExec = { [gate, queue] in gate.assumeIsolated { $0.started(queue, id) } } }
+    var assignment = Assignment(record.job, timeoutSeconds: timeoutSeconds(of: record.job), onExec: onExec)
+    assignment.attempt = record.attempt
+    if let limit = execution.maxResultBytes, abilities.full != nil { assignment.maxResultBytes = limit }
+    return assignment
+  }
+
+  func keep(_ pieces: [OutputPiece], of id: JobID) async throws(JobStoreError) {
+    guard case .running(let record)? = running[id]?.phase else { return }
+    try await store.keep(pieces, of: id, attempt: record.attempt)
+  }
+
+  /// Stores the identity of a job's process. After a crash, a process without one is found by its environment.
+  func recordProcess(_ pid: Int32, of id: JobID) async {
+    guard let found = try? await loop.blocking({ (ProcessTable.entry(pid), ProcessTable.bootID()) }),
+      let entry = found.0, !Task.isCancelled, !isSuperseded(id)
+    else { return }
+    let identity = ProcessIdentity(pid: pid, startTicks: entry.startTicks, bootID: found.1)
+    _ = try? await store.transition(id, .spawned(identity, at: .now))
+  }
+
+  /// Records the end of an attempt that has no lease.
+  func finish(_ id: JobID, _ report: AttemptReport) async {
+    changes.resumeAll()
+    if let obstacle = report.obstacle, running[id]?.stop == nil {
+      switch obstacle {
+      case .fenced: running[id]?.request(.fenced("the lease of its node is over"))
+      case .late(let reason): return await putBack(id, .waits(.store, reason: reason))
+      // Holding the queue would keep its jobs from the other nodes too.
+      case .shortage where workers == .cluster: execution.pauseClusterWork(after: obstacle, of: id)
+      case .shortage(let error, let user):
+        return await putBack(id, .waits(.machine(code: error.code, user: user), reason: "\(error)"))
+      }
+    }
+    if report.end == .fenced { running[id]?.request(.fenced(report.summary ?? "")) }
+    await recordEnd(of: id, report.isStreamed ? sealOutput(of: id, report) : report)
+  }
+
+  /// Stores the rest of an output that has no other copy. A job must not complete without it.
+  private func sealOutput(of id: JobID, _ full: AttemptReport) async -> AttemptReport {
+    var report = full
+    report.unstored = []
+    while !isSuperseded(id) {
+      do throws(JobStoreError) { try await keep(full.unstored + [.seal], of: id) } catch {
+        if case .unavailable = error, await pauseForStore(id) { continue }
+        if report.end.isSuccess { report.end = .interrupted("its output could not be stored: \(error)") }
+      }
+      break
+    }
+    return report
+  }
+
+  /// Undoes a job's start: it returns to the backlog and the attempt does not count.
+  private func putBack(_ id: JobID, _ cause: NotExecuted) async {
+    running[id]?.phase = .notExecuted(.gone)
+    while !isSuperseded(id) {
+      do throws(JobStoreError) { _ = try await store.transition(id, .putBack(at: .now)) } catch {
+        // The shortage may affect the store too. Any other error means that the job has ended or has another owner.
+        guard case .unavailable = error, !requeuesOnStop, (try? await loop.sleep(for: .milliseconds(200))) != nil
+        else { return }
+        continue
+      }
+      // A removal of the runner has missed the job while it was outside the backlog.
+      if let removalReason {
+        await ends.fail(id, removalReason, .runnerRemoved)
+      } else {
+        running[id]?.phase = .notExecuted(cause)
+      }
+      return
+    }
+  }
+}

@@ -1,0 +1,38 @@
+import Logging
+
+/// Makes the copies of services on this node.
+package struct CopyFactory: Sendable {
+  package let execution: WorkExecution
+  package let logs: ServiceLogs
+  package let workerAccess: any WorkerAccess
+  let allowedExecutors: @Sendable (RunnerName) -> Set<ExecutorName>?
+
+  package init(
+    execution: WorkExecution, logs: ServiceLogs, workerAccess: any WorkerAccess,
+    allowedExecutors: @escaping @Sendable (RunnerName) -> Set<ExecutorName>?
+  ) {
+    (self.execution, self.logs, self.workerAccess, self.allowedExecutors) = (
+      execution, logs, workerAccess, allowedExecutors
+    )
+  }
+
+  func copy(_ replica: Int, of service: Service, _ definition: ServiceProgram, isExclusive: Bool, logger: Logger)
+    -> ServiceCopy
+  {
+    var program = CopyProgram(service: service.name.rawValue, replica: replica, job: definition.job)
+    program.directory = definition.directory
+    program.stopSignal = definition.stopSignal
+    program.stopsOnlyMainProcess = definition.stopTarget == .main
+    program.stopGrace = .seconds(definition.stopGraceSeconds)
+    program.check = definition.check.map {
+      CopyProgram.Check(
+        command: $0.command, interval: .seconds($0.intervalSeconds), timeout: .seconds($0.timeoutSeconds),
+        startPeriod: .seconds($0.startPeriodSeconds))
+    }
+    program.allowedExecutors = { [allowedExecutors, runner = service.runner] in allowedExecutors(runner) }
+    program.isExclusive = isExclusive
+    if definition.isWorker { program.workerAccess = workerAccess }
+    program.workerRunners = definition.workerRunners
+    return ServiceCopy(program, execution: execution, logs: logs, logName: service.logName, logger: logger)
+  }
+}

@@ -1,0 +1,65 @@
+import Cluster
+
+/// One copy of a service, as its node reports it.
+package struct CopyReport: Hashable, Sendable {
+  package let service: ServiceName
+  package let node: NodeName
+  /// Counts from 0 on each node.
+  package let replica: Int
+  package var revisionID: Int
+  package var revisionNumber = 0
+  package var state = CopyStatus.State.starting
+  package var uptimeSeconds: Double?
+  package var restarts = 0
+  package var memoryBytes: Int?
+  /// Whether it is in a crash loop, or has failed without ever being healthy.
+  package var isFailing = false
+  package var lastError: String?
+
+  // Only `NodeCopies` transmits the rest. For an older node, they are estimated.
+
+  package var pid: Int?
+  /// Whether its main process is still the shell.
+  var isShell = false
+  /// How many of its processes have failed.
+  var failures = 0
+  /// The time since its last failure or failed check.
+  var healthySeconds = 0.0
+  /// Whether it starts again after a healthy process has exited with status 0.
+  var isRecycling = false
+
+  var isUp: Bool { state == .healthy || isRecycling }
+
+  static func isOrdered(_ a: CopyReport, _ b: CopyReport) -> Bool {
+    a.node != b.node ? a.node < b.node : a.replica < b.replica
+  }
+}
+
+extension CopyReport: WireValue {
+  package func encode(into writer: inout WireWriter) {
+    writer.add(service)
+    writer.add(node)
+    for number in [replica, revisionID, revisionNumber] { writer.add(number) }
+    writer.add(state.rawValue)
+    writer.add(uptimeSeconds)
+    writer.add(restarts)
+    writer.add(memoryBytes)
+    writer.add(isFailing)
+    writer.add(lastError)
+  }
+
+  package init(from reader: inout WireReader) throws(MalformedWire) {
+    service = try reader.value()
+    node = try reader.value()
+    replica = try reader.value()
+    revisionID = try reader.value()
+    revisionNumber = try reader.value()
+    state = CopyStatus.State(rawValue: try reader.value(String.self)) ?? .starting
+    uptimeSeconds = try reader.value(Double?.self)
+    restarts = try reader.value()
+    memoryBytes = try reader.value(Int?.self)
+    isFailing = try reader.value()
+    lastError = try reader.value(String?.self)
+    (failures, healthySeconds) = (restarts, uptimeSeconds ?? 0)
+  }
+}

@@ -1,0 +1,63 @@
+import Cluster
+
+/// One node's copies of some services, and why it has not started others.
+package struct NodeCopies: Sendable {
+  package struct Delay: Hashable, Sendable {
+    package let service: ServiceName
+    let reason: String
+    /// Whether it may last until an operator acts.
+    let isLasting: Bool
+  }
+
+  package var copies: [CopyReport] = []
+  package var delays: [Delay] = []
+
+  /// Queries a node with the newest call that it knows.
+  package static func fetch(of names: [ServiceName], measuring: Bool, from peer: Peer, _ ownership: Ownership)
+    async throws -> NodeCopies
+  {
+    if ownership.supports(.serviceControls, peer.name) {
+      return try await peer.call(Calls.serviceDetails, (of: names, measuresMemory: measuring))
+    }
+    return NodeCopies(copies: try await peer.call(Calls.serviceCopies, (of: names, measuresMemory: measuring)))
+  }
+}
+
+extension NodeCopies: WireValue {
+  package func encode(into writer: inout WireWriter) {
+    writer.add(copies)
+    for copy in copies {
+      writer.add(copy.pid)
+      writer.add(copy.failures)
+      writer.add(copy.healthySeconds)
+      for flag in [copy.isShell, copy.isRecycling] { writer.add(flag) }
+    }
+    writer.add(delays)
+  }
+
+  package init(from reader: inout WireReader) throws(MalformedWire) {
+    copies = try reader.value()
+    for index in copies.indices {
+      copies[index].pid = try reader.value(Int?.self)
+      copies[index].failures = try reader.value()
+      copies[index].healthySeconds = try reader.value()
+      copies[index].isShell = try reader.value()
+      copies[index].isRecycling = try reader.value()
+    }
+    delays = try reader.value()
+  }
+}
+
+extension NodeCopies.Delay: WireValue {
+  package func encode(into writer: inout WireWriter) {
+    writer.add(service)
+    writer.add(reason)
+    writer.add(isLasting)
+  }
+
+  package init(from reader: inout WireReader) throws(MalformedWire) {
+    service = try reader.value()
+    reason = try reader.value()
+    isLasting = try reader.value()
+  }
+}

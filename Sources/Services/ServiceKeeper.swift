@@ -1,0 +1,323 @@
+import Cluster
+import EventLoop
+import ExactText
+import Gossip
+import Logging
+import Synchronization
+
+/// Keeps this node's share of all services in line with their definitions and the cluster's members.
+package actor ServiceKeeper {
+  private nonisolated let loop: EventLoop
+  package nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
+  private let node: NodeName
+  private let local: LocalNode
+  private let view: ClusterView
+  private let peers: ServicePeers
+  private let lifecycle: NodeLifecycle
+  private let tasks: BackgroundTasks
+  private let logger: Logger
+  /// Both are `nil` until `start`.
+  private var factory: CopyFactory?
+  private var records: RolloutRecords?
+  private var kept: [ServiceName: LocalService] = [:]
+  private var packing = ServicePacking()
+
+  /// After this many failures of all its copies, a service may try another node.
+  private static var failuresBeforeMove: Int { 5 }
+
+  package init(
+    node: NodeName, local: LocalNode, peers: ServicePeers, lifecycle: NodeLifecycle, tasks: BackgroundTasks,
+    logger: Logger
+  ) {
+    loop = local.loop
+    view = peers.view
+    self.node = node
+    self.local = local
+    self.peers = peers
+    self.lifecycle = lifecycle
+    self.tasks = tasks
+    self.logger = logger
+  }
+
+  private var directory: ServiceDirectory { local.overrides.services }
+  package var logs: ServiceLogs? { factory?.logs }
+
+  // MARK: Lifecycle
+
+  package func start(_ factory: CopyFactory, keeper: RecordKeeper) async {
+    // A service may have been deleted while this node was down.
+    await removeOrphans(from: factory.logs)
+    self.factory = factory
+    records = RolloutRecords(keeper: keeper, directory: directory)
+    directory.observe { [loop, view] _ in loop.execute { view.changed() } }
+    tasks.start { await self.run() }
+  }
+
+  private func run() async {
+    while true {
+      let seen = view.changeCount
+      await reconcile()
+      // Changes of runners may come in thousands.
+      guard (try? await loop.sleep(for: .milliseconds(20))) != nil else { return }
+      if view.changeCount != seen { continue }
+      // Labels and leases change without notice.
+      guard await view.change(within: kept.isEmpty ? nil : Duration.seconds(1)) else { return }
+    }
+  }
+
+  private func reconcile() async {
+    if lifecycle.phase > .open { return await stopUnwanted() }
+    guard let factory, let records, lifecycle.phase == .open else { return }
+    packing = ServicePacking(ownership: view.ownership, local: local)
+    var promised = ResourceAmounts()
+    let isFinishing = await view.ownership.isDrained ? hasWork() : false
+    for service in directory.bySeniority {
+      let copies =
+        kept[service.name]
+        ?? LocalService(
+          service, node: node, factory: factory, slots: local.execution.slots, records: records, peers: peers,
+          tasks: tasks, on: loop, logger: logger)
+      kept[service.name] = copies
+      let lingers = await isFinishing ? copies.canLinger(as: service) : false
+      // From here on, `shutDown` decides when each copy stops.
+      guard lifecycle.phase == .open else { return }
+      let isFenced = service.isFloating && lifecycle.isSuspended
+      let runsHere = !isFenced && (lingers || sites(of: service).nodes.contains(node))
+      await copies.keep(runsHere ? service.count : 0, of: service, leaving: promised)
+      if runsHere, service.triesOtherNodes(in: view.ownership) { await reviewSite(of: service, copies, records) }
+      promised = promised.adding(await copies.unclaimed)
+      if isFenced || awaitsRunner(service) {
+        let capacity = local.execution.slots.allocator.capacity.amounts
+        promised = promised.adding(service.footprint(copies: service.count, within: capacity))
+      }
+    }
+    local.execution.slots.promise(promised)
+    for (name, copies) in kept where directory[name] == nil {
+      await copies.stopAll(kills: false)
+      guard await !copies.isOccupied, kept[name] === copies else { continue }
+      kept[name] = nil
+      await removeOrphans(from: factory.logs)
+    }
+  }
+
+  /// A stopping node starts nothing, but keeps its copies for as long as its jobs run, unless a user stops them.
+  private func stopUnwanted() async {
+    for (name, copies) in kept {
+      if let service = directory[name], service.shouldRun, service.count > 0 { continue }
+      await copies.stopAll(kills: directory[name]?.runnerStop == .forced)
+    }
+  }
+
+  /// Whether jobs or workers run here, which may need the other services.
+  private func hasWork() async -> Bool {
+    if await local.held.count + local.execution.peerJobs.load(ordering: .relaxed) > 0 { return true }
+    for copies in kept.values where await copies.hasWorkers { return true }
+    return false
+  }
+
+  /// Notes that a service keeps failing here, so that it tries another node.
+  private func reviewSite(of service: Service, _ copies: LocalService, _ records: RolloutRecords) async {
+    let statuses = await copies.statuses()
+    guard !statuses.isEmpty, directory.isSettled(service), let claim = view.claim(of: service.runner) else { return }
+    let known = directory.site(of: service)
+    var site = known
+    if statuses.allSatisfy({ $0.failures >= Self.failuresBeforeMove }) {
+      site.noteFailing(on: node, epoch: claim.epoch)
+      if site != known {
+        logger.warning("service keeps failing on this node", metadata: ["service": "\(service.name)"])
+      }
+    } else if statuses.allSatisfy({ $0.state == .healthy && $0.failures == 0 && $0.uptime ?? .zero > .seconds(300) }) {
+      site.noteWorking(on: node)
+    }
+    if site != known { tasks.start { [site] in await records.replaceSite(known, of: service, with: site) } }
+  }
+
+  /// After a restart of all nodes, a runner may be unknown until its owner returns or that node's lease ends.
+  private func awaitsRunner(_ service: Service) -> Bool {
+    guard view.claim(of: service.runner) == nil, let opened = lifecycle.opened else { return false }
+    return opened.duration(to: .now) < .seconds(30)
+  }
+
+  /// A missing record proves no deletion: this node's records may be lost or outdated while its peers are down.
+  private func removeOrphans(from logs: ServiceLogs) async {
+    let abandoned = await logs.names(unchangedForDays: 30)
+    let names = abandoned.union(directory.takeObsoleteLogs(except: Set(kept.keys)))
+    for name in names.subtracting(directory.all.map(\.logName)) where !directory.isOfUnreadable(logName: name) {
+      await logs.remove(service: name)
+    }
+  }
+
+  private func sites(of service: Service, heir: NodeName? = nil) -> ServiceSites {
+    ServiceSites(
+      service, ownership: view.ownership, local: local, held: packing.holdings(before: service.name), heir: heir)
+  }
+
+  /// The services that would change their node if a queue moved, by queue.
+  package func followers(of moves: [QueueName: NodeName]) -> [QueueName: [ServiceName]] {
+    var followers: [QueueName: [ServiceName]] = [:]
+    for service in directory.all where service.isFloating {
+      guard let queue = view.claim(of: service.runner)?.queueName, let heir = moves[queue],
+        sites(of: service).nodes != sites(of: service, heir: heir).nodes
+      else { continue }
+      followers[queue, default: []].append(service.name)
+    }
+    return followers
+  }
+
+  /// Waits for the end of the copies that should no longer run here.
+  /// - Parameter names: `nil` for all services.
+  package func waitForStops(of names: [ServiceName]?) async {
+    // On a drained node, the other services stop only after the workers.
+    for _ in 0..<(names == nil ? 2 : 1) {
+      await reconcile()
+      for name in names ?? Array(kept.keys) { await kept[name]?.waitForStops() }
+    }
+    await reconcile()
+  }
+
+  /// Stops copies, and kills those that are left at the deadline. The node must have left its open phase.
+  package func shutDown(onlyWorkers: Bool, by deadline: ContinuousClock.Instant) async {
+    var chosen: [LocalService] = []
+    for copies in kept.values where await copies.hasWorkers || !onlyWorkers { chosen.append(copies) }
+    for copies in chosen { await copies.stopAll(kills: false) }
+    for copies in chosen { await copies.waitForStops(atMost: deadline - ContinuousClock.now) }
+    for copies in chosen { await copies.stopAll(kills: true) }
+    for copies in chosen { await copies.waitForStops() }
+  }
+
+  // MARK: The node's lease
+
+  /// Begins to kill the copies that another node starts once this node's lease has ended.
+  package func fence() async {
+    for copies in kept.values { await copies.fence() }
+  }
+
+  package func hasExclusiveCopies() async -> Bool {
+    for copies in kept.values where await copies.hasExclusiveCopies { return true }
+    return false
+  }
+
+  package func waitForExclusiveCopies() async {
+    for copies in kept.values where lifecycle.isSuspended { await copies.waitForExclusiveCopies() }
+  }
+
+  // MARK: Status
+
+  package func copyCount() async -> Int {
+    var count = 0
+    for copies in kept.values { count += await copies.copyCount }
+    return count
+  }
+
+  func hasLeft(_ name: ServiceName, pinID: Int) async -> Bool {
+    guard directory[name]?.pin.id == pinID else { return false }
+    return await kept[name]?.copyCount ?? 0 == 0
+  }
+
+  func send(_ signal: String, to name: ServiceName, id: Int, replica: Int?) async -> [SignalOutcome] {
+    guard directory[name]?.id == id, let signal = ServiceSignal.all.first(where: { $0.name == signal }) else {
+      return []
+    }
+    return await kept[name]?.send(signal, replica: replica) ?? []
+  }
+
+  func details(of names: [ServiceName], measuresMemory: Bool) async -> NodeCopies {
+    var details = NodeCopies(copies: await reports(of: names, measuresMemory: measuresMemory))
+    for name in names { if let delay = await kept[name]?.delay { details.delays.append(delay) } }
+    return details
+  }
+
+  func occupies(_ name: ServiceName) async -> Bool { await kept[name]?.isOccupied ?? false }
+
+  /// The services with confined copies here; `nil` if this node confines nothing.
+  package func confinedServices() async -> [ServiceName]? {
+    let confined = local.execution.executors.names(isolatedAs: .ofConfinement)
+    if confined.isEmpty { return nil }
+    var names: [ServiceName] = []
+    for service in directory.all where confined.contains(service.current.program.job.executor) {
+      if await occupies(service.name) { names.append(service.name) }
+    }
+    return names
+  }
+
+  package func reports(of names: [ServiceName], measuresMemory: Bool) async -> [CopyReport] {
+    var reports: [CopyReport] = []
+    for name in names { reports += await kept[name]?.reports(measuresMemory: measuresMemory) ?? [] }
+    return reports
+  }
+
+  /// - Parameter isDatabaseDown: whether this node cannot reach its shared store.
+  package func status(
+    of service: Service, copies: [CopyReport], delay: NodeCopies.Delay?, unreachable: [NodeName], isDatabaseDown: Bool
+  ) async -> ServiceStatus {
+    let halt = await records?.rollout(of: service).halt
+    let ownership = view.ownership
+    var facts = ServiceStatus.Circumstances(
+      sites: sites(of: service), isSettled: directory.isSettled(service), halt: halt, delay: delay)
+    facts.drained = Set(copies.map(\.node).filter { !ownership.takesRunners($0.member) })
+    if ownership.members.count > 1 { facts.site = directory.site(of: service) }
+    if service.isFloating, lifecycle.isSuspended, copies.isEmpty {
+      let reason = "it waits for the database; only a pinned service or one on all nodes runs without it"
+      facts.delay = NodeCopies.Delay(service: service.name, reason: reason, isLasting: true)
+    } else if service.nodes == .all, isDatabaseDown, !ownership.absent.isEmpty {
+      let names = ownership.absent.map(\.rawValue).joined(separator: ", ")
+      let reason = "copies on \(names) wait for the database, without which a node cannot start"
+      facts.delay = NodeCopies.Delay(service: service.name, reason: reason, isLasting: true)
+    }
+    return ServiceStatus(service, copies: copies, unreachable: unreachable, facts)
+  }
+
+  func log(of name: ServiceName, id: Int, replica: Int?, after cursor: Int?, tail: Int) async throws(SupervisorError)
+    -> NodeLogPage
+  {
+    guard let logs else { throw .joining }
+    let logName = Service.logName(name, id: id)
+    let page = await logs.read(service: logName, after: cursor.map { Int64($0) }, tail: tail, replica: replica)
+    return NodeLogPage(
+      node: node, lines: page.lines, next: Int(page.next), skippedBytes: Int(page.skippedBytes),
+      droppedBytes: await logs.droppedBytes(of: logName), tailStart: page.tailStart)
+  }
+
+  package func problems() async -> [Problem] {
+    var problems: [Problem] = []
+    for service in directory.all where service.shouldRun && service.count > 0 && !local.overrides.isHeld {
+      var found: [(kind: Problem.Kind, cause: String, remedy: String)] = []
+      let halt = await records?.rollout(of: service).halt
+      if let halt { found.append((.serviceHalted, halt.cause, "correct the service, or retry with `service restart`")) }
+      let copies = await reports(of: [service.name], measuresMemory: false)
+      if let bad = copies.first(where: { $0.isFailing && $0.restarts >= 2 && $0.revisionID != halt?.revisionID }) {
+        var remedy = "see `service logs \(service.name)`"
+        if service.nodes == .one, !service.isMovable, view.ownership.members.count > 1 {
+          remedy +=
+            "; if \(node) is at fault, copy the service's files and run `service update \(service.name) --node NAME`"
+        }
+        found.append((.serviceFailing, RolloutHalt(at: bad).cause, remedy))
+      }
+      let lost = Set(await kept[service.name]?.statuses().flatMap(\.lostPaths) ?? [])
+      if let first = lost.min() {
+        let files = lost.count == 1 ? "\(first), which was" : "\(first) and \(lost.count - 1) more, which were"
+        found.append(
+          (
+            .serviceAccessLost,
+            "its confined copies on \(node) cannot open \(files) replaced in a directory above a private path",
+            "run `service restart \(service.name)`, and move the node's private files to its data directory"
+          ))
+      }
+      if service.current.program.check != nil, !copies.isEmpty, let allowed = factory?.allowedExecutors,
+        let reason = local.execution.executors.checkRefusal(
+          of: service.current.program.job, allowed: allowed(service.runner))
+      {
+        found.append(
+          (.serviceFailing, "its check is skipped: \(reason)", "remove the check, or allow the executor shell"))
+      }
+      let (delay, shortage) = (await kept[service.name]?.delay?.reason, await kept[service.name]?.shortage)
+      if let cause = sites(of: service).obstacle ?? delay ?? shortage {
+        found.append((.serviceUnplaced, cause, "check its runner and nodes, or stop the service"))
+      }
+      problems += found.map {
+        Problem($0.kind, subject: service.name.rawValue, runner: service.runner, cause: $0.cause, remedy: $0.remedy)
+      }
+    }
+    return problems
+  }
+}

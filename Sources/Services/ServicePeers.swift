@@ -1,0 +1,68 @@
+import Cluster
+import EventLoop
+import Gossip
+
+/// Queries the other nodes about their copies of a service.
+package struct ServicePeers: Sendable {
+  enum Vacancy: Equatable {
+    case vacant
+    case occupied(NodeName)
+    /// The text names what did not respond.
+    case unknown(String)
+    /// A node to which the service was pinned does not respond.
+    case unconfirmed(NodeName)
+  }
+
+  package let view: ClusterView
+  package let peers: Peers
+  package let shared: (any SharedJobStore)?
+
+  package init(view: ClusterView, peers: Peers, shared: (any SharedJobStore)?) {
+    (self.view, self.peers, self.shared) = (view, peers, shared)
+  }
+
+  var live: [NodeName] { view.ownership.peers }
+
+  func copies(of name: ServiceName) async -> (copies: [CopyReport], isComplete: Bool) {
+    let ownership = view.ownership
+    let answers = await live.concurrentMap { [peers] peer -> [CopyReport]? in
+      try? await peers.ask(peer, within: .seconds(2), "service \(name)") {
+        try await NodeCopies.fetch(of: [name], measuring: false, from: $0, ownership).copies
+      }
+    }
+    return (answers.flatMap { $0 ?? [] }, answers.allSatisfy { $0 != nil })
+  }
+
+  /// Finds out whether another node runs a service or is about to.
+  ///
+  /// With a shared store it queries every process that has a lease, whatever gossip says, since only those can have a copy.
+  /// A pinned copy needs none, so the nodes of earlier pins must respond unless they have been forgotten.
+  func vacancy(of service: Service, site: ServiceSite) async -> Vacancy {
+    let (name, ownership) = (service.name, view.ownership)
+    if service.pin.isHeld(by: ownership.me.nodeName, site) { return .vacant }
+    for former in service.pin.unconfirmedNodes(site) where former.member != ownership.me && ownership.isMember(former) {
+      let hasLeft = try? await peers.ask(former, within: .seconds(1), "service \(name)") {
+        try await $0.call(Calls.hasLeftService, (name, service.pin.id))
+      }
+      if hasLeft != true { return hasLeft == nil ? .unconfirmed(former) : .occupied(former) }
+    }
+    var others = live
+    if let shared {
+      guard let leases = try? await shared.peerLeases() else { return .unknown("the database") }
+      others = leases.map(\.node)
+      // A call reaches only the newest process of a name.
+      guard Set(others + [view.ownership.me.nodeName]).count > others.count else {
+        return .unknown("an earlier process of a node")
+      }
+    }
+    let answers = await others.concurrentMap { [peers] peer -> Bool? in
+      try? await peers.ask(peer, within: .seconds(1), "service \(name)") {
+        try await $0.call(Calls.occupiesService, name)
+      }
+    }
+    if let index = answers.firstIndex(where: { $0 == true }) { return .occupied(others[index]) }
+    if let index = answers.firstIndex(where: { $0 == nil }) { return .unknown("node \(others[index])") }
+    if await shared?.leaseLoss() != nil { return .unknown("the database") }
+    return .vacant
+  }
+}

@@ -1,0 +1,95 @@
+/// A service and its copies on the nodes that responded.
+package struct ServiceStatus: Sendable {
+  package enum State: String, Sendable {
+    /// Every copy is healthy and has the current revision.
+    case running
+    case starting
+    case updating
+    /// A change has stopped at a bad copy.
+    case halted
+    case failing
+    /// No node may run it.
+    case waiting
+    case stopping
+    case stopped
+  }
+
+  package let service: Service
+  /// Sorted by node and replica.
+  package let copies: [CopyReport]
+  /// How many copies should run.
+  package let desired: Int
+  package let state: State
+  /// Why it is halted, failing or waiting, or what delays its start.
+  package let reason: String?
+  /// The members whose copies are unknown.
+  package let unreachable: [NodeName]
+  package let warnings: [String]
+
+  /// What a status depends on besides the service and its copies.
+  struct Circumstances {
+    var sites: ServiceSites
+    var isSettled: Bool
+    var halt: RolloutHalt?
+    var delay: NodeCopies.Delay?
+    /// The drained nodes, which keep their copies until their jobs have ended.
+    var drained: Set<NodeName> = []
+    /// `nil` for a node without peers.
+    var site: ServiceSite?
+  }
+
+  /// How many copies are healthy and have the current revision.
+  package var ready: Int { copies.count { $0.revisionID == service.current.id && $0.isUp } }
+
+  init(_ service: Service, copies: [CopyReport], unreachable: [NodeName], _ facts: Circumstances) {
+    self.service = service
+    self.copies = copies.sorted(by: CopyReport.isOrdered)
+    self.unreachable = unreachable
+    warnings = Self.warnings(about: service, copies: self.copies, site: facts.site)
+    let lingering = copies.filter { facts.drained.contains($0.node) && $0.state != .stopping }.map(\.node)
+    let hosts = Set(facts.sites.nodes + (service.shouldRun ? lingering : [])).count
+    desired = (service.nodes == .one ? min(1, hosts) : hosts) * service.count
+    let current = copies.filter { $0.revisionID == service.current.id }
+    if let obstacle = facts.sites.obstacle {
+      (state, reason) = (.waiting, obstacle)
+    } else if desired == 0 {
+      (state, reason) = (copies.isEmpty ? .stopped : .stopping, nil)
+    } else if let delay = facts.delay, delay.isLasting, copies.isEmpty {
+      (state, reason) = (.waiting, delay.reason)
+    } else if !facts.isSettled {
+      (state, reason) = (facts.halt == nil ? .updating : .halted, facts.halt?.cause)
+    } else if let bad = current.first(where: { $0.isFailing }) {
+      (state, reason) = (.failing, RolloutHalt(at: bad).cause)
+    } else if current.count < copies.count {
+      (state, reason) = (.updating, nil)
+    } else {
+      let isComplete = copies.count == desired && copies.allSatisfy(\.isUp)
+      (state, reason) = (isComplete ? .running : .starting, facts.delay?.reason)
+    }
+  }
+
+  private static func warnings(about service: Service, copies: [CopyReport], site: ServiceSite?) -> [String] {
+    var warnings: [String] = []
+    if let site, let warning = service.moveWarning {
+      warnings.append(warning)
+      if let notice = site.moveNotice(of: service) { warnings.append(notice) }
+    }
+    let program = service.current.program
+    let hasShell = copies.contains { $0.isShell && $0.state == .healthy && $0.revisionID == service.current.id }
+    // A script with a trap handles the signal itself.
+    if program.stopTarget == .main, hasShell, !program.job.payload.contains("trap ") {
+      warnings.append(
+        "the main process of service \(service.name) is still the shell, so a stop kills the program without a "
+          + "signal; start the program with `exec`")
+    }
+    return warnings
+  }
+}
+
+extension ServiceSite {
+  /// Describes the last move of a service that has a directory.
+  func moveNotice(of service: Service) -> String? {
+    guard let movedFrom, let node, let directory = service.current.program.directory else { return nil }
+    return "service \(service.name) has moved from \(movedFrom) to \(node) without the files in \(directory)"
+  }
+}

@@ -1,0 +1,36 @@
+// The records of services, templates and webhooks, and what a node derives from them. Each returns whether it decoded.
+
+import Gossip
+import JSONRPC
+import JobModel
+
+@testable import Catalog
+@testable import Webhooks
+
+private func record(_ kind: RecordKind, _ body: [UInt8]) -> Record {
+  Record(kind: kind, name: "a", version: 1, author: MemberName("n1"), body: body)
+}
+
+func readService(_ bytes: [UInt8]) -> Bool {
+  guard let service = Service(record(.service, bytes)) else { return false }
+  let reread = Service(record(.service, service.body))
+  precondition(reread?.definition == service.definition && reread?.logName == service.logName, "\(service)")
+  return true
+}
+
+func readTemplate(_ bytes: [UInt8]) -> Bool {
+  guard let template = Template(record(.template, bytes)) else { return false }
+  precondition(Template(record(.template, template.body))?.outline == template.outline, "\(template)")
+  _ = try? template.run(JobID(trusted: "run"), given: Params(JSONObject()), caller: "c")
+  return true
+}
+
+func readWebhook(_ bytes: [UInt8]) -> Bool {
+  let keys = [[UInt8](repeating: 7, count: 32)]
+  guard let stored = StoredWebhook(record(.webhook, bytes), keys: keys) else { return false }
+  let reread = stored.body(keys: keys).flatMap { StoredWebhook(record(.webhook, $0), keys: keys) }
+  precondition(reread?.definition == stored.definition, "\(stored)")
+  _ = Webhook(stored, revision: 1).testMessage(from: NodeName(trusted: "n1"), at: Timestamp(milliseconds: 0))
+  _ = try? WebhookURL(stored.server)
+  return true
+}

@@ -1,0 +1,66 @@
+"""Retention keeps what unfinished jobs and runs need."""
+
+import json
+
+import pytest
+from harness import Cluster
+from live_nodes import job, wait_for
+
+# Retention runs every second.
+OFTEN = {"HERO_TEST_DELAY_SECONDS": "1"}
+
+
+def ids(node):
+    return {found["id"] for found in node.jobs()}
+
+
+@pytest.mark.parametrize("limit", [{"days": 1e-6}, {"max_jobs": 1}, {"max_bytes": 1}], ids=lambda limit: min(limit))
+def test_retention_spares_dependencies_and_the_steps_of_an_unfinished_run(sandbox, store, gates, limit):
+    cluster = Cluster(sandbox, store, size=2, config={"retention": limit}, variables=OFTEN)
+    early, late = cluster.nodes
+    cluster.runner("early", early, concurrency=1)
+    cluster.runner("late", late)
+    early.call("runner.pause", name="early")
+    report = sandbox.path / "report"
+    steps = {
+        "prep": {"runner": "early", "payload": "echo prepared"},
+        "leaf": {"runner": "early", "payload": "true", "array": "1-2"},
+        "train": {"payload": gates.job("train", "late")["payload"]},
+        "report.v1": {"input_from": ["prep", "train"], "payload": f"cat prep/stdout >{report}", "array": "1"},
+    }
+    (sandbox.path / "steps").write_text(json.dumps({"runner": "late", "steps": steps}))
+    late.cli("job", "submit", "--pipeline", "steps", "--id", "ml.1", "--context-id", "other")
+    late.call("jobs.submit", jobs=[job("user", "late", after=["plain", "ml.1.train"]), job("plain", "early")])
+    early.call("runner.resume", name="early")
+    for name in "ml.10", "newest":
+        early.call("job.run", job=job(name, "early"))
+    if "sqlite" in store:
+        # A start runs retention too.
+        cluster.stop(early)
+        cluster.start(early)
+    needed = {"ml.1.prep", "ml.1.leaf.1", "ml.1.leaf.2", "plain"}
+    wait_for("retention", lambda: "ml.10" not in ids(late))
+    assert needed <= ids(late)
+    assert "max_jobs" not in limit or "newest" in ids(late)
+
+    gates.open("train")
+    wait_for("the end of the run, and retention", lambda: not needed & ids(late))
+    assert report.read_text() == "prepared\n"
+
+
+def test_retention_waits_for_a_sqlite_member_that_is_down(sandbox):
+    cluster = Cluster(sandbox, {"sqlite": {}}, size=2, config={"retention": {"days": 1e-6}}, variables=OFTEN)
+    node, peer = cluster.nodes
+    cluster.runner("early", node)
+    cluster.runner("late", peer)
+    peer.call("jobs.submit", jobs=[job("user", "late", after=["needed", "missing"])])
+    node.call("job.run", job=job("needed", "early"))
+    cluster.kill(peer)
+    cluster.stop(node)
+    cluster.start(node)
+    log = sandbox.path / "n1.log"
+    seen = len(log.read_text())
+    wait_for("retention", lambda: "jobs on n2 may need them" in log.read_text()[seen:] or not ids(node))
+    assert ids(node) == {"needed"}
+    wait_for("the peer to be forgotten", lambda: node.cli("cluster", "forget", "n2", check=False).returncode == 0)
+    wait_for("retention", lambda: not ids(node))

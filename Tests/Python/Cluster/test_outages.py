@@ -1,0 +1,93 @@
+"""Work survives the failure of its owner or of the database, wherever it executes."""
+
+import re
+import time
+
+from database import outage
+from harness import merged
+from holders import ALL, JOB_LEASE, REMOTE, Holders, completed, expect, finish, release, wait_for_ends, wait_for_starts
+from live_nodes import wait_for
+
+
+def postgres(new_store, lease):
+    return merged(new_store("postgres"), {"postgres": {"lease_seconds": lease}})
+
+
+def test_an_owner_that_returns_after_the_lease_gets_the_results(sandbox, new_store):
+    holders = Holders(sandbox, new_store("sqlite"))
+    holders.add_runners(REMOTE, slots=2)
+    short, long = holders.submit(REMOTE, "short", max_attempts=1), holders.submit(REMOTE, "long", max_attempts=2)
+    wait_for_starts(short + long)
+    peer = long[0].get()["attempts"][0]["node"]
+
+    holders.cluster.kill(holders.owner)
+    killed = time.monotonic()
+    finish(short)
+    wait_for_ends(long)
+    time.sleep(max(killed + JOB_LEASE + 1 - time.monotonic(), 0))
+    holders.cluster.start(holders.owner)
+
+    expect((short, completed()))
+    wait_for_starts(long, times=2)
+    release(long)
+    expect((long, completed(starts=2)))
+    for job in long:
+        [event] = [event for event in job.history() if event["event"] == "job.requeued"]
+        assert event["cause"] == "interrupted" and "n1" in event["reason"], (job.id, event)
+        assert f"{peer} was lost" not in str([job.history(), job.get()])
+        assert holders.call("job.logs", job_id=job.id, attempt=1)["data"] == "before\n", job.id
+
+
+def test_nothing_stops_in_an_outage_within_the_node_lease(sandbox, new_store):
+    store = postgres(new_store, 60)
+    holders = Holders(sandbox, store)
+    holders.add_runners(ALL, slots=2)
+    short, long = (holders.submit(ALL, name, max_attempts=1) for name in ("short", "long"))
+    service = holders.start_service()
+    wait_for_starts(short + long)
+
+    with outage(store):
+        finish(short)
+        time.sleep(JOB_LEASE + 2)
+        assert [job.id for job in long if not job.is_running()] == []
+
+    expect((short, completed()))
+    release(long)
+    expect((long, completed()))
+    assert service.is_running() and len(service.starts()) == 1
+    assert "lease_too_short" not in str(holders.call("cluster.problems"))
+
+
+def test_long_outages_lose_no_result_and_use_up_no_attempt(sandbox, new_store):
+    lease = 12
+    store = postgres(new_store, lease)
+    holders = Holders(sandbox, store)
+    holders.add_runners(ALL, slots=2)
+    holders.add_runners(ALL, slots=1, suffix="-once", on_node_loss="fail")
+    short, long = holders.submit(ALL, "short", max_attempts=1), holders.submit(ALL, "long", max_attempts=2)
+    once = holders.submit(ALL, "long", suffix="-once")
+    service = holders.start_service()
+    wait_for_starts(short + long + once)
+
+    for number in 1, 2:
+        with outage(store):
+            began = time.monotonic()
+            finish(short)
+            wait_for_ends(long + once)
+            wait_for("the service to stop", lambda: not service.is_running())
+            time.sleep(max(began + lease + 1 - time.monotonic(), 0))
+        expect((short, completed()))
+        wait_for_starts(long, times=number + 1)
+        wait_for("the service to start again", lambda number=number: len(service.starts()) > number)
+
+    release(long + once)
+    expect((long, completed(starts=3)), (once, ("failed", ["start"])))
+    assert "overlap" not in service.starts()
+
+    def remedies():
+        problems = holders.call("cluster.problems")["problems"]
+        return [problem["remedy"] for problem in problems if problem["kind"] == "lease_too_short"]
+
+    for remedy in wait_for("the problem", remedies):
+        # Work survives less than four fifths of a lease.
+        assert int(re.search(r"lease_seconds\D*(\d+)", remedy)[1]) * 0.8 > lease + 1, remedy

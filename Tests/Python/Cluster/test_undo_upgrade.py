@@ -1,0 +1,76 @@
+"""What an operator needs to go back: the old records file, and exports that state their version and restore whole."""
+
+import json
+import tarfile
+
+from live_nodes import BINARY, ROOT, Node, job, wait_for
+from service_probes import wait_for_state
+
+RUNNERS = {"runners": [{"name": "r"}]}
+
+
+def test_the_records_file_of_format_1_is_kept(sandbox):
+    with tarfile.open(ROOT / "Tests/Python/Compatibility/releases/ac63b3cb/sqlite.tar.xz") as archive:
+        files = [each for each in archive if each.isfile() and "/records" in f"/{each.name}"]
+        old = {each.name[each.name.rindex("records") :]: archive.extractfile(each).read() for each in files}
+    node = Node(sandbox, BINARY, "n1", {})
+    node.data.mkdir(0o700)
+    for name, contents in old.items():
+        (node.data / name).parent.mkdir(0o700, exist_ok=True)
+        (node.data / name).write_bytes(contents)
+    for _ in range(2):
+        node.start().stop()
+    assert (node.data / "records").read_bytes().startswith(b"hero-supervisor records 2\n")
+    assert (sandbox.path / "n1.log").read_text().count(str(node.data / "records.v1")) == 1
+    (node.data / "records.v1").rename(node.data / "records")
+    assert {name: (node.data / name).read_bytes() for name in old} == old
+
+
+def test_the_version_of_an_export_covers_its_files(sandbox, store):
+    def versions():
+        exports = node.cli("store", "export").stdout, node.call("store.export")["data"]
+        return {json.loads(text.splitlines()[0])["version"] for text in exports}
+
+    node = Node(sandbox, BINARY, "n1", RUNNERS | {"store": store}).start()
+    node.call("jobs.create", job=job("literal", "r", "true", artifacts=["out"]))
+    assert versions() == {2}
+    # The header and the first checkpoint.
+    lines = node.cli("store", "export").stdout.splitlines(keepends=True)
+    (sandbox.path / "interrupted").write_text("".join(lines[:-1]))
+
+    node.call("job.run", job=job("timed", "r", "echo >out", artifacts=["out"]))
+    assert versions() == {3}
+    node.cli("store", "export", "--resume", "--output", "interrupted")
+    resumed = [json.loads(line) for line in (sandbox.path / "interrupted").read_text().splitlines()]
+    assert resumed[0]["version"] == 3 and {each["job"]["id"] for each in resumed if "job" in each} == {
+        "literal",
+        "timed",
+    }
+    node.call("job.delete", job_id="timed")
+    assert versions() == {2}
+    node.call("jobs.create", job=job("pattern", "r", "true", artifacts=["out[12]"]))
+    assert versions() == {3}
+
+
+def test_a_restore_into_postgresql_keeps_a_halt_and_warns_of_nothing(sandbox, new_store, receiver):
+    config, log = RUNNERS | receiver.config, sandbox.path / "tries"
+    origin = Node(sandbox, BINARY, "origin", config).start()
+    for name in "abcde":
+        origin.call("job.run", job=job(name, "r", "true"))
+    origin.call("service.create", name="web", runner="r", payload="exec sleep 600")
+    wait_for_state(origin, "web")
+    origin.call("service.update", name="web", payload=f"echo $HERO_NODE >>{log}; exit 1")
+    wait_for_state(origin, "web", "halted")
+    origin.stop()
+    origin.cli("store", "export", "--output", "backup")
+
+    copy = Node(sandbox, BINARY, "copy", config | {"store": new_store("postgres")})
+    copy.cli("store", "import", "backup")
+    receiver.is_up = True
+    copy.start()
+    wait_for("the messages", lambda: set(receiver.accepted) == set("abcde"))
+    wait_for(
+        "a copy", lambda: any(each["state"] == "healthy" for each in wait_for_state(copy, "web", "halted")["copies"])
+    )
+    assert "copy" not in log.read_text()
+    assert "sequences" not in (sandbox.path / "copy.log").read_text()

@@ -1,0 +1,28 @@
+"""One node goes back alone, so that no peer can replace what it fails to read."""
+
+import os
+
+from Compatibility import stored_data
+from Compatibility.recorded import HERE, corrected, recorded_facts
+from live_nodes import BINARY, Sandbox
+
+PREVIOUS = HERE / "releases" / os.environ["HERO_OLD_COMMIT"]
+
+
+def fields(facts):
+    return {fact.partition(" = ")[0] for fact in facts if " = " in fact}
+
+
+def check(store, old_binary):
+    """The new version stores data with every old feature, and is killed. Both versions then open a copy of it."""
+    readers = {store: stored_data.reopened}
+    if store == "sqlite":
+        readers["import-sqlite"] = stored_data.imported
+    with Sandbox() as sandbox:
+        stored_data.record(BINARY, sandbox.path, store)
+        for part, read in readers.items():
+            old, new = (set(read(binary, sandbox.path, store)) for binary in (old_binary, BINARY))
+            problems = [f"missing: {name}" for name in fields(recorded_facts(PREVIOUS, part)) - fields(old)]
+            problems += [f"only the old version reads: {fact}" for fact in corrected(PREVIOUS, old) - new]
+            assert not problems, "\n  ".join([f"{part}, written by the new version:", *sorted(problems)])
+            print(f"ok: {part}: the old version reads {len(old)} facts as the new one does", flush=True)
