@@ -75,7 +75,7 @@ class Node:
         """Starts a node on loopback and waits until it is ready."""
         node = cls(binary, {"executors": EXECUTORS, "runners": runners, **settings}, wrapper=wrapper, tls=tls)
         try:
-            node.ready_ms = node._start_ms()
+            node.ready_ms = node.start_until_ready()
         except BaseException:
             node.discard()
             raise
@@ -108,9 +108,9 @@ class Node:
         self.connection.close()
         self.process.terminate()
         self.process.wait(60)
-        return self._start_ms()
+        return self.start_until_ready()
 
-    def _start_ms(self):
+    def start_until_ready(self):
         """Starts the node, and returns the milliseconds from exec until it reports that it is ready, as it does to systemd
         (sd_notify(3)). That comes after it listens, and needs no polling."""
         path = self.directory / "notify"

@@ -14,6 +14,7 @@ from pathlib import Path
 
 from . import processes
 from .cluster.hero import SECRET
+from .deployments import celery, gunicorn
 from .node import Node, free_port, resident_mib, until
 
 IDLE_SERVICES, LOG_BYTES = 100, 10**9
@@ -159,7 +160,7 @@ def log(options: argparse.Namespace, stack: contextlib.ExitStack) -> None:
 
 
 def main() -> None:
-    parts = {part.__name__: part for part in (restart, memory, failover, log)}
+    parts = {part.__name__: part for part in (restart, memory, failover, log, gunicorn, celery)}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--binary", required=True)
     parser.add_argument("--rounds", type=int, default=5)

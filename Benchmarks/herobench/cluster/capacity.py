@@ -14,7 +14,7 @@ SLOTS = 4
 TARGETS = {1: "-", 4: "3.6", 16: "13"}
 
 
-def jobs_per_second(node: Node, payload: str, count: int) -> float:
+def jobs_per_second(node: Node, payload: str, count: int, pause: float = 0.002) -> float:
     """Runs shell jobs on the runner `bench`, timed from their submission until the last one has a result."""
     tag, ended = uuid.uuid4().hex[:8], JobCount(node)
     jobs = [job(f"{tag}-{number}", "shell", payload) for number in range(count)]
@@ -22,7 +22,7 @@ def jobs_per_second(node: Node, payload: str, count: int) -> float:
     node.rpc("jobs.submit", {"jobs": jobs})
     node.rpc("job.result", [jobs[-1]["id"]])
     running = {"runner": "bench", "status": "running", "limit": 1}
-    until(60, "the jobs did not end", lambda: not node.rpc("jobs.query", running)["jobs"], 0.002)
+    until(60, "the jobs did not end", lambda: not node.rpc("jobs.query", running)["jobs"], pause)
     seconds = time.monotonic() - started
     ended.expect(count)
     return count / seconds

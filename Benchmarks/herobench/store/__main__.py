@@ -25,6 +25,7 @@ PARTS = {
     "bulk": bulk.measure,
     "tasks": tasks.measure,
     "tasks-stops": tasks.measure_stops,
+    "tasks-runners": tasks.measure_idle_runners,
     "tasks-package": tasks.compare_packages,
     "arrays": arrays.measure,
     "chain": chain.measure,

@@ -10,14 +10,14 @@ import random
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from hero_supervisor import Client
 
-from .. import processes
+from .. import processes, processor_time
 from ..figures import row
-from ..node import Node
+from ..node import Node, resident_mib, until
 from . import nodes, queues
 from .task_app import app, rate, sleep, with_map, with_submit
 
@@ -78,16 +78,40 @@ def compare_packages(run: Any, stack: contextlib.ExitStack) -> None:
         for way, now, before in zip(["map", "submit"], rates["current"], rates["earlier"], strict=True):
             ratios[way].append(float(now) / float(before))
     for way, values in ratios.items():
-        row(f"{way}, 2 processes / earlier package", values, "at least 0.9")
+        row(f"{way}, 2 processes / earlier package", values, "at least 0.95")
+
+
+def measure_idle_runners(run: Any, stack: contextlib.ExitStack) -> None:
+    """A worker for 14 idle runners beside a worker for one, at the same time. Each has two children."""
+    node = nodes.start(run.binary, nodes.sqlite(os.path.join(run.home, "runners.db")), stack, workers="remote")
+    names = [f"idle-{number}" for number in range(14)]
+    for name in names:
+        node.rpc("register_runner", {"name": name, "queue": name})
+        node.rpc("runner.update", {"name": name, "workers": "remote"})
+    pids = [stack.enter_context(worker(node, 2, runners)) for runners in (names, ["bench"])]
+    until(120, "the workers do not connect", lambda: len(node.rpc("worker.list", {})["workers"]) == len(names) + 1, 0.2)
+    time.sleep(3)  # Until each runner has had its first turn.
+    times, sizes = [], []
+    for _ in range(1 if run.is_quick else run.rounds):
+        before = [processor_time.total(pid).seconds for pid in pids]
+        time.sleep(30)  # The length of a poll for many runners.
+        many, one = (processor_time.total(pid).seconds - start for pid, start in zip(pids, before, strict=True))
+        times.append(many / one)
+        many, one = (sum(map(resident_mib, processor_time.family(pid))) for pid in pids)
+        sizes.append(many / one)
+    row("CPU time, 14 idle runners / one", times, "at most 2")
+    row("memory, 14 idle runners / one", sizes, "at most 1.2")
 
 
 @contextlib.contextmanager
-def worker(node: Node, children: int, **variables: str) -> Iterator[None]:
+def worker(node: Node, children: int, runners: Sequence[str] = (), /, **variables: str) -> Iterator[int]:
+    """Yields the worker's process ID."""
     command = [sys.executable, "-m", "hero_supervisor", "worker", "herobench.store.task_app:app"]
     command += ["--endpoint", f"{node.address}:{node.port}", "--concurrency", str(children), "--log-level", "error"]
+    command += [f"--runner={name}" for name in runners]
     environment = {**os.environ, "HERO_SECRET": node.secret, **variables}
     process = processes.start(command, env=environment, stdout=subprocess.DEVNULL)
     try:
-        yield
+        yield process.pid
     finally:
         processes.end(process)

@@ -1,0 +1,26 @@
+"""How long a silent peer keeps a job, with the default leases."""
+
+import argparse
+import contextlib
+import os
+import signal
+import time
+
+from ..cluster.capacity import own_queue
+from ..figures import row
+from ..load import job
+from ..node import until
+from .fleet import Database, Fleet
+
+
+def measure(options: argparse.Namespace, stack: contextlib.ExitStack) -> None:
+    fleet = Fleet(options.binary, Database(stack).store("silence"), stack).grow(1, slots=0).grow(2)
+    owner, silent = own_queue(fleet.nodes[0], workers="cluster"), fleet.nodes[1]
+    owner.rpc("jobs.submit", {"jobs": [job("j", "shell", "[ $HERO_NODE = n3 ] || sleep 600") | {"timeout": 900}]})
+    until(60, "the job does not start", lambda: owner.rpc("job.get", ["j"])["status"] == "running")
+    fleet.grow(3)
+    os.kill(silent.pid, signal.SIGSTOP)
+    started = time.monotonic()
+    if "success" not in (result := owner.rpc("job.result", ["j"])):
+        raise SystemExit(f"no figure: {result}")
+    row("until a silent peer's job has run elsewhere", [time.monotonic() - started], "21", " s")
