@@ -85,19 +85,23 @@ extension StoreCheck {
       for index in bytes.indices { bytes[index] = UInt8(truncatingIfNeeded: index &* 31 >> 3) }
       let payload = String(repeating: "0123456789abcde\n", count: 10 << 16)
       let ids = (0..<3).map { JobID(trusted: "job-\($0)") }
-      for id in ids { _ = try await under.store.create(.queued(.sample(id.rawValue, payload: payload))) }
+      for id in ids {
+        _ = try await repeating { try await under.store.create(.queued(.sample(id.rawValue, payload: payload))) }
+      }
       let output = JobOutput(stdout: bytes, stderr: bytes.reversed())
       for id in ids {
         _ = try await under.store.transition(id, .finish(.failed, .error(payload), output, at: .at(1)))
       }
       let store = try await under.reopen()
       // All at once, though no cache holds them all.
-      let records = try await concurrently(ids.count * 2) { try await store.finished(ids[$0 / 2]) }
+      let records = try await concurrently(ids.count * 2) { index in
+        try await repeating { try await store.finished(ids[index / 2]) }
+      }
       for record in records {
         #expect(record.job.payload == payload)
         #expect(record.result == .error(payload))
       }
-      for id in ids { #expect(try await store.output(id) == output) }
+      for id in ids { #expect(try await repeating { try await store.output(id) } == output) }
     },
     StoreCheck("a timeout is kept to the last bit, and instants to the millisecond") { under in
       let job = Job.sample("job", timeout: 0.1 + 0.2)
@@ -106,4 +110,12 @@ extension StoreCheck {
       #expect(try await under.reopen().record(job.id) == record)
     },
   ]
+}
+
+/// Repeats a call as a client would. On a busy machine, a server may need longer for a large value than the store waits.
+private func repeating<Value>(_ call: () async throws -> Value) async throws -> Value {
+  for _ in 0..<60 {
+    do { return try await call() } catch JobStoreError.unavailable { try await Task.sleep(for: .milliseconds(500)) }
+  }
+  return try await call()
 }

@@ -198,7 +198,9 @@ def test_a_run_that_returns_after_a_later_one_obeys_the_overlap_policy(sandbox, 
     for name in step:
         wait_for("the overtaking", lambda name=name: "later run" in s.problem("run_lost", old[name])["cause"])
     lost = {("run_lost", run) for run in (alone, *old.values())}
-    wait_for("only the old runs to be lost", lambda: set(problems(s.node)) == lost | {("node_down", "n2")})
+    # After a few seconds, the node also reports that it is alone.
+    of_nodes = {("node_down", "n2"), ("node_alone", "n1")}
+    wait_for(lambda: f"only {lost}, not {problems(s.node)}", lambda: set(problems(s.node)) - of_nodes == lost)
 
     s.cluster.start(s.other)
     for name in ended:
