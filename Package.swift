@@ -134,7 +134,7 @@ let package = Package(
     .target(
       name: "Execution",
       dependencies: [
-        "CDirectories", "CSeccomp", "EventLoop", "ExactText", "JobFiles", "JobModel",
+        "CDirectories", "CSeccomp", "EventLoop", "ExactText", "JobFiles", "JobModel", "Wire",
         .product(name: "Logging", package: "swift-log"),
       ], swiftSettings: swift),
     // Decides which job starts next. It knows no process or peer.

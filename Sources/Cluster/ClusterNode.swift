@@ -31,6 +31,9 @@ public actor ClusterNode {
   let records: RecordKeeper?
   private let tasks: ClusterTasks
   private var closing: Task<Void, Never>?
+  /// The peers that are restarting in place, each with the `startedAt` of its former run.
+  package internal(set) var restarting: [MemberName: UInt64] = [:]
+  let restartEnds: Waiters
   /// The peer snapshot as the previous run of this node left it on disk.
   private let previousRun: PeerSnapshot
   private var keyring: Keyring
@@ -67,6 +70,7 @@ public actor ClusterNode {
     self.onEvent = onEvent
     keyring = try Keyring(keys: configuration.keys, cluster: configuration.cluster)
     tasks = ClusterTasks(on: loop)
+    restartEnds = Waiters(on: loop)
     previousRun = PeerSnapshot(reading: configuration.snapshotPath) { reason in
       logger.warning(
         "cannot read all saved addresses of peers; this node may need a seed to find them",
@@ -239,6 +243,7 @@ public actor ClusterNode {
     -> [UInt8]
   {
     let deadline = limit.map { MonotonicClock.now + $0 }
+    if !restarting.isEmpty { try await awaitRestart(of: peer, atMost: limit) }
     let link = try await link(to: peer, until: deadline)
     return try await link.request(.invocation, message, until: deadline)
   }

@@ -141,6 +141,13 @@ public final class ChildProcess: LoopHandle, @unchecked Sendable {
     }
   }
 
+  /// Takes over a child that this process spawned before an exec, and has not reaped.
+  package static func adopt(_ pid: Int32, on loop: EventLoop) throws(UVError) -> ChildProcess {
+    try watch(pid, leadsGroup: false, "watch process \(pid)", on: loop)
+  }
+
+  package var isReaped: Bool { status != nil }
+
   /// Starts watching a newly spawned process for its exit.
   private static func watch(
     _ pid: Int32, leadsGroup: Bool, _ operation: String, on loop: EventLoop

@@ -26,7 +26,10 @@ public final class LocalListener: SocketListener, @unchecked Sendable {
     let address = LocalAddress(path)
     let directory = try address.openDirectory()
     let descriptor: Int32
-    do throws(UVError) { descriptor = try bindAndListen(address, directory, backlog) } catch {
+    do throws(UVError) {
+      descriptor = try loop.listeners.claim(path) { () throws(UVError) in try bindAndListen(address, directory, backlog)
+      }
+    } catch {
       Glibc.close(directory)
       throw error
     }
@@ -53,7 +56,9 @@ public final class LocalListener: SocketListener, @unchecked Sendable {
   override func willClose() {
     super.willClose()
     // Remove the file only if it has not been replaced.
-    if let file, FileIdentity(address.name, in: directory) == file { unlinkat(directory, address.name, 0) }
+    if let file, !loop.listeners.areKept, FileIdentity(address.name, in: directory) == file {
+      unlinkat(directory, address.name, 0)
+    }
     Glibc.close(directory)
   }
 

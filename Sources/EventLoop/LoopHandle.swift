@@ -35,7 +35,7 @@ public class LoopHandle: @unchecked Sendable {
   }
 
   /// The descriptor of an open socket or pipe; `nil` once the handle is closed.
-  final var fileDescriptor: Int32? {
+  package final var fileDescriptor: Int32? {
     var descriptor: Int32 = -1
     return !isClosed && uv_fileno(pointer(), &descriptor) == 0 ? descriptor : nil
   }

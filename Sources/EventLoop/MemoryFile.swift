@@ -23,6 +23,8 @@ public struct MemoryFile: Sendable {
     }
   }
 
+  package init(adopting descriptor: Int32) { self.descriptor = descriptor }
+
   /// Writes `bytes` over the start of the file, which grows if necessary and never shrinks.
   /// - Throws: the error of write(2), such as no memory. Some of the bytes may have been written.
   public func overwrite(with bytes: [UInt8]) throws(UVError) {

@@ -23,6 +23,17 @@ public final class PipeStream: ByteStream, @unchecked Sendable {
     return (stream, theirs)
   }
 
+  /// Takes over one end of an existing pipe.
+  package static func adopt(_ descriptor: Int32, on loop: EventLoop) throws(UVError) -> PipeStream {
+    let stream = PipeStream(on: loop)
+    let error = uv_pipe_open(stream.pointer(), descriptor)
+    guard error == 0 else {
+      stream.close()
+      throw UVError(code: error, operation: "open a pipe")
+    }
+    return stream
+  }
+
   private init(on loop: EventLoop) {
     super.init(uv_pipe_t.self, kind: "pipe", on: loop)
     uv_pipe_init(loop.uv, pointer(), 0)

@@ -33,6 +33,7 @@ public class SocketListener: LoopHandle, @unchecked Sendable {
   func start(_ operation: @autoclosure () -> String) throws(UVError) {
     let code = uv_poll_init(loop.uv, pointer(), descriptor)
     guard code == 0 else {
+      loop.listeners.forget(descriptor)
       Glibc.close(descriptor)
       throw UVError(code: code, operation: operation())
     }
@@ -98,6 +99,8 @@ public class SocketListener: LoopHandle, @unchecked Sendable {
 
   override func closeHandle() {
     super.closeHandle()
+    if loop.listeners.areKept { return }
+    loop.listeners.forget(descriptor)
     // libuv no longer polls the descriptor. Shut the socket down before closing it: a child that another thread is
     // forking may hold a copy until exec, which would keep the socket listening.
     shutdown(descriptor, Int32(SHUT_RDWR))

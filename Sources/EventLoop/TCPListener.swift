@@ -17,17 +17,20 @@ public final class TCPListener: SocketListener, @unchecked Sendable {
     onConnection: @escaping (TCPStream) -> Void
   ) throws(UVError) -> TCPListener {
     let operation = "listen on \(address)"
-    let type = Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue)
-    let descriptor = socket(Int32(address.family), type, 0)
-    guard descriptor >= 0 else { throw UVError(errno: errno, operation: operation) }
-    // Let a restarted node rebind its port while old connections are still in TIME_WAIT.
-    setSocketOption(descriptor, SO_REUSEADDR, 1, level: SOL_SOCKET)
-    if let segment { setSocketOption(descriptor, TCP_MAXSEG, segment) }
-    let isBound = address.withSockaddr { bind(descriptor, $0, address.sockaddrSize) == 0 }
-    guard isBound, Glibc.listen(descriptor, backlog) == 0 else {
-      let error = errno
-      Glibc.close(descriptor)
-      throw UVError(errno: error, operation: operation)
+    let descriptor = try loop.listeners.claim("\(address)") { () throws(UVError) in
+      let type = Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue)
+      let descriptor = socket(Int32(address.family), type, 0)
+      guard descriptor >= 0 else { throw UVError(errno: errno, operation: operation) }
+      // Let a restarted node rebind its port while old connections are still in TIME_WAIT.
+      setSocketOption(descriptor, SO_REUSEADDR, 1, level: SOL_SOCKET)
+      if let segment { setSocketOption(descriptor, TCP_MAXSEG, segment) }
+      let isBound = address.withSockaddr { bind(descriptor, $0, address.sockaddrSize) == 0 }
+      guard isBound, Glibc.listen(descriptor, backlog) == 0 else {
+        let error = errno
+        Glibc.close(descriptor)
+        throw UVError(errno: error, operation: operation)
+      }
+      return descriptor
     }
     let listener = TCPListener(descriptor, on: loop) { connection in
       if let stream = TCPStream.adopt(connection, on: loop) { onConnection(stream) }

@@ -35,6 +35,7 @@ package struct ClusterFeature: Hashable, Sendable, CustomStringConvertible {
   // Release 0.4.0.
   package static let retryTimeout = Self(8, "a retry with a timeout")
   package static let runnerDefaults = Self(8, "a default for new runners")
+  package static let restartInPlace = Self(8, "a restart in place")
   package static let runNotes = Self(8, "a note about a run")
   package static let storeMove = Self(8, "a move of the store")
   package static let serviceControls = Self(8, "a service's node, stop_target or healthy_after")

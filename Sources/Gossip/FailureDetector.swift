@@ -104,6 +104,8 @@ struct FailureDetector: Sendable {
       expected: expected, lead: settings.probeInterval, finalPings: settings.finalPings(members: present))
   }
 
+  mutating func endProbes(of member: MemberName) { probes.end(of: member) }
+
   mutating func forget(_ member: MemberName) {
     probes.forget(member)
     suspicions.end(of: member)

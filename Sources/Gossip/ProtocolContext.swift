@@ -13,6 +13,8 @@ struct ProtocolContext: Sendable {
   var dissemination: Dissemination
   /// Whether this member is merging its first push-pull, whose contents the other members already have.
   var isJoining = false
+  /// The members whose silence is expected.
+  var excused: Set<MemberName> = []
   /// When the replicated state last changed.
   private(set) var lastChange: Duration
   /// How many updates, claims and records were rejected for an implausibly high counter.
@@ -109,7 +111,7 @@ struct ProtocolContext: Sendable {
 
   /// Returns an update that reports `target` as suspected or failed, or `nil` if the target is unknown.
   func accusation(_ state: MemberState, of target: MemberName) -> MemberUpdate? {
-    guard let member = members[target] else { return nil }
+    guard let member = members[target], !excused.contains(target) else { return nil }
     var update = update(of: member)
     update.state = state
     return update

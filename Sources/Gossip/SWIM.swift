@@ -233,6 +233,12 @@ public struct SWIM: Sendable {
     return context.takeDirectives()
   }
 
+  /// Sets whether a member's silence is expected, so that this one does not accuse it.
+  package mutating func setExcused(_ member: MemberName, _ isExcused: Bool) {
+    if isExcused { context.excused.insert(member) } else { context.excused.remove(member) }
+    detector.endProbes(of: member)
+  }
+
   // MARK: Local changes
 
   /// Publishes a changed local profile, such as a drain or a new address, under a new incarnation. A member that has

@@ -148,6 +148,11 @@ public actor HTTPServer {
       answerBudget: answerBudget, logger: logger, handler: handler)
   }
 
+  /// Leaves new connections in the backlogs of the current listeners, or accepts them again.
+  package func setAccepting(_ accepts: Bool) {
+    for listener in listeners { if accepts { listener.resume() } else { listener.pause() } }
+  }
+
   /// Replaces the TLS context for new connections. Open connections keep theirs.
   public func use(_ tls: TLSContext) { self.tls = tls }
 

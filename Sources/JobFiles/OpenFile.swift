@@ -20,6 +20,8 @@ package final class OpenFile: Sendable {
     self.label = label ?? path
   }
 
+  package init(adopting descriptor: Int32, label: String) { (self.descriptor, self.label) = (descriptor, label) }
+
   deinit { close(descriptor) }
 
   package static func directory(_ path: String) throws(FileError) -> OpenFile {

@@ -1,8 +1,10 @@
 import Configuration
+import EventLoop
 import Logging
 import Supervisor
 import SupervisorAPI
 import Synchronization
+import Terminal
 
 /// Keeps the record of who did what: in the log, and with `log.audit_file` in a file of its own as well.
 ///
@@ -86,5 +88,17 @@ struct RefusalWindow {
     count += 1
     defer { omitted = 0 }
     return omitted
+  }
+}
+
+extension AuditLog {
+  static func open(_ configuration: NodeConfiguration, on loop: EventLoop) throws(CommandFailure) -> AuditLog {
+    let logger = Logger(label: "audit")
+    guard let path = configuration.log.auditFile else { return AuditLog(logger, file: nil) }
+    do throws(FileBytes.Failure) {
+      return AuditLog(logger, file: try AuditFile(path, on: loop, logger: logger))
+    } catch {
+      throw .usage("cannot open log.audit_file \(error.path): \(error.reason)")
+    }
   }
 }

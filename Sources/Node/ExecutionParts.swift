@@ -24,7 +24,7 @@ package struct ExecutionParts: Sendable {
   /// - Throws: `CommandFailure` if the launcher, the directory, a sandbox or required control groups are unusable.
   package init(
     _ configuration: NodeConfiguration, executors: Executors, instance: String, in directory: String,
-    on loop: EventLoop, logger: Logger
+    keptGroups: Set<String> = [], on loop: EventLoop, logger: Logger
   ) async throws {
     var settings = configuration.jobs.options
     settings.maxResultBytes = configuration.api.maxResponseBytes
@@ -52,19 +52,20 @@ package struct ExecutionParts: Sendable {
     try await Self.trySandboxes(of: executors, by: launcher, in: "\(directory)/work", on: loop, logger)
     // Create the control groups last, so that no later failure leaves them behind.
     groups = try await Self.controlGroups(
-      configuration.jobs.controlGroups, of: instance, for: executors, on: loop, logger)
+      configuration.jobs.controlGroups, of: instance, for: executors, sparing: keptGroups, on: loop, logger)
   }
 
   /// Creates the jobs' control groups if they are enabled and this process is permitted to.
   private static func controlGroups(
-    _ policy: JobsConfiguration.ControlGroups, of instance: String, for executors: Executors, on loop: EventLoop,
+    _ policy: JobsConfiguration.ControlGroups, of instance: String, for executors: Executors, sparing kept: Set<String>,
+    on loop: EventLoop,
     _ logger: Logger
   ) async throws -> ControlGroups? {
     let controllers = executors.controllers
     do {
       if policy == .never { throw ControlGroupsUnavailable(reason: "jobs.control_groups is false") }
       let groups = try await loop.blocking {
-        try ControlGroups(instance: instance, controllers: controllers, logger: logger)
+        try ControlGroups(instance: instance, controllers: controllers, logger: logger, sparing: kept)
       }
       logger.info("jobs are contained by cgroups", metadata: ["path": "\(groups.path)"])
       return groups
@@ -85,7 +86,7 @@ package struct ExecutionParts: Sendable {
   }
 
   /// Verifies at startup that each sandbox can be built, since a job never runs without its sandbox.
-  private static func trySandboxes(
+  static func trySandboxes(
     of executors: Executors, by launcher: Launcher, in directory: String, on loop: EventLoop, _ logger: Logger
   ) async throws(CommandFailure) {
     for executor in executors.sandboxed {

@@ -46,6 +46,10 @@ package actor Node {
   private var moves: MoveService?
   /// Whether a move of the store is committed, so that the node has to stop and start again.
   private var restartsForMove = false
+  private let program: Reexecution
+  /// Set while the node starts after a restart in place.
+  private var handover: Handover?
+  private var restartsInPlace = false
 
   /// Runs a node until SIGTERM or SIGINT, then shuts it down. Blocks the calling thread.
   /// - Parameter reload: loads the configuration as a restart would.
@@ -53,7 +57,8 @@ package actor Node {
     _ configuration: NodeConfiguration, reload: @escaping @Sendable () throws(CommandFailure) -> Void
   ) throws {
     let logger = Logger(label: "node")
-    let program = Reexecution()
+    var handover = try Handover.take()
+    let program = handover.map { Reexecution(path: $0.program) } ?? .installed()
     do throws(FileBytes.Failure) { try DataDirectory.prepare(configuration.dataDirectory) } catch {
       throw CommandFailure.usage(
         "cannot use the data directory \(error.path): \(error.reason)",
@@ -80,8 +85,13 @@ package actor Node {
     ChildProcess.reserveDescriptors()
     var configuration = configuration
     configuration.api.server.maxConnections = files.connections
+    if let work = handover?.work {
+      // Clients are waiting, and the guard allows only so much time.
+      let limit: Duration = work.hasPeers ? .seconds(10) : .milliseconds(250)
+      configuration.cluster.options.joinTimeout = min(configuration.cluster.options.joinTimeout, limit)
+    }
     let loop = try EventLoop()
-    let node = Node(configuration, loop: loop, logger: logger) { () throws(CommandFailure) in
+    let node = Node(configuration, program, handover.take(), loop: loop, logger: logger) { () throws(CommandFailure) in
       try program.check()
       try reload()
     }
@@ -102,10 +112,12 @@ package actor Node {
   private enum Sequel { case exit, restart }
 
   private init(
-    _ configuration: NodeConfiguration, loop: EventLoop, logger: Logger,
+    _ configuration: NodeConfiguration, _ program: Reexecution, _ handover: Handover?, loop: EventLoop, logger: Logger,
     checkRestart: @escaping @Sendable () throws(CommandFailure) -> Void
   ) {
     self.checkRestart = checkRestart
+    self.program = program
+    self.handover = handover
     self.configuration = configuration
     self.loop = loop
     self.logger = logger
@@ -118,8 +130,10 @@ package actor Node {
     let executors = try configuration.makeExecutors(logger)
     let createdKeys = KeyDirectory()
     let auth = try configuration.makeAuthenticator(executors, createdKeys: createdKeys, on: loop, logger: logger)
-    audit = try openAudit()
-    let store = try await NodeStore.open(configuration, loop: loop, logger: logger)
+    audit = try AuditLog.open(configuration, on: loop)
+    loop.listeners.inherit(handover?.listeners.map { ($0.address, $0.socket.take()) } ?? [])
+    let store = try await NodeStore.open(
+      configuration, session: handover?.session.map { Int64($0) }, loop: loop, logger: logger)
     let processes = ProcessGuard(
       loop: loop, command: ["/proc/self/exe", GuardProcess.argument, store.instance], logger: logger)
     var keeper: RecordKeeper?
@@ -146,6 +160,7 @@ package actor Node {
       if registry.overrides.isHeld { logger.warning("\(RestoreHold.notice)") }
       try await serve(registry, store, records, processes, auth, system)
     } catch {
+      if handover != nil { InPlaceRestart.abandon(error, logger) }
       startError = error
     }
     await moves?.stop()
@@ -186,6 +201,14 @@ package actor Node {
       await renewal?.renewIfDue()
       let (server, address) = try await listen(registry, store, records.keeper, auth)
       apiPort = address.port
+      let workers = NodeWorkerAccess(
+        configuration, server: server, address: address, keys: auth.workerKeys, on: loop, logger: logger)
+      // After a restart in place, clients wait until the node is ready.
+      if handover != nil { await server.setAccepting(false) }
+      let restart = InPlaceRestart(
+        program, RestartTerms(configuration, registry.context.executors), registry, store, previous: handover?.report,
+        logger: logger, onCommit: handler { $0.stopForRestart() })
+      await registry.restarts.use(restart)
       try watchSignals()
       if let cluster, let system {
         // A node that issues its own certificate advertises a host that the certificate names.
@@ -193,6 +216,7 @@ package actor Node {
         let api = "\(certificate == nil ? "" : "https://")\(host)"
         try await cluster.join(
           registry, system, records: records.keeper, store: store, api: api,
+          isDrained: handover?.work.isDrained == true,
           mustStop: eventHandler { $0.mustStop($1) })
       }
       let scheduler = Scheduler(registry, records.schedules, records.keeper, logger: logger)
@@ -200,6 +224,11 @@ package actor Node {
         webhooks, registry, AlertRecords(records.keeper, records.schedules, records.alerts),
         cluster: await cluster?.node, node: configuration.nodeName,
         dashboard: dashboardURL, on: loop, logger: logger)
+      if let failure, handover != nil { throw failure }
+      if let certificates = handover?.workerCertificates {
+        try await workers.listen(with: certificates)
+        await server.setAccepting(false)
+      }
       if failure == nil {
         await alerts?.start()
         await webhooks?.deliverForOtherNodes()
@@ -207,8 +236,11 @@ package actor Node {
         await scheduler.start()
         await registry.services.startServices(
           logs: ServiceLogs(directory: "\(configuration.dataDirectory)/services", loop: loop), records: records.keeper,
-          workerAccess: NodeWorkerAccess(
-            configuration, server: server, address: address, keys: auth.workerKeys, on: loop, logger: logger))
+          workerAccess: workers)
+        if let mustStop = handover.take()?.mustStop {
+          if mustStop { stopRequests += 1 }
+          await restart.finish(server)
+        }
         await NameReservation.release(configuration.nodeName, in: records.keeper)
         announceReady(address)
         await store.nodeBecameReady()
@@ -220,16 +252,22 @@ package actor Node {
           await registry.problemChecks.checkProblems(besides: await self.findProblems(store, registry, records))
         }
       }
-      await stopWaiters.wait(while: { stopRequests == 0 && failure == nil && !restartsForMove })
+      await stopWaiters.wait(while: { stopRequests == 0 && failure == nil && !restartsForMove && !restartsInPlace })
       for task in [renewing, absences, checking] {
         task.cancel()
         await task.value
       }
       await scheduler.stop()
       await alerts?.stop()
+      if restartsInPlace, stopRequests == 0, failure == nil, !restartsForMove {
+        await webhooks?.stop()
+        await restart.execute(server, workers, audit) { self.assumeIsolated { $0.stopRequests > 0 } }
+      }
+      await restart.cancel()
       await stop(server, registry)
       await webhooks?.stop()
     } catch {
+      if handover != nil { throw error }
       await registry.shutDown(within: .zero)
       await server?.shutdown(grace: .zero)
       await registry.end()
@@ -247,7 +285,8 @@ package actor Node {
     _ system: ClusterSystem?
   ) async throws -> RunnerRegistry {
     let parts = try await ExecutionParts(
-      configuration, executors: executors, instance: store.instance, in: configuration.dataDirectory, on: loop,
+      configuration, executors: executors, instance: store.instance, in: configuration.dataDirectory,
+      keptGroups: handover?.work.groupPaths ?? [], on: loop,
       logger: logger)
     groups = parts.groups
     var settings = parts.settings
@@ -261,7 +300,8 @@ package actor Node {
         launcher: parts.launcher, groups: parts.groups, workspaces: parts.workspaces, logger: logger,
         overrides: records.runnerOverrides, schedules: records.schedules, labels: records.labels),
       configured: configuration.runners, preferences: configuration.preferredNodes, system: system)
-    do { try await registry.recover() } catch {
+    do { if let work = handover?.work { try await registry.recover(work) } else { try await registry.recover() } } catch
+    {
       throw CommandFailure.failed("cannot recover the jobs of this node: \(error)")
     }
     return registry
@@ -359,16 +399,6 @@ package actor Node {
     }
   }
 
-  private func openAudit() throws(CommandFailure) -> AuditLog {
-    let logger = Logger(label: "audit")
-    guard let path = configuration.log.auditFile else { return AuditLog(logger, file: nil) }
-    do throws(FileBytes.Failure) {
-      return AuditLog(logger, file: try AuditFile(path, on: loop, logger: logger))
-    } catch {
-      throw .usage("cannot open log.audit_file \(error.path): \(error.reason)")
-    }
-  }
-
   /// The start of the links in alerts, without a final slash.
   private var dashboardURL: String {
     if let url = configuration.api.dashboardURL { return url.hasSuffix("/") ? String(url.dropLast()) : url }
@@ -457,7 +487,7 @@ package actor Node {
       _exit(1)
     }
     // No waiter means that the node is still starting. It may be waiting for DNS or for seeds, so interrupt that.
-    if stopWaiters.isEmpty { cluster?.assumeIsolated { $0.cancelJoin() } }
+    if stopWaiters.isEmpty, !restartsInPlace { cluster?.assumeIsolated { $0.cancelJoin() } }
     stopWaiters.resumeAll()
   }
 
@@ -466,6 +496,11 @@ package actor Node {
     let mark = DecommissionMark(in: configuration.dataDirectory)
     try await loop.blocking { try mark.write() }
     if stopRequests == 0 { requestStop() }
+  }
+
+  private func stopForRestart() {
+    restartsInPlace = true
+    stopWaiters.resumeAll()
   }
 
   private func stopForMove() {

@@ -46,7 +46,7 @@ actor NodeCluster {
   ///   - mustStop: called on the loop, with the reason, if this node cannot remain a member.
   func join(
     _ registry: RunnerRegistry, _ system: ClusterSystem, records: RecordKeeper, store: NodeStore, api: String,
-    mustStop: @escaping @Sendable (String) -> Void
+    isDrained: Bool, mustStop: @escaping @Sendable (String) -> Void
   ) async throws {
     let cluster: ClusterNode
     do {
@@ -59,6 +59,7 @@ actor NodeCluster {
           registry.handle(event)
         })
       try await cluster.start()
+      if isDrained { await cluster.setDraining(true) }
     } catch let error as UVError {
       throw CommandFailure.failed(
         "cannot open the cluster's port \(settings.listen): \(error.message)",

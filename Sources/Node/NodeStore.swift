@@ -13,7 +13,9 @@ enum NodeStore: Sendable {
   case sqlite(SQLiteJobStore)
   case postgres(PostgresJobStore, InstanceFile)
 
-  static func open(_ configuration: NodeConfiguration, loop: EventLoop, logger: Logger) async throws -> NodeStore {
+  static func open(_ configuration: NodeConfiguration, session: Int64? = nil, loop: EventLoop, logger: Logger)
+    async throws -> NodeStore
+  {
     switch configuration.store {
     case .sqlite(let path):
       var options = SQLiteJobStore.Options()
@@ -32,6 +34,7 @@ enum NodeStore: Sendable {
       options.url = postgres.url.reveal()
       options.instance = instance.identity
       options.site = DirectorySite(lock: instance.lockName)
+      options.session = session
       options.freshURL = postgres.freshURL
       options.requiresWritableSchema = true
       options.waitsForDatabase = true
@@ -51,6 +54,8 @@ enum NodeStore: Sendable {
 
   /// The store, if it belongs to this node alone.
   var embedded: SQLiteJobStore? { if case .sqlite(let store) = self { store } else { nil } }
+
+  var shared: PostgresJobStore? { if case .postgres(let store, _) = self { store } else { nil } }
 
   var jobs: any JobStore { abilities.jobs }
 

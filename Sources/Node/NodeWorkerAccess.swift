@@ -1,3 +1,4 @@
+import Cluster
 import Configuration
 import EventLoop
 import HTTPServer
@@ -30,6 +31,7 @@ actor NodeWorkerAccess: WorkerAccess {
   /// The API's own listener.
   private let direct: Route
   private var route: Route?
+  private(set) var certificates: WorkerCertificates?
 
   init(
     _ configuration: NodeConfiguration, server: HTTPServer, address: SocketAddress, keys: WorkerKeys,
@@ -48,7 +50,7 @@ actor NodeWorkerAccess: WorkerAccess {
 
   func issue(service: String, runners: [RunnerName]) async -> WorkerCredentials {
     if route == nil {
-      do { route = try await listen() } catch {
+      do { try await listen(with: Self.makeCertificates()) } catch {
         logger.error("cannot listen on loopback for worker services", metadata: ["reason": "\(error)"])
       }
     }
@@ -57,23 +59,48 @@ actor NodeWorkerAccess: WorkerAccess {
       endpoint: chosen.endpoint, key: keys.issue(service: service, runners: runners), files: chosen.files)
   }
 
-  nonisolated func revoke(_ credentials: WorkerCredentials) { keys.revoke(credentials.key) }
+  nonisolated func restore(_ key: String, service: String, runners: [RunnerName]) {
+    keys.admit(key, service: service, runners: runners)
+  }
 
-  private func listen() async throws -> Route {
-    let days = Self.certificateDays
-    let authority = CertificateAuthority(named: "Hero Supervisor worker services", days: days)
-    let own = try authority.issue("localhost", for: .node(names: ["localhost"], addresses: [Self.loopback]), days: days)
-    var files: [VariableName: [UInt8]] = ["HERO_CA_FILE": authority.certificatePEM]
+  nonisolated func revoke(_ key: String) { keys.revoke(key) }
+
+  /// Opens the loopback listener. After a restart in place, it gets its former socket and certificates.
+  func listen(with certificates: WorkerCertificates) async throws {
+    var files: [VariableName: [UInt8]] = ["HERO_CA_FILE": certificates.authority.bytes]
     var clients: TrustedAuthorities?
     // This listener must not be a way around `api.tls.client_ca`.
     if needsClientCertificates {
-      let client = try authority.issue("worker-service", for: .client, days: days)
-      files["HERO_TLS_CERTIFICATE"] = client.certificate
-      files["HERO_TLS_KEY"] = client.key
-      clients = try TrustedAuthorities(pem: authority.certificatePEM)
+      files["HERO_TLS_CERTIFICATE"] = certificates.client.bytes
+      files["HERO_TLS_KEY"] = certificates.clientKey.bytes
+      clients = try TrustedAuthorities(pem: certificates.authority.bytes)
     }
-    let context = try TLSContext.server(TLSIdentity(certificate: own.certificate, key: own.key), clients: clients)
+    let identity = try TLSIdentity(certificate: certificates.server.bytes, key: certificates.serverKey.bytes)
+    let context = try TLSContext.server(identity, clients: clients)
     let address = try await server.listen(on: SocketAddress(host: Self.loopback, port: 0), withOwn: context)
-    return Route(endpoint: "https://\(address)", files: files)
+    (route, self.certificates) = (Route(endpoint: "https://\(address)", files: files), certificates)
+  }
+
+  private static func makeCertificates() throws -> WorkerCertificates {
+    let days = certificateDays
+    let authority = CertificateAuthority(named: "Hero Supervisor worker services", days: days)
+    let own = try authority.issue("localhost", for: .node(names: ["localhost"], addresses: [loopback]), days: days)
+    let client = try authority.issue("worker-service", for: .client, days: days)
+    return WorkerCertificates(
+      authority: WireBytes(authority.certificatePEM), server: WireBytes(own.certificate), serverKey: WireBytes(own.key),
+      client: WireBytes(client.certificate), clientKey: WireBytes(client.key))
+  }
+}
+
+/// The PEM files of the workers' loopback listener. They are a part of `Handover`.
+struct WorkerCertificates {
+  let authority, server, serverKey, client, clientKey: WireBytes
+}
+
+extension WorkerCertificates: WireValue {
+  func encode(into writer: inout WireWriter) { writer.add(each: authority, server, serverKey, client, clientKey) }
+
+  init(from reader: inout WireReader) throws(MalformedWire) {
+    (authority, server, serverKey, client, clientKey) = try reader.values()
   }
 }

@@ -5,13 +5,23 @@ import Terminal
 /// Replaces this process with a new run of the program that is installed at its path. The process id, the arguments and
 /// the environment stay, so a service manager notices nothing.
 struct Reexecution: Sendable {
-  private let path: String
+  /// The running program, even if its file has been replaced.
+  static let running = Reexecution(path: "/proc/self/exe")
 
-  /// Create it at startup: once the file has been replaced, the kernel no longer reports its path.
-  init() {
-    var bytes = [CChar](repeating: 0, count: Int(PATH_MAX))
-    let count = readlink("/proc/self/exe", &bytes, bytes.count)
-    path = String(decoding: bytes.prefix(max(count, 0)).map(UInt8.init(bitPattern:)), as: UTF8.self)
+  let path: String
+
+  /// Call it at startup: once the file has been replaced, the kernel no longer reports its path.
+  static func installed() -> Reexecution {
+    func resolved(_ path: String) -> String? {
+      guard let bytes = realpath(path, nil) else { return nil }
+      defer { free(bytes) }
+      return String(cString: bytes)
+    }
+    // An upgrade may change a symbolic link on the way to the program.
+    let (own, name) = (resolved(running.path) ?? "", CommandLine.arguments.first ?? "")
+    let directories = (processEnvironment()["PATH"] ?? "").split(separator: ":")
+    let candidates = name.contains("/") ? [name] : directories.map { "\($0)/\(name)" }
+    return Reexecution(path: candidates.first { resolved($0) == own } ?? own)
   }
 
   /// Throws unless there is a program to execute.
@@ -20,21 +30,25 @@ struct Reexecution: Sendable {
   }
 
   /// Only descriptors without `FD_CLOEXEC` stay open.
+  /// - Parameters:
+  ///   - variable: an addition to the environment, as `NAME=value`.
+  ///   - signals: those that stay pending until the new program unblocks them.
   /// - Returns: only if it fails.
-  func execute() -> CommandFailure {
-    let line: [UInt8]
-    do throws(FileBytes.Failure) { line = try FileBytes.read("/proc/self/cmdline").bytes } catch {
-      return .failed("cannot read the arguments from \(error.path): \(error.reason)")
-    }
-    let arguments = line.dropLast().split(separator: 0, omittingEmptySubsequences: false).map { word in
-      strdup(word.map(CChar.init(truncatingIfNeeded:)) + [0])
-    }
-    defer { for argument in arguments { free(argument) } }
+  func execute(adding variable: String? = nil, blocking signals: [Int32] = []) -> CommandFailure {
+    let added = variable.flatMap { strdup($0) }
+    defer { free(added) }
+    let inherited = sequence(first: environ, next: { $0 + 1 }).prefix { $0.pointee != nil }.map(\.pointee)
     // The new program inherits the signal mask of this thread.
-    var none = sigset_t()
-    sigemptyset(&none)
-    pthread_sigmask(SIG_SETMASK, &none, nil)
-    execv(path, arguments + [nil])
+    Self.block(signals)
+    execve(path, CommandLine.unsafeArgv, inherited + [added, nil])
     return .failed("cannot execute \(path): \(errorText(errno))", hints: ["start the node again"])
+  }
+
+  /// Sets the signal mask of the calling thread.
+  static func block(_ signals: [Int32]) {
+    var set = sigset_t()
+    sigemptyset(&set)
+    for signal in signals { sigaddset(&set, signal) }
+    pthread_sigmask(SIG_SETMASK, &set, nil)
   }
 }

@@ -47,9 +47,9 @@ final class LeaseKeeper {
     // leases are safe to delete: a process that resumes inserts its row again.
     let deleteStale = Statement(
       sql: """
-        DELETE FROM hero_nodes WHERE instance = $1
+        DELETE FROM hero_nodes WHERE instance = $1 AND session <> $2
           OR session IN (SELECT session FROM hero_nodes WHERE is_over FOR UPDATE SKIP LOCKED)
-        """, parameters: [.text(context.options.instance)])
+        """, parameters: [.text(context.options.instance), .int(context.session)])
     let deadline = begun + .seconds(10)
     while true {
       let connection = await pool.ready([pool.control], until: deadline)?.connection
@@ -84,7 +84,8 @@ final class LeaseKeeper {
     Statement(
       sql: """
         INSERT INTO hero_nodes (session, name, instance, address, writer, length, beat)
-        VALUES ($1, $2, $3, $4, $5, $6, $7) RETURNING now()
+        VALUES ($1, $2, $3, $4, $5, $6, $7)
+        ON CONFLICT (session) DO UPDATE SET length = $6, beat = $7, is_over = false RETURNING now()
         """,
       parameters: [
         .int(context.session), .text(context.options.node.rawValue), .text(context.options.instance), .text(address),

@@ -3,6 +3,8 @@ import JobModel
 extension PostgresJobStore {
   public func begin() async throws(JobStoreError) { try await lease.begin() }
 
+  package func renewLease() async { await lease.renew() }
+
   public func leaseLoss() -> String? { lease.lossReason }
 
   public func declareLeaseOver() -> Bool { lease.declareOver() }

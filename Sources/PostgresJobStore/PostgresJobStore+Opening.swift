@@ -38,6 +38,19 @@ extension PostgresJobStore {
     return store
   }
 
+  /// Whether the database has the lease of a session. It changes nothing, and migrates no schema.
+  package static func hasSession(_ session: Int64, _ options: Options, on loop: EventLoop) async throws -> Bool {
+    do throws(PostgresError) {
+      let connection = try await options.connect(on: loop)
+      defer { connection.close() }
+      let query = Statement(sql: "SELECT 1 FROM hero_nodes WHERE session = $1", parameters: [.int(session)])
+      return try await connection.run([query]).get()[0].count > 0
+    } catch {
+      if error.isMissingTableOrColumn { return false }
+      throw PostgresJobStoreError(description: "cannot open the store: \(error)")
+    }
+  }
+
   /// Checks the database's encoding and pooler, then migrates the schema.
   private static func prepare(
     _ options: Options, on loop: EventLoop, logger: Logger

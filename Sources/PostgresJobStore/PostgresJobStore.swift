@@ -22,6 +22,8 @@ public actor PostgresJobStore: SharedJobStore {
     public var instance: String
     /// If set, opening fails while a copy of the data directory holds a lease.
     package var site: DirectorySite?
+    /// The session to continue after a restart in place, with its lease, runners and running jobs.
+    package var session: Int64?
     /// Returns the current connection string if it can change, as with a password file. Called for each new connection,
     /// on a thread that may block.
     public var freshURL: (@Sendable () throws -> String)?
@@ -105,7 +107,7 @@ public actor PostgresJobStore: SharedJobStore {
 
   init(_ options: Options, schema: Schema.State, loop: EventLoop, logger: Logger) {
     self.options = options
-    session = options.site?.newSession() ?? Int64.random(in: 1 ... .max)
+    session = options.session ?? options.site?.newSession() ?? Int64.random(in: 1 ... .max)
     self.loop = loop
     logSignal = ChangeSignal(on: loop)
     context = StoreContext(options, session: session, loop: loop, logger: logger)

@@ -91,7 +91,7 @@ package actor JobControl: NodeActor {
 
   /// Waits for a job to end and returns its result.
   package func result(_ id: JobID, of scope: JobScope = .all) async throws(SupervisorError) -> JobResult {
-    do { return try await routing.result(id, of: scope) } catch { throw router.forClient(error) }
+    try await router.outlastingRestarts { () async throws(SupervisorError) in try await routing.result(id, of: scope) }
   }
 
   /// Waits at most `time` for a job's result.

@@ -36,6 +36,8 @@ public actor RunnerRegistry {
   package nonisolated let leases: WorkerLeases
   package nonisolated let exports: ClusterExport
   package nonisolated let moves: ClusterMove
+  package nonisolated let restarts: ClusterRestarts
+  package nonisolated let workKeeper: WorkKeeper
   package nonisolated let operations: ClusterMaintenance
   package nonisolated let survey: ClusterSurvey
   package nonisolated let services: ServiceControl
@@ -94,7 +96,9 @@ public actor RunnerRegistry {
     faultReports = FaultReports(services)
     maintenance = NodeMaintenance(services, hosting, transfers: transfers)
     providers = NodeProviders(on: context.loop)
+    restarts = ClusterRestarts(services)
     var calls = CallTable()
+    restarts.serve(in: &calls)
     services.serviceKeeper.serve(in: &calls)
     placement.serve(in: &calls, hosting, faultReports)
     calls.serveOwnership(transfers: transfers, leases: leases)
@@ -126,6 +130,7 @@ public actor RunnerRegistry {
     problemChecks = ProblemChecks(services, router, hosting, localJobs, membership, context.schedules)
     clusterWorker = ClusterWorker(
       context.execution, view: view, peers: peers, routing: routing, lifecycle: context.lifecycle, on: context.loop)
+    workKeeper = WorkKeeper(services, clusterWork, clusterWorker)
   }
 
   // MARK: Lifecycle
@@ -133,6 +138,25 @@ public actor RunnerRegistry {
   /// Restores the runners and jobs of the node's previous run. Call it once, before the API listens. No job starts
   /// until `open` or, in a cluster, `join`.
   public func recover() async throws(SupervisorError) {
+    await prepare()
+    do { try await ownership.recover(isStandalone: !router.isClustered, adopting: nil) } catch {
+      await local.shutDown(within: .zero)
+      await context.tasks.cancelAndWait()
+      await context.workspaces.close()
+      throw error
+    }
+    for claim in await hosting.claims() { view.learn(claim) }
+  }
+
+  /// Like `recover`, after a restart in place. If it throws, the process must exit.
+  package func recover(_ kept: KeptWork) async throws {
+    await prepare()
+    try await workKeeper.adopt(kept, ownership, isStandalone: !router.isClustered)
+    await context.workspaces.startSweep()
+    for claim in await hosting.claims() { view.learn(claim) }
+  }
+
+  private func prepare() async {
     let responder = LookupResponder(loop: context.loop) { [weak self] (id, waits) async throws(SupervisorError) in
       guard let self else { throw .stopping }
       guard waits else { return try await self.summary(id).status }
@@ -150,13 +174,6 @@ public actor RunnerRegistry {
         view.changed()
       }
     }
-    do { try await ownership.recover(isStandalone: !router.isClustered) } catch {
-      await local.shutDown(within: .zero)
-      await context.tasks.cancelAndWait()
-      await context.workspaces.close()
-      throw error
-    }
-    for claim in await hosting.claims() { view.learn(claim) }
   }
 
   /// Lets the runners of a standalone node take jobs. Call it before the API listens.
@@ -165,6 +182,7 @@ public actor RunnerRegistry {
   /// Joins a cluster. Returns once this node knows what it owns and its runners accept jobs.
   public func join(_ cluster: ClusterNode) async {
     await placement.join(cluster)
+    await workKeeper.resumePeerJobs()
     await clusterWorker.start(as: clusterWork.profile(labels: context.labels[node]))
   }
 

@@ -16,6 +16,7 @@ package final class NodeLifecycle: Sendable {
   // All users share one loop, so the lock is never contended.
   private let state = Mutex<(phase: Phase, opened: ContinuousClock.Instant?, suspension: String?)>((.joining, nil, nil))
   private let movePause = Atomic(false)
+  private let restartPause = Atomic(false)
 
   package var phase: Phase { state.withLock { $0.phase } }
   /// When the node entered the `open` phase, in which it takes calls from clients; `nil` if it never has.
@@ -27,6 +28,12 @@ package final class NodeLifecycle: Sendable {
   package var isPausedForMove: Bool {
     get { movePause.load(ordering: .relaxed) }
     set { movePause.store(newValue, ordering: .relaxed) }
+  }
+
+  /// Likewise for a restart in place, which also keeps the node from starting its peers' jobs.
+  package var isPausedForRestart: Bool {
+    get { restartPause.load(ordering: .relaxed) }
+    set { restartPause.store(newValue, ordering: .relaxed) }
   }
 
   package func enter(_ phase: Phase) {

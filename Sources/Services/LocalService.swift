@@ -219,6 +219,37 @@ actor LocalService {
     if let slot = replica.slot { slots.release(slot) }
   }
 
+  // MARK: Restart in place
+
+  var executors: [ExecutorName] { replicas.values.map(\.revision.program.job.executor) }
+
+  func suspendOutput() async { for replica in replicas.values { await replica.copy.suspendOutput() } }
+
+  /// Leaves out the copies that still wait for resources.
+  func keptReplicas() -> [KeptReplica] {
+    replicas.filter { $0.value.claim == nil }.map { number, replica in
+      var definition = service
+      (definition.current, definition.previous) = (replica.revision, nil)
+      return KeptReplica(
+        service: definition, number: number, hasPermit: permit == .granted, isExclusive: replica.isExclusive,
+        isStopping: replica.isStopping, hasSuccessor: replica.successor != nil, slot: replica.slot,
+        copy: replica.copy.assumeIsolated { $0.keep() })
+    }
+  }
+
+  func resume(_ kept: KeptReplica, _ adopted: AdoptedCopy) async {
+    let (revision, rank) = (kept.service.current, kept.slot?.claim.copy)
+    let copy = factory.copy(kept.number, of: service, revision.program, isExclusive: kept.isExclusive, logger: logger)
+    replicas[kept.number] = Replica(
+      copy: copy, revision: revision, isExclusive: kept.isExclusive, rank: rank, slot: kept.slot)
+    Self.lastRank.max(rank ?? 0, ordering: .relaxed)
+    count = service.count
+    if kept.hasPermit { permit = .granted }
+    await copy.resume(adopted, holding: kept.slot?.resources)
+    guard kept.isStopping else { return }
+    stop(kept.number, kills: false, successor: kept.hasSuccessor ? records.directory[service.name]?.current : nil)
+  }
+
   // MARK: Resources
 
   /// What the copies need that should run here and do not exist yet.

@@ -21,6 +21,10 @@ package actor ServiceKeeper {
   private var records: RolloutRecords?
   private var kept: [ServiceName: LocalService] = [:]
   private var packing = ServicePacking()
+  /// Whether the node has lost its lease at any time.
+  private var wasFenced = false
+  /// The copies from before a restart in place, until `start`.
+  private var adopted: [(kept: KeptReplica, copy: AdoptedCopy)] = []
 
   /// After this many failures of all its copies, a service may try another node.
   private static var failuresBeforeMove: Int { 5 }
@@ -48,7 +52,12 @@ package actor ServiceKeeper {
     // A service may have been deleted while this node was down.
     await removeOrphans(from: factory.logs)
     self.factory = factory
-    records = RolloutRecords(keeper: keeper, directory: directory)
+    let records = RolloutRecords(keeper: keeper, directory: directory)
+    self.records = records
+    let resumed = exchange(&adopted, with: [])
+    for (replica, copy) in resumed { await copies(of: replica.service, factory, records).resume(replica, copy) }
+    if wasFenced { await fence() }
+    if !resumed.isEmpty { await reconcile() }
     directory.observe { [loop, view] _ in loop.execute { view.changed() } }
     tasks.start { await self.run() }
   }
@@ -72,12 +81,7 @@ package actor ServiceKeeper {
     var promised = ResourceAmounts()
     let isFinishing = await view.ownership.isDrained ? hasWork() : false
     for service in directory.bySeniority {
-      let copies =
-        kept[service.name]
-        ?? LocalService(
-          service, node: node, factory: factory, slots: local.execution.slots, records: records, peers: peers,
-          tasks: tasks, on: loop, logger: logger)
-      kept[service.name] = copies
+      let copies = copies(of: service, factory, records)
       let lingers = await isFinishing ? copies.canLinger(as: service) : false
       // From here on, `shutDown` decides when each copy stops.
       guard lifecycle.phase == .open else { return }
@@ -98,6 +102,16 @@ package actor ServiceKeeper {
       kept[name] = nil
       await removeOrphans(from: factory.logs)
     }
+  }
+
+  private func copies(of service: Service, _ factory: CopyFactory, _ records: RolloutRecords) -> LocalService {
+    let copies =
+      kept[service.name]
+      ?? LocalService(
+        service, node: node, factory: factory, slots: local.execution.slots, records: records, peers: peers,
+        tasks: tasks, on: loop, logger: logger)
+    kept[service.name] = copies
+    return copies
   }
 
   /// A stopping node starts nothing, but keeps its copies for as long as its jobs run, unless a user stops them.
@@ -185,16 +199,38 @@ package actor ServiceKeeper {
     for copies in chosen { await copies.waitForStops() }
   }
 
+  // MARK: Restart in place
+
+  package func executors() -> [ExecutorName] { kept.values.flatMap { $0.assumeIsolated { $0.executors } } }
+
+  package func suspendOutput() async {
+    _ = await Array(kept.values).concurrentMap(on: loop) { await $0.suspendOutput() }
+  }
+
+  package func keptReplicas() -> [KeptReplica] { kept.values.flatMap { $0.assumeIsolated { $0.keptReplicas() } } }
+
+  /// Takes over the processes and resources of copies, which `start` continues.
+  package func adopt(_ replicas: [KeptReplica]) async throws(UVError) {
+    for replica in replicas {
+      if let slot = replica.slot { local.execution.slots.restore(slot) }
+      let copy = try await local.execution.work.execution.adopt(replica.copy, isExclusive: replica.isExclusive)
+      adopted.append((replica, copy))
+    }
+  }
+
+  private func isAdopted(_ name: ServiceName) -> Bool { adopted.contains { $0.kept.service.name == name } }
+
   // MARK: The node's lease
 
   /// Begins to kill the copies that another node starts once this node's lease has ended.
   package func fence() async {
+    wasFenced = true
     for copies in kept.values { await copies.fence() }
   }
 
   package func hasExclusiveCopies() async -> Bool {
     for copies in kept.values where await copies.hasExclusiveCopies { return true }
-    return false
+    return adopted.contains { $0.kept.isExclusive }
   }
 
   package func waitForExclusiveCopies() async {
@@ -210,7 +246,7 @@ package actor ServiceKeeper {
   }
 
   func hasLeft(_ name: ServiceName, pinID: Int) async -> Bool {
-    guard directory[name]?.pin.id == pinID else { return false }
+    guard directory[name]?.pin.id == pinID, !isAdopted(name) else { return false }
     return await kept[name]?.copyCount ?? 0 == 0
   }
 
@@ -227,7 +263,7 @@ package actor ServiceKeeper {
     return details
   }
 
-  func occupies(_ name: ServiceName) async -> Bool { await kept[name]?.isOccupied ?? false }
+  func occupies(_ name: ServiceName) async -> Bool { await kept[name]?.isOccupied ?? isAdopted(name) }
 
   /// The services with confined copies here; `nil` if this node confines nothing.
   package func confinedServices() async -> [ServiceName]? {

@@ -53,6 +53,7 @@ extension MethodTraits {
     "cluster.forget": MethodTraits(scopes: [.admin], subjects: [Subject(["node"], "node")]),
     "node.status": MethodTraits(scopes: [.user, .register, .read], isOpen: true, needsAllRunners: true),
     "node.decommission": MethodTraits(scopes: [.admin], subjects: [Subject(["node"], "node")]),
+    "node.restart": MethodTraits(scopes: [.admin], subjects: [Subject(["node"], "node")]),
     "cluster.rebalance": MethodTraits(scopes: [.admin], subjects: []),
     "job.get": MethodTraits(scopes: [.user, .read], isOpen: true, acceptsTrigger: true),
     "job.history": MethodTraits(scopes: [.user, .read], isOpen: true, acceptsTrigger: true),

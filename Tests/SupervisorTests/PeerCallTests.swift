@@ -340,6 +340,7 @@ private func callClusterWork(_ node: Peer, _ peer: PeerCallTests.Recorder) async
     try await node.call(Calls.rehearse, ([], storing: [surveyed], without: [lease.job]))
   }
   try await callMove(node, peer)
+  try await callRestart(node, peer)
   try await node.call(Calls.retryLonger, (JobID(trusted: "a"), of: .all, timeout: 90))
   try await node.call(Calls.changeClosingJob, (closingJob: JobID(trusted: "run"), .stop))
   try await peer.returning([JobSummary]()) {
@@ -347,6 +348,15 @@ private func callClusterWork(_ node: Peer, _ peer: PeerCallTests.Recorder) async
   }
   let listed = WorkerStatus(id: .init(runner: surveyed, name: WorkerName(trusted: "w")), node: NodeName(trusted: "b"))
   try await peer.returning([listed]) { try await node.call(Calls.workers, nil) }
+}
+
+private func callRestart(_ node: Peer, _ peer: PeerCallTests.Recorder) async throws {
+  let fields: [any WireValue] = [7, "failed", "v", 1, 2, Optional("e")]
+  let report = try RestartReport(wireBytes: fields.flatMap { $0.wireBytes })
+  #expect((report.id, report.state, report.jobs, report.copies, report.error) == (7, .failed, 1, 2, "e"))
+  try await peer.returning(report) { try await node.call(Calls.restart) }
+  try await peer.returning(Optional(report)) { try await node.call(Calls.lastRestart) }
+  try await node.call(Calls.noteRestart, (NodeName(trusted: "a"), true))
 }
 
 private func callMove(_ node: Peer, _ peer: PeerCallTests.Recorder) async throws {

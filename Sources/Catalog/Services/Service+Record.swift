@@ -7,8 +7,12 @@ import JobModel
 
 extension Service {
   package init?(_ record: Record?) {
-    guard let record, !record.isRemoved, let object = (try? JSON.parse(record.body))?.objectValue else { return nil }
-    let name = ServiceName(trusted: record.name.rawValue)
+    guard let record, !record.isRemoved else { return nil }
+    self.init(name: ServiceName(trusted: record.name.rawValue), body: record.body)
+  }
+
+  package init?(name: ServiceName, body: [UInt8]) {
+    guard let object = (try? JSON.parse(body))?.objectValue else { return nil }
     guard let revision = ServiceRevision(object["current"], name: name) else { return nil }
     self.init(name: name, current: revision)
     do throws(JSONRPCError) { try readSettings(Params(object)) } catch { return nil }

@@ -13,6 +13,7 @@ struct ClusterCommand: ParsableCommand {
         hero-supervisor cluster members
         hero-supervisor cluster status
         hero-supervisor cluster top
+        hero-supervisor cluster restart --all
         hero-supervisor cluster drain node-2 --wait
         hero-supervisor cluster decommission node-3
         hero-supervisor cluster rebalance
@@ -23,7 +24,7 @@ struct ClusterCommand: ParsableCommand {
     subcommands: [
       ClusterInit.self, ClusterJoin.self, ClusterToken.self, ClusterRecoveryFile.self,
       ClusterMembers.self, ClusterStatusCommand.self, ClusterTop.self, ClusterDrain.self, ClusterDecommission.self,
-      ClusterForget.self, ClusterRebalance.self,
+      ClusterForget.self, ClusterRebalance.self, ClusterRestart.self,
       ClusterKeygen.self, ClusterCerts.self,
     ])
 }

@@ -24,11 +24,13 @@ package struct NodeCommand: ParsableCommand {
       """)
 
   @OptionGroup var options: NodeOptions
+  @Flag(name: .customLong(RestartCheck.flag), help: .private) var checksRestart = false
 
   package init() {}
 
   package func run() throws {
     let loaded = try options.load()
+    if checksRestart { return try RestartCheck.respond(loaded.configuration) }
     let log = loaded.configuration.log
     LoggingSystem.bootstrap { LineLogHandler(label: $0, configuration: log) }
     let logger = Logger(label: "configuration")

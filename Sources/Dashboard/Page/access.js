@@ -52,6 +52,7 @@ export const access = {
   "cluster.forget": {scopes: ["admin"]},
   "node.status": {scopes: ["user", "register", "read"], open: true, allRunners: true},
   "node.decommission": {scopes: ["admin"]},
+  "node.restart": {scopes: ["admin"]},
   "cluster.rebalance": {scopes: ["admin"]},
   "job.get": {scopes: ["user", "read"], open: true},
   "job.history": {scopes: ["user", "read"], open: true},

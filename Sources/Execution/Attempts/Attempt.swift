@@ -14,13 +14,26 @@ package final class Attempt: @unchecked Sendable {
     case exited(JobProcess?)
   }
 
-  let runner: RunnerName
-  let executor: ExecutorName
+  /// What an attempt needs from its launch until its report.
+  struct Launch {
+    let process: JobProcess
+    let assignment: Assignment
+    let executor: ProcessExecutor
+    let workspace: Workspace
+    let files: WorkspaceFiles?
+    let mask: OutputMask?
+    /// Whether the process is from before a restart in place.
+    var isKept = false
+  }
+
+  package let runner: RunnerName
+  package let executor: ExecutorName
   /// `nil` if this process owns the job.
   let lease: WorkLease?
   /// Its part of the node, if its runner declares resources.
   let resources: NodeResources?
   var state = State.preparing
+  var launch: Launch?
   /// Set once it was told to stop, which also ends the transfer of its files.
   private(set) var stopReason: String?
   /// Set once a lease under which it ran has run out.
@@ -44,6 +57,11 @@ package final class Attempt: @unchecked Sendable {
     self.runner = runner
     self.executor = executor
     self.lease = lease
+  }
+
+  convenience init(_ kept: KeptAttempt) {
+    self.init(of: kept.runner, executor: kept.job.executor, lease: kept.lease, resources: kept.slot?.resources)
+    (stopReason, fenceReason, deadline) = (kept.stopReason, kept.fenceReason, kept.deadline?.instant)
   }
 
   /// The job's processes and their output, once it is launched.

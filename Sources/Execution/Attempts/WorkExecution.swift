@@ -7,16 +7,16 @@ import JobModel
 public actor WorkExecution {
   nonisolated let loop: EventLoop
   public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
-  private let executors: Executors
+  let executors: Executors
   private let settings: JobSettings
-  private let processes: ProcessGuard
-  private let launcher: Launcher
-  private let groups: ControlGroups?
-  private let workspaces: Workspaces
+  let processes: ProcessGuard
+  let launcher: Launcher
+  let groups: ControlGroups?
+  let workspaces: Workspaces
   package nonisolated let health: StartHealth
   /// The attempts of other owners.
-  private var leased: [WorkLease: Attempt] = [:]
-  private var fileProvider: FileProvider = { _, _, _ in nil }
+  var leased: [WorkLease: Attempt] = [:]
+  private(set) var fileProvider: FileProvider = { _, _, _ in nil }
 
   /// How long a job must live before its process and output are stored, which saves short jobs the writes.
   private static var timeUntilRecorded: Duration { .milliseconds(50) }
@@ -56,6 +56,7 @@ public actor WorkExecution {
   /// The workspace is made while the source commits the start, and removed while it commits the end, since the CPUs
   /// would otherwise wait for the disk.
   func run(_ attempt: Attempt, from source: any WorkSource) async {
+    if let launch = attempt.launch { return await resume(attempt, launch, for: source) }
     guard case .process(let executor)? = executors[attempt.executor] else {
       guard var assignment = await source.fetch() else { return }
       let refusal = loadSecrets(of: &assignment, attempt)
@@ -97,12 +98,9 @@ public actor WorkExecution {
         source.noteLaunch(after: begun.duration(to: .now))
         let staged = try? files?.get()
         for warning in staged?.warnings ?? [] { await process.warn(warning) }
-        report = try await supervise(process, attempt, assignment, stdin: staged?.stdin, by: executor, for: source)
-        await health.noteStart(by: attempt.executor, at: begun)
-        if let reason = fenceReason(of: attempt, report.end, source) {
-          (report.end, report.summary) = (.fenced, reason)
-        }
-        await staged?.collect(after: &report, mask: mask, timeoutSeconds: assignment.timeoutSeconds)
+        let launched = Attempt.Launch(
+          process: process, assignment: assignment, executor: executor, workspace: workspace, files: staged, mask: mask)
+        report = try await complete(attempt, launched, begunAt: begun, for: source)
       }
     } catch {
       report = Self.report(error, of: executor, assignment.job)
@@ -122,6 +120,29 @@ public actor WorkExecution {
     async let removal: Void = { [group] in await workspace.remove(group) }()
     await finish(attempt, report, to: source)
     await removal
+  }
+
+  /// Continues an attempt that a restart in place has kept.
+  private func resume(_ attempt: Attempt, _ launch: Attempt.Launch, for source: any WorkSource) async {
+    let report: AttemptReport
+    do throws(UVError) { report = try await complete(attempt, launch, begunAt: nil, for: source) } catch {
+      report = Self.report(error, of: launch.executor, launch.assignment.job)
+    }
+    await finish(attempt, report, to: source)
+    await launch.workspace.remove(launch.process.group)
+  }
+
+  /// Waits for the end of a launched attempt, and collects its artifacts.
+  private func complete(
+    _ attempt: Attempt, _ launch: Attempt.Launch, begunAt begun: ContinuousClock.Instant?, for source: any WorkSource
+  ) async throws(UVError) -> AttemptReport {
+    attempt.launch = launch
+    defer { attempt.launch = nil }
+    var report = try await supervise(attempt, launch, for: source)
+    if let begun { await health.noteStart(by: attempt.executor, at: begun) }
+    if let reason = fenceReason(of: attempt, report.end, source) { (report.end, report.summary) = (.fenced, reason) }
+    await launch.files?.collect(after: &report, mask: launch.mask, timeoutSeconds: launch.assignment.timeoutSeconds)
+    return report
   }
 
   private func loadSecrets(of assignment: inout Assignment, _ attempt: Attempt) -> AttemptReport? {
@@ -200,19 +221,25 @@ public actor WorkExecution {
       readsInput: executor.configuration.payload == .stdin || job.attachments.stdin != nil, by: launcher,
       from: processes.pool, group: group, maxOutputBytes: settings.maxOutputBytes, killGrace: settings.killGrace,
       on: loop, mask: mask, onExec: assignment.onExec)
+    register(process, of: attempt)
+    return process
+  }
+
+  func register(_ process: JobProcess, of attempt: Attempt) {
     attempt.state = .running(process)
-    if let lease = attempt.lease, let leaseEnd {
+    if let lease = attempt.lease, let leaseEnd = attempt.deadline {
       processes.assumeIsolated { $0.add(process.pid, under: lease, until: leaseEnd) }
     } else {
       processes.assumeIsolated { $0.add(process.pid) }
     }
-    return process
   }
 
   private func supervise(
-    _ process: JobProcess, _ attempt: Attempt, _ assignment: Assignment, stdin: OpenFile?, by executor: ProcessExecutor,
-    for source: any WorkSource
+    _ attempt: Attempt, _ launch: Attempt.Launch, for source: any WorkSource
   ) async throws(UVError) -> AttemptReport {
+    let (process, assignment, executor, stdin) = (
+      launch.process, launch.assignment, launch.executor, launch.files?.stdin
+    )
     if let limit = assignment.maxResultBytes { await process.streamOutput(resultBytes: limit) }
     let recording = DelayedTask(after: Self.timeUntilRecorded, on: loop) {
       await source.noteRunning(process.pid)
@@ -226,7 +253,7 @@ public actor WorkExecution {
     let (job, seconds) = (assignment.job, assignment.timeoutSeconds)
     let ending = await process.run(
       input: executor.configuration.payload == .stdin ? Array(job.payload.utf8) : nil, inputFile: stdin,
-      timeout: seconds > 0 ? .milliseconds(Int64((seconds * 1000).rounded(.up))) : nil)
+      timeout: seconds > 0 && !launch.isKept ? .milliseconds(Int64((seconds * 1000).rounded(.up))) : nil)
     attempt.mayBeKilledByGuard = attempt.hasMissedDeadline || isFenced
     let spooling = recording.cancel()
     await processes.clear(after: process, of: job.id)
@@ -271,7 +298,7 @@ public actor WorkExecution {
     _ job: Job, by lease: WorkLease, until end: ContinuousClock.Instant, from source: any WorkSource,
     holding resources: NodeResources? = nil
   ) async {
-    let attempt = Attempt(of: lease.runner, executor: job.executor, lease: lease, resources: resources)
+    let attempt = leased[lease] ?? Attempt(of: lease.runner, executor: job.executor, lease: lease, resources: resources)
     leased[lease] = attempt
     attempt.deadline = end
     await run(attempt, from: source)

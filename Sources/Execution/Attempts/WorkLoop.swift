@@ -66,12 +66,15 @@ package actor WorkLoop {
   ) async {
     let first = Term(length: length, requestedAt: requestedAt, poll: source.pollsForStops ? nextPoll : nil)
     terms[lease] = first
+    // A job that a restart in place has kept is running already, and must be reported in any case.
+    let isKept = await execution.isExecuting(lease)
+    if isKept, isFenced || fenceEnd != nil { await execution.fence(lease, "the lease of its node is over") }
     // A long wait for the job may have used up the lease here.
     if first.end <= .now { await renew(lease, at: source) }
-    guard let term = terms[lease] else { return }
+    guard let term = terms[lease] ?? (isKept ? first : nil) else { return }
     let renewer = DelayedTask(after: term.renewal - .now, on: loop) { await self.keepRenewing(lease, at: source) }
     let retrying = Retrying(base: source, payload: job.payload, lease: lease, work: self)
-    if declinedAt == nil, term.lapsedAt == nil, !isFenced, requestedAt >= fenceEnd ?? requestedAt {
+    if isKept || declinedAt == nil && term.lapsedAt == nil && !isFenced && requestedAt >= fenceEnd ?? requestedAt {
       await execution.run(job, by: lease, until: term.guardDeadline, from: retrying, holding: resources)
     } else {
       try? await retrying.finish(AttemptReport(.released))
@@ -153,11 +156,14 @@ package actor WorkLoop {
     }
   }
 
+  /// When the current period of a lease began; `nil` if the lease is lost.
+  package func start(of lease: WorkLease) -> ContinuousClock.Instant? { terms[lease]?.requestedAt }
+
   /// A renewal that crosses the job's report would find the lease over.
   private func endPolling(_ lease: WorkLease) { terms[lease]?.poll = nil }
 
   /// Tries once to renew a lease, and pauses after a failure.
-  private func renew(_ lease: WorkLease, at source: any WorkSource) async {
+  package func renew(_ lease: WorkLease, at source: any WorkSource) async {
     guard let term = terms[lease] else { return }
     let sentAt = ContinuousClock.now
     let time = term.lapsedAt == nil ? max(term.end - sentAt, .milliseconds(100)) : min(term.length, .seconds(10))

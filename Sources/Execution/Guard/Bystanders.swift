@@ -8,8 +8,9 @@ struct Bystanders {
   private var inherited: [Int32: UInt64] = [:]
 
   /// Notes the current descendants. Call it before any job starts.
-  init() {
-    var pending = ProcessTable.children()
+  /// - Parameter launchers: those that a restart in place has kept.
+  init(besides launchers: Set<Int32>) {
+    var pending = ProcessTable.children().filter { !launchers.contains($0) }
     while let pid = pending.popLast() {
       inherited[pid] = ProcessTable.entry(pid)?.startTicks
       pending += ProcessTable.children(of: pid)

@@ -5,6 +5,7 @@
 /// | `+PID`, `-PID` | A launcher has a job, or no longer has one. |
 /// | `*PID` | Like `+PID`, but exempt from the deadline of all jobs. |
 /// | `=TIME`, `=` | Sets or clears the deadline of all jobs. |
+/// | `!TIME`, `!` | Sets or clears the deadline of a restart in place, at which the node itself is killed. |
 /// | `@PID TIME`, `@PID` | Sets or clears the deadline of one launcher's job. |
 struct GuardOrders {
   /// Stands for a launcher that is being started, since the node may stall before it can report the PID.
@@ -12,16 +13,19 @@ struct GuardOrders {
 
   private(set) var launchers: Set<Int32> = []
   private(set) var exempt: Set<Int32> = []
+  private(set) var restartDeadline: Int64?
   private var nodeDeadline: Int64?
   private var jobDeadlines: [Int32: Int64] = [:]
 
-  var nextDeadline: Int64? { [nodeDeadline, jobDeadlines.values.min()].compactMap { $0 }.min() }
+  var nextDeadline: Int64? { [restartDeadline, nodeDeadline, jobDeadlines.values.min()].compactMap { $0 }.min() }
 
   mutating func read(_ line: [UInt8]) {
     let words = line.dropFirst().split(separator: UInt8(ascii: " "))
     let numbers = words.compactMap { Int64(String(decoding: $0, as: UTF8.self)) }
     if line.first == UInt8(ascii: "=") {
       nodeDeadline = numbers.first
+    } else if line.first == UInt8(ascii: "!") {
+      restartDeadline = numbers.first
     } else if let pid = numbers.first.flatMap({ Int32(exactly: $0) }) {
       jobDeadlines[pid] = line.first == UInt8(ascii: "@") ? numbers.dropFirst().first : nil
       if line.first == UInt8(ascii: "+"), pid > 1 { launchers.insert(pid) }

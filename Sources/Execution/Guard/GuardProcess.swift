@@ -30,6 +30,13 @@ public enum GuardProcess {
         var input = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
         if poll(&input, 1, Int32(left)) == 0 {
           guard nowMilliseconds >= deadline else { continue }
+          if let end = orders.restartDeadline, end <= nowMilliseconds {
+            if getppid() == node { kill(node, SIGKILL) }
+            let line = "hero-supervisor: the restart in place did not finish in time; killed the node and its jobs\n"
+            Orphans.kill(instance: instance, launchers: orders.launchers)
+            _ = write(STDERR_FILENO, line, line.utf8.count)
+            return
+          }
           let expired = orders.expire(at: nowMilliseconds)
           // The node may have stalled between spawning a launcher and reporting it.
           let unreported = Set(ProcessTable.children(of: node)).subtracting(orders.launchers)

@@ -37,23 +37,33 @@ public actor ProcessGuard {
   /// When it kills each job of another owner, by launcher.
   private var jobDeadlines: [Int32: (lease: WorkLease, end: ContinuousClock.Instant)] = [:]
 
+  /// Set during a restart in place. A process that ends is not cleared, so that the next program can still report it.
+  private var isFrozen = false
+  private let thaws: Waiters
+  /// When the guard process kills this one, unless its restart has finished.
+  private var restartDeadline: ContinuousClock.Instant?
+  /// The guard process from before the restart, until `start` has replaced it.
+  private var predecessor: KeptGuard?
+
   /// Creates a guard that is inactive until `start`.
   /// - Parameter command: program and arguments of the guard process (`GuardProcess.run`); `nil` for none.
   public init(loop: EventLoop, command: [String]?, logger: Logger) {
     self.loop = loop
     self.command = command
     self.logger = logger
+    thaws = Waiters(on: loop)
   }
 
   /// Starts the guard process and makes this process the subreaper of orphaned descendants.
   public func start() throws(UVError) {
     loop.adoptOrphans()
-    bystanders = Bystanders()
+    bystanders = Bystanders(besides: launchers)
     idleLaunchers = LauncherPool(on: loop)
     childSignals = try SignalSource(SIGCHLD, on: loop) { [unowned self] in
       self.assumeIsolated { $0.scheduleSweep() }
     }
     try startGuardProcess()
+    try predecessor.take()?.dismiss()
   }
 
   /// Where jobs get their launchers; `nil` until `start`. Read it on the loop.
@@ -81,6 +91,7 @@ public actor ProcessGuard {
 
   /// Cleans up after a launcher has finished with a job: kills surviving processes and closes `process`.
   package func clear(after process: JobProcess, of job: JobID) async {
+    if isFrozen { await waitUntilThawed() }
     launchers.remove(process.pid)
     exempt.remove(process.pid)
     jobDeadlines[process.pid] = nil
@@ -181,6 +192,7 @@ public actor ProcessGuard {
     for pid in exempt { child.stdin?.write(Array("*\(pid)\n".utf8)) }
     for (pid, deadline) in jobDeadlines { send(deadline.end, of: pid) }
     if killDeadlineMilliseconds != nil { sendKillDeadline() }
+    if restartDeadline != nil { setRestartDeadline(to: restartDeadline) }
     replacement = Task(executorPreference: loop) { await self.replaceGuardProcess(after: child) }
   }
 
@@ -198,6 +210,41 @@ public actor ProcessGuard {
         try? await loop.sleep(for: .seconds(1))
       }
     }
+  }
+
+  // MARK: Restart in place
+
+  /// Whether a process has not been cleared yet.
+  func guards(_ process: JobProcess) -> Bool { launchers.contains(process.pid) }
+
+  package func freeze() { isFrozen = true }
+
+  package func thaw() {
+    guard exchange(&isFrozen, with: false) else { return }
+    setRestartDeadline(to: nil)
+    thaws.resumeAll()
+  }
+
+  func waitUntilThawed() async { await thaws.wait(while: { isFrozen }) }
+
+  /// Kills the launchers that are not kept, such as those of checks, and has the guard process watch the restart.
+  func keep(_ kept: Set<Int32>, until end: ContinuousClock.Instant, _ launcher: Launcher) -> KeptGuard {
+    for pid in launchers.subtracting(kept) where !loop.isOrphan(pid) { kill(pid, SIGQUIT) }
+    // The next program must not take over jobs that were killed with the node's lease.
+    let takeover = min(end, killDeadline ?? end)
+    setRestartDeadline(to: takeover)
+    return KeptGuard(
+      pid: guardProcess.flatMap { $0.isReaped ? nil : Int($0.pid) },
+      pipe: guardProcess?.stdin?.fileDescriptor.map { KeptDescriptor($0) }, livenessPipe: launcher.keepLivenessPipe(),
+      takeoverDeadline: KeptInstant(takeover), deadline: KeptInstant(end))
+  }
+
+  /// Before `start`: continues a restart, which `thaw` ends.
+  func adopt(_ kept: KeptGuard) { (predecessor, restartDeadline, isFrozen) = (kept, kept.deadline.instant, true) }
+
+  private func setRestartDeadline(to end: ContinuousClock.Instant?) {
+    restartDeadline = end
+    guardProcess?.stdin?.write(Array("!\(end.map { String(GuardProcess.milliseconds(at: $0)) } ?? "")\n".utf8))
   }
 
   // MARK: Orphans

@@ -79,16 +79,19 @@ public final class ControlGroups: Sendable {
   }
 
   /// - Parameter logger: is told if declared memory turns out not to be enforceable.
-  package convenience init(instance: String, controllers: Set<String>, logger: Logger?) throws(ControlGroupsUnavailable)
+  /// - Parameter kept: the paths of the groups that a restart in place has kept.
+  package convenience init(instance: String, controllers: Set<String>, logger: Logger?, sparing kept: Set<String> = [])
+    throws(ControlGroupsUnavailable)
   {
     let parent = try Self.ownGroupPath()
-    let sized = MemoryGroups(in: parent, instance: instance, controllers: controllers, logger: logger)
-    try self.init(in: parent, instance: instance, controllers: controllers, sized: sized)
+    let sized = MemoryGroups(in: parent, instance: instance, controllers: controllers, logger: logger, sparing: kept)
+    try self.init(in: parent, instance: instance, controllers: controllers, sized: sized, sparing: kept)
   }
 
   /// - Parameter parent: the directory of a group.
   init(
-    in parent: String, instance: String, controllers: Set<String>, kind: String = "jobs", sized: MemoryGroups? = nil
+    in parent: String, instance: String, controllers: Set<String>, kind: String = "jobs", sized: MemoryGroups? = nil,
+    sparing kept: Set<String> = []
   ) throws(ControlGroupsUnavailable) {
     self.sized = sized
     path = Self.groupPath(in: parent, kind: kind, instance: instance)
@@ -102,7 +105,7 @@ public final class ControlGroups: Sendable {
       rmdir(path)
       throw ControlGroupsUnavailable(reason: "the kernel has no cgroup.kill (Linux 5.14)")
     }
-    Self.removeLeftoverGroups(in: path)
+    Self.removeLeftoverGroups(in: path, sparing: kept)
     if !controllers.isEmpty { try Self.enable(controllers, in: path) }
   }
 
@@ -198,11 +201,11 @@ public final class ControlGroups: Sendable {
   }
 
   /// Kills the processes in all job groups and removes the groups. Gives up after about a second.
-  static func removeLeftoverGroups(in path: String) {
+  static func removeLeftoverGroups(in path: String, sparing kept: Set<String>) {
     for attempt in 0..<200 {
-      let names = KernelFiles.directories(in: path)
+      let names = KernelFiles.directories(in: path).filter { !kept.contains("\(path)/\($0)") }
       if names.isEmpty { return }
-      if attempt.isMultiple(of: 20) { _ = Self.write("1", to: "\(path)/cgroup.kill") }
+      for name in names where attempt.isMultiple(of: 20) { _ = Self.write("1", to: "\(path)/\(name)/cgroup.kill") }
       for name in names { Self.remove("\(path)/\(name)") }
       usleep(5_000)
     }

@@ -11,17 +11,19 @@ final class MemoryGroups: Sendable {
   private let instance: String
   private let controllers: Set<String>
   private let logger: Logger?
+  private let kept: Set<String>
   private let groups = Mutex<ControlGroups?>(nil)
   private let failure = Mutex<String?>(nil)
 
   /// Kills the orphans of a previous run. Blocks while they exit.
-  init(in parent: String, instance: String, controllers: Set<String>, logger: Logger?) {
+  init(in parent: String, instance: String, controllers: Set<String>, logger: Logger?, sparing kept: Set<String> = []) {
+    self.kept = kept
     self.parent = parent
     self.instance = instance
     self.controllers = controllers.union(["memory"])
     self.logger = logger
     let path = ControlGroups.groupPath(in: parent, kind: Self.kind, instance: instance)
-    ControlGroups.removeLeftoverGroups(in: path)
+    ControlGroups.removeLeftoverGroups(in: path, sparing: kept)
     rmdir(path)
     do throws(ControlGroupsUnavailable) { try ControlGroups.check(self.controllers, in: parent) } catch {
       _ = note(error.reason)
@@ -39,11 +41,12 @@ final class MemoryGroups: Sendable {
     }
   }
 
-  func remove() { groups.withLock { $0 }?.remove() }
+  func remove() { rmdir(ControlGroups.groupPath(in: parent, kind: Self.kind, instance: instance)) }
 
   private func create() -> ControlGroups? {
     do throws(ControlGroupsUnavailable) {
-      let made = try ControlGroups(in: parent, instance: instance, controllers: controllers, kind: Self.kind)
+      let made = try ControlGroups(
+        in: parent, instance: instance, controllers: controllers, kind: Self.kind, sparing: kept)
       _ = note(nil)
       return made
     } catch {

@@ -17,7 +17,7 @@ package actor JobProcess {
   private var launcher: LauncherProcess?
   private let pool: LauncherPool?
   private let streams: LauncherProcess.Streams
-  private let group: ControlGroups.Group?
+  nonisolated let group: ControlGroups.Group?
   /// The job's program without arguments, for error messages.
   private let command: String
   private let cpuSeconds: Int?
@@ -31,6 +31,8 @@ package actor JobProcess {
   private var cause: JobEnding?
   private let timer: Timer
   private var openStreams = 0
+  /// How much input was written to `streams.stdin`.
+  private var inputOffset = 0
   /// Signalled on new output and on `close`.
   package nonisolated let outputSignal: ChangeSignal
   /// After `run`: whether processes of the job may have outlived the launcher.
@@ -118,7 +120,7 @@ package actor JobProcess {
     if let timeout, cause == nil {
       timer.schedule(after: timeout) { [unowned self] in self.assumeIsolated { $0.timeOut() } }
     }
-    if let input, !input.isEmpty { streams.stdin?.write(input) }
+    if let input { send(inputOffset == 0 ? input : Array(input.dropFirst(inputOffset))) }
     if let inputFile {
       Task(executorPreference: loop) { await self.feed(inputFile) }
     } else if streams.stdin?.queuedBytes ?? 0 > 0 {
@@ -333,17 +335,23 @@ package actor JobProcess {
 
   /// Copies a file to standard input as fast as the job reads it.
   private func feed(_ file: OpenFile) async {
-    var offset = 0
     while let stdin = streams.stdin, (try? await stdin.drained()) != nil {
-      guard let bytes = try? await SideThreads.files.run({ [offset] in try file.read(Chunk.bytes, at: offset) }) else {
+      guard
+        let bytes = try? await SideThreads.files.run({ [offset = inputOffset] in try file.read(Chunk.bytes, at: offset)
+        })
+      else {
         if !stdin.isClosed { kill("cannot read its standard input") }
         return
       }
       if stdin.isClosed { return }
       if bytes.isEmpty { return await endInput() }
-      stdin.write(bytes)
-      offset += bytes.count
+      send(bytes)
     }
+  }
+
+  private func send(_ input: [UInt8]) {
+    streams.stdin?.write(input)
+    inputOffset += input.count
   }
 
   /// Closes standard input. Errors are ignored, since the child need not read its input.
@@ -382,5 +390,56 @@ package actor JobProcess {
     stream.close()
     openStreams -= 1
     outputWaiters.resumeAll()
+  }
+
+  // MARK: Restart in place
+
+  /// Leaves further output in the pipes, for the next program.
+  func suspendOutput() { for stream in [streams.stdout, streams.stderr] { stream?.stopReading() } }
+
+  /// Returns `nil` after `close`. The exec must follow before the loop does anything else.
+  func keep() -> KeptProcess? {
+    guard let launcher else { return nil }
+    let stopReason: String? = if case .stopped(let reason)? = cause { reason } else { nil }
+    return KeptProcess(
+      launcher: launcher.keep(),
+      group: group.map {
+        KeptGroup(path: $0.path, directory: KeptDescriptor($0.descriptor), declaredMemory: $0.declaredMemory)
+      },
+      command: command, cpuSeconds: cpuSeconds, graceSeconds: killGrace / .seconds(1),
+      inputOffset: inputOffset - (streams.stdin?.queuedBytes ?? 0), stdout: stdout, stderr: stderr, spool: spool,
+      hasPieces: hasPieces, secrets: masks.first?.secrets ?? [], masks: masks.map(\.kept), stopReason: stopReason,
+      hasTimedOut: cause == .timedOut, deadline: timer.remaining.map { KeptInstant(.now + $0) })
+  }
+
+  /// Takes over a kept process. Its timeout continues, so call `run` without one.
+  /// - Parameter mask: a new mask for its secrets.
+  static func adopt(_ kept: KeptProcess, mask: OutputMask?, on loop: EventLoop) throws(UVError) -> JobProcess {
+    let process = JobProcess(kept, try LauncherProcess(kept.launcher, on: loop), mask, on: loop)
+    process.assumeIsolated { $0.resume(kept) }
+    return process
+  }
+
+  private init(_ kept: KeptProcess, _ launcher: LauncherProcess, _ mask: OutputMask?, on loop: EventLoop) {
+    (self.loop, self.launcher, pid, streams, pool, execPipe) = (
+      loop, launcher, launcher.pid, launcher.streams, nil, nil
+    )
+    group = kept.group.map { .init(path: $0.path, descriptor: $0.directory.take(), declaredMemory: $0.declaredMemory) }
+    (command, cpuSeconds, killGrace) = (kept.command, kept.cpuSeconds, .seconds(kept.graceSeconds))
+    (stdout, stderr, masks) = (kept.stdout, kept.stderr, mask.map { [$0, $0] } ?? [])
+    (timer, outputWaiters, outputSignal) = (Timer(on: loop), Waiters(on: loop), ChangeSignal(on: loop))
+  }
+
+  private func resume(_ kept: KeptProcess) {
+    (inputOffset, spool, hasPieces) = (kept.inputOffset, kept.spool, kept.hasPieces)
+    unstoredBytes = stdout.count - spool.stdoutBytesStored + stderr.count - spool.stderrBytesStored
+    cause = kept.hasTimedOut ? .timedOut : kept.stopReason.map { .stopped($0) }
+    for (index, mask) in zip(masks.indices, kept.masks) {
+      capture(masked: masks[index].resume(mask), isStderr: index == 1)
+    }
+    guard let deadline = kept.deadline?.instant else { return }
+    timer.schedule(after: max(.zero, deadline - .now)) { [unowned self] in
+      self.assumeIsolated { if $0.cause == nil { $0.timeOut() } else { $0.killAll() } }
+    }
   }
 }

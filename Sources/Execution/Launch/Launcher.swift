@@ -56,6 +56,21 @@ public final class Launcher: Sendable {
     try self.init(path: "\(directory)/\(Self.fileName)")
   }
 
+  /// The ends of the pipe by which the running launchers watch this process.
+  func keepLivenessPipe() -> [KeptDescriptor] {
+    [KeptDescriptor(livenessPipe.read), KeptDescriptor(livenessPipe.write)]
+  }
+
+  /// Replaces this object's pipe, which no launcher may be watching, by a kept one.
+  func adopt(livenessPipe ends: [KeptDescriptor]) throws(UVError) {
+    for (kept, own) in zip(ends.map { $0.take() }, [livenessPipe.read, livenessPipe.write]) {
+      guard dup2(kept, own) >= 0, fcntl(own, F_SETFD, FD_CLOEXEC) == 0 else {
+        throw UVError(errno: errno, operation: "keep the launchers' pipe")
+      }
+      close(kept)
+    }
+  }
+
   deinit {
     for descriptor in [program, livenessPipe.read, livenessPipe.write] where descriptor >= 0 { close(descriptor) }
   }

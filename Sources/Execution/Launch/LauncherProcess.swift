@@ -25,7 +25,8 @@ package final class LauncherProcess: @unchecked Sendable {
     let stdin, stdout, stderr: PipeStream?
   }
 
-  private let child: ChildProcess
+  /// `nil` if it was reaped before a restart in place.
+  private let child: ChildProcess?
   private let channel: DescriptorChannel?
   /// Holds the current job's order, into which the launcher writes its `LaunchReport`.
   private let orderFile: MemoryFile
@@ -36,7 +37,7 @@ package final class LauncherProcess: @unchecked Sendable {
   private var wasSignalled = false
 
   let startTime = ContinuousClock.now
-  package var pid: Int32 { child.pid }
+  package let pid: Int32
   /// Whether the launcher can take another job.
   var isReusable: Bool { isIdle && !wasSignalled && channel?.isClosed == false }
 
@@ -64,13 +65,34 @@ package final class LauncherProcess: @unchecked Sendable {
     let file = try MemoryFile(job.order)
     var options = launcher.options(for: job, orderFile: file, lastDescriptor: lastDescriptor)
     if channel != nil { options.arguments.append(Self.roomForIDs) }
+    let child: ChildProcess
     do throws(UVError) { child = try ChildProcess.spawn(options, on: loop) } catch {
       file.close()
       throw error
     }
+    (self.child, pid) = (child, child.pid)
     orderFile = file
     self.channel = channel
     streams = Streams(stdin: child.stdin, stdout: child.stdout, stderr: child.stderr)
+  }
+
+  /// Takes over a launcher after a restart in place. Its channel is closed, so it exits after its job.
+  init(_ kept: KeptLauncher, on loop: EventLoop) throws(UVError) {
+    func open(_ end: KeptDescriptor?) throws(UVError) -> PipeStream? {
+      if let end { try PipeStream.adopt(end.take(), on: loop) } else { nil }
+    }
+    pid = Int32(kept.pid)
+    child = kept.isReaped ? nil : try ChildProcess.adopt(pid, on: loop)
+    channel = nil
+    orderFile = MemoryFile(adopting: kept.order.take())
+    streams = Streams(stdin: try open(kept.stdin), stdout: try open(kept.stdout), stderr: try open(kept.stderr))
+  }
+
+  func keep() -> KeptLauncher {
+    let ends = [streams.stdin, streams.stdout, streams.stderr].map { $0?.fileDescriptor.map { KeptDescriptor($0) } }
+    return KeptLauncher(
+      pid: Int(pid), isReaped: child?.isReaped ?? true, order: KeptDescriptor(orderFile.descriptor), stdin: ends[0],
+      stdout: ends[1], stderr: ends[2])
   }
 
   /// An argument that the launcher overwrites with the IDs of later jobs.
@@ -79,7 +101,7 @@ package final class LauncherProcess: @unchecked Sendable {
   /// Gives a reusable launcher its next job.
   /// - Throws: the system's error, for example if the launcher has just exited. The job has not started then.
   func assign(_ job: Assignment) throws(UVError) {
-    guard let channel else { preconditionFailure("a launcher for one job was given another") }
+    guard let channel, let child else { preconditionFailure("a launcher for one job was given another") }
     // The descriptors that are opened only to be sent.
     var opened: [Int32] = []
     defer { for descriptor in opened { Glibc.close(descriptor) } }
@@ -112,7 +134,7 @@ package final class LauncherProcess: @unchecked Sendable {
   /// - Returns: the signal that ended the launcher; 0 if it has exited or waits for another job.
   package func finish() async -> Int32 {
     isIdle = await channel?.receive() ?? false
-    return isIdle ? 0 : await child.exit().signal
+    return isIdle ? 0 : await child?.exit().signal ?? 0
   }
 
   /// Returns what the launcher has reported about its current job so far.
@@ -132,17 +154,17 @@ package final class LauncherProcess: @unchecked Sendable {
   /// Sends a signal to the launcher, unless it has ended.
   package func kill(_ signal: Int32) {
     wasSignalled = true
-    child.kill(signal)
+    child?.kill(signal)
   }
 
   /// Ends a launcher that has finished with its job. It has no descendants, so nothing outlives it. Call it once.
   package func close() {
     orderFile.close()
     channel?.close()
-    child.kill(SIGKILL)
-    child.close()
+    child?.kill(SIGKILL)
+    child?.close()
   }
 
   /// Waits until the launcher has been reaped.
-  func reaped() async { _ = await child.exit() }
+  func reaped() async { _ = await child?.exit() }
 }

@@ -12,6 +12,7 @@ package struct MaskPatterns: Sendable {
     var lastByte: UInt8 = 0
   }
 
+  let secrets: [String]
   private var states = [State()]
   /// The children of state 0 by byte, since most output stays there.
   private var starts = [Int32](repeating: 0, count: 256)
@@ -22,7 +23,8 @@ package struct MaskPatterns: Sendable {
   /// Matches each value without its surrounding white space, and its lines, which programs indent, join or prefix.
   /// Their `EscapedForms` match too.
   package init(secrets: some Sequence<String>) {
-    for secret in secrets {
+    self.secrets = Array(secrets)
+    for secret in self.secrets {
       let bytes = Array(secret.utf8)[...]
       let core = Self.trimmed(bytes)
       add(core.isEmpty ? bytes : core)
@@ -50,6 +52,17 @@ package struct MaskPatterns: Sendable {
   func prefixLength(at state: Int) -> Int { Int(states[state].length) }
   /// How many of the latest bytes are a whole pattern.
   func matchLength(at state: Int) -> Int { Int(states[state].match) }
+
+  /// The bytes that lead to a state.
+  func prefix(at state: Int) -> [UInt8] {
+    var (bytes, current) = ([UInt8](), state)
+    // A state is created after its parent.
+    for parent in (0..<state).reversed() where child(of: parent, states[current].lastByte) == current {
+      bytes.append(states[current].lastByte)
+      current = parent
+    }
+    return bytes.reversed()
+  }
 
   private func child(of state: Int, _ byte: UInt8) -> Int {
     if state == 0 { return Int(starts[Int(byte)]) }

@@ -1,4 +1,5 @@
 import JobModel
+import Wire
 
 /// A bounded capture of one output stream: its head, its tail and the number of bytes dropped in between. The tail is
 /// kept because it usually explains a failure.
@@ -95,5 +96,17 @@ package struct OutputCapture {
       return size > index + 1 ? index + 1 : 0
     }
     return 0
+  }
+}
+
+// A part of `KeptProcess`.
+extension OutputCapture: WireValue {
+  package func encode(into writer: inout WireWriter) {
+    writer.add(each: WireBytes(head), WireBytes(tailBuffer), released, memoryLimit, count, limit, tailLimit)
+  }
+
+  package init(from reader: inout WireReader) throws(MalformedWire) {
+    (head, tailBuffer) = (try reader.value(WireBytes.self).bytes, try reader.value(WireBytes.self).bytes)
+    (released, memoryLimit, count, limit, tailLimit) = try reader.values()
   }
 }

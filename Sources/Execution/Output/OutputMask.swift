@@ -1,4 +1,5 @@
 import Glibc
+import Wire
 
 /// Replaces secrets in one output stream with `***`. The result does not depend on how the stream is split into chunks.
 package struct OutputMask: Sendable {
@@ -69,5 +70,23 @@ package struct OutputMask: Sendable {
     matches.removeFirst(settled)
     held.removeFirst(released - base)
     return output
+  }
+}
+
+extension OutputMask {
+  var secrets: [String] { patterns.secrets }
+
+  var kept: KeptMask {
+    let plain = patterns.prefix(at: state).dropLast(held.count)
+    let shown = visible.pendingText(before: released, in: patterns)
+    return KeptMask(
+      context: WireBytes(Array(plain.count < shown.count ? shown : plain)), held: WireBytes(held), count: count)
+  }
+
+  /// Brings a new mask to where another one was. Returns the held bytes that this one finds safe to show.
+  mutating func resume(_ kept: KeptMask) -> [UInt8] {
+    _ = kept.context.bytes.withUnsafeBytes { pass($0) }
+    (released, held, matches, count) = (kept.context.bytes.count, [], [], kept.count)
+    return kept.held.bytes.withUnsafeBytes { pass($0) }
   }
 }

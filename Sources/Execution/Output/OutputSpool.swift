@@ -1,4 +1,5 @@
 import JobModel
+import Wire
 
 /// Tracks how much of an attempt's output is in the store. The head is appended piece by piece, each written once; the
 /// tail is a single piece that is overwritten each time.
@@ -29,5 +30,16 @@ package struct OutputSpool {
       stderrTailBytes: errors.dropped > 0 ? errors.end.count : 0)
     if !end.isEmpty { pieces.append(OutputPiece(number: Self.tailPieceNumber, output: end)) }
     return pieces
+  }
+}
+
+// A part of `KeptProcess`.
+extension OutputSpool: WireValue {
+  package func encode(into writer: inout WireWriter) {
+    writer.add(each: nextPieceNumber, stdoutBytesStored, stderrBytesStored)
+  }
+
+  package init(from reader: inout WireReader) throws(MalformedWire) {
+    (nextPieceNumber, stdoutBytesStored, stderrBytesStored) = try reader.values()
   }
 }

@@ -18,6 +18,11 @@ struct VisibleMatcher: Sendable {
     place == .text && self.state == state && positions.elementsEqual(prefix)
   }
 
+  /// The visible bytes of the incomplete match that lie before a position.
+  func pendingText(before end: Int, in patterns: MaskPatterns) -> ArraySlice<UInt8> {
+    patterns.prefix(at: state).prefix(positions.count { $0 < end })
+  }
+
   /// Catches up with such a matcher.
   mutating func advance(to state: Int, at prefix: Range<Int>) { (self.state, positions) = (state, ArraySlice(prefix)) }
 

@@ -66,14 +66,10 @@ struct CopyLauncher: Sendable {
         variables.merge(credentials.variables) { $1 }
         for (name, bytes) in credentials.files { variables[name] = try await workspace.write(bytes, as: ".\(name)") }
       }
-      var order = executor.order(
-        for: job, payloadFile: payloadFile, environment: variables.map { "\($0.key)=\($0.value)" },
-        wrapperEnvironment: { settings.environment(of: executor).map { "\($0.key)=\($0.value)" } }, by: launcher,
-        groupBoundsProcesses: groups?.boundsProcesses ?? false)
-      order.startDirectory = program.directory
       let mask = await OutputMask.make(for: masked)
       var started = program
       started.job = job
+      let order = order(of: started, by: executor, payloadFile, variables.map { "\($0.key)=\($0.value)" })
       return Setup(
         program: started, executor: executor, workspace: workspace, group: group, order: order,
         payloadFile: payloadFile, mask: mask)
@@ -81,6 +77,27 @@ struct CopyLauncher: Sendable {
       await workspace.remove(group)
       throw Failure(reason: executor.describeLaunchFailure(error))
     }
+  }
+
+  /// Rebuilds the setup of a process that a restart in place has kept.
+  func setup(of program: CopyProgram, _ start: KeptCopy.Start, _ parts: WorkExecution.AdoptedParts) -> Setup {
+    var started = program
+    started.job = start.job
+    return Setup(
+      program: started, executor: parts.executor, workspace: parts.workspace, group: parts.process.group,
+      order: order(of: started, by: parts.executor, start.payloadFile, start.environment),
+      payloadFile: start.payloadFile, mask: parts.mask)
+  }
+
+  private func order(
+    of program: CopyProgram, by executor: ProcessExecutor, _ payloadFile: String?, _ variables: [String]
+  ) -> LaunchOrder {
+    var order = executor.order(
+      for: program.job, payloadFile: payloadFile, environment: variables,
+      wrapperEnvironment: { settings.environment(of: executor).map { "\($0.key)=\($0.value)" } }, by: launcher,
+      groupBoundsProcesses: groups?.boundsProcesses ?? false)
+    order.startDirectory = program.directory
+    return order
   }
 
   func launch(_ setup: Setup) throws(UVError) -> JobProcess {

@@ -1,4 +1,5 @@
 import EventLoop
+import Wire
 
 /// Decides when a copy starts again, and counts the failures that make a crash loop.
 struct RestartPolicy {
@@ -36,5 +37,17 @@ struct RestartPolicy {
     }
     if isError { crashes = crashes.filter { $0.duration(to: now) <= Self.window } + [now] }
     return .zero
+  }
+}
+
+// A part of `KeptCopy`.
+extension RestartPolicy: WireValue {
+  func encode(into writer: inout WireWriter) {
+    writer.add(each: isHealthy, failedStarts, crashes.map { KeptInstant($0) })
+  }
+
+  init(from reader: inout WireReader) throws(MalformedWire) {
+    (isHealthy, failedStarts) = try reader.values()
+    crashes = try reader.value([KeptInstant].self).map(\.instant)
   }
 }

@@ -1,6 +1,7 @@
 import EventLoop
 import JobModel
 import Logging
+import Wire
 
 /// Keeps one copy of a service running on this machine, from `start` until `stop`.
 package actor ServiceCopy {
@@ -17,6 +18,7 @@ package actor ServiceCopy {
   private var policy = RestartPolicy()
   private var process: JobProcess?
   private var running: CopyLauncher.Setup?
+  private var workerKey: String?
   private var stdout = LineAssembler()
   private var stderr = LineAssembler()
   private var isStopping = false
@@ -92,7 +94,8 @@ package actor ServiceCopy {
   }
 
   private func keepRunning() async {
-    while !isStopping {
+    // A process that a restart in place has kept must be awaited in any case.
+    while !isStopping || process != nil {
       let end = await runOnce()
       guard !isStopping else {
         note(end.reason)
@@ -128,11 +131,9 @@ package actor ServiceCopy {
   }
 
   private func runOnce() async -> CopyEnd {
-    let credentials = await program.workerAccess?.issue(
-      service: program.service, runners: [program.job.runner] + program.workerRunners)
-    defer { if let credentials { program.workerAccess?.revoke(credentials) } }
+    defer { if let key = workerKey.take() { program.workerAccess?.revoke(key) } }
     do throws(CopyLauncher.Failure) {
-      let setup = try await launcher.prepare(program, credentials: credentials, holding: resources)
+      let setup = try await prepare()
       let end = await supervise(setup)
       removal = Task(executorPreference: loop) { [earlier = removal] in
         await setup.workspace.remove(setup.group)
@@ -144,17 +145,27 @@ package actor ServiceCopy {
     }
   }
 
+  private var workerRunners: [RunnerName] { [program.job.runner] + program.workerRunners }
+
+  private func prepare() async throws(CopyLauncher.Failure) -> CopyLauncher.Setup {
+    if let running { return running }
+    await launcher.processes.waitUntilThawed()
+    let credentials = await program.workerAccess?.issue(service: program.service, runners: workerRunners)
+    workerKey = credentials?.key
+    return try await launcher.prepare(program, credentials: credentials, holding: resources)
+  }
+
   private func supervise(_ setup: CopyLauncher.Setup) async -> CopyEnd {
-    guard !isStopping else { return CopyEnd(reason: "stopped") }
-    let process: JobProcess
-    do throws(UVError) { process = try launcher.launch(current(setup)) } catch {
-      return CopyEnd(.notStarted(error), of: program)
+    if process == nil, !isStopping {
+      do throws(UVError) { process = try launcher.launch(current(setup)) } catch {
+        return CopyEnd(.notStarted(error), of: program)
+      }
+      running = setup
+      facts.started = .now
+      note("starting")
     }
-    self.process = process
-    running = setup
+    guard let process else { return CopyEnd(reason: "stopped") }
     facts.launcher = process.pid
-    facts.started = .now
-    note("starting")
     await process.forwardOutput { bytes, isStderr in self.assumeIsolated { $0.receive(bytes, isStderr: isStderr) } }
     let watching = Task(executorPreference: loop) { await self.watchHealth(setup) }
     let access = setup.executor.confinement.map { rules in
@@ -236,6 +247,7 @@ package actor ServiceCopy {
 
   private func watchAccess(under confinement: Confinement) async {
     guard var entries = try? await loop.blocking({ GrantedEntries(confinement) }) else { return }
+    let lostBeforeRestart = facts.lostPaths
     while await survives(.seconds(TestDelays.capped(5))) {
       let refreshed = try? await loop.blocking { [entries] in
         var next = entries
@@ -244,8 +256,43 @@ package actor ServiceCopy {
       }
       guard let refreshed, !Task.isCancelled else { continue }
       entries = refreshed
-      facts.lostPaths = entries.replaced.sorted()
+      facts.lostPaths = entries.replaced.union(lostBeforeRestart).sorted()
     }
+  }
+
+  // MARK: Restart in place
+
+  /// Stops reading the output, and writes what has been read.
+  package func suspendOutput() async {
+    await process?.suspendOutput()
+    await logs.flush(service: logName)
+  }
+
+  package func keep() -> KeptCopy {
+    var start: KeptCopy.Start?
+    if let running, let kept = process?.assumeIsolated({ $0.keep() }) {
+      start = KeptCopy.Start(
+        process: kept, job: running.program.job, workspace: "\(running.workspace.name)",
+        payloadFile: running.payloadFile,
+        environment: running.order.environment, workerKey: workerKey, stdout: WireBytes(stdout.unfinished),
+        stderr: WireBytes(stderr.unfinished))
+    }
+    return KeptCopy(status: facts, policy: policy, start: start)
+  }
+
+  /// In place of `start`: continues a kept copy.
+  package func resume(_ adopted: AdoptedCopy, holding resources: NodeResources?) {
+    (facts, policy) = (adopted.kept.status, adopted.kept.policy)
+    if let kept = adopted.kept.start, let parts = adopted.parts {
+      (process, running, workerKey) = (parts.process, launcher.setup(of: program, kept, parts), kept.workerKey)
+      if let workerKey { program.workerAccess?.restore(workerKey, service: program.service, runners: workerRunners) }
+      receive(kept.stdout.bytes, isStderr: false)
+      receive(kept.stderr.bytes, isStderr: true)
+    } else {
+      if facts.state == .backoff { facts.restarts += 1 }
+      enter(.starting)
+    }
+    start(holding: resources)
   }
 
   // MARK: Output

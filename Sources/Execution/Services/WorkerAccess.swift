@@ -18,5 +18,7 @@ package struct WorkerCredentials: Sendable {
 /// Admits the processes of worker services to the jobs of their runners.
 package protocol WorkerAccess: Sendable {
   func issue(service: String, runners: [RunnerName]) async -> WorkerCredentials
-  func revoke(_ credentials: WorkerCredentials)
+  /// Admits a key that was issued before a restart in place.
+  func restore(_ key: String, service: String, runners: [RunnerName])
+  func revoke(_ key: String)
 }

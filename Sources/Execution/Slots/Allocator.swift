@@ -128,6 +128,15 @@ package struct Allocator: Sendable {
     return Slot(claim: claim, resources: share)
   }
 
+  /// Counts a slot that was taken before a restart in place, whether or not there is room for it.
+  mutating func restore(_ slot: Slot) {
+    count(slot.claim, by: 1)
+    guard let share = slot.resources else { return }
+    declared = declared.adding(share.amounts)
+    if slot.claim.copy != nil { lasting = lasting.adding(share.amounts) }
+    for (name, items) in share.items { heldItems[name, default: []].formUnion(items) }
+  }
+
   mutating func release(_ slot: Slot) {
     count(slot.claim, by: -1)
     guard let share = slot.resources else { return }

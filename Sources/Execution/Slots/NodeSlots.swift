@@ -70,6 +70,8 @@ package final class NodeSlots: @unchecked Sendable {
     return allocator.take(claim)
   }
 
+  package func restore(_ slot: Slot) { allocator.restore(slot) }
+
   package func release(_ slot: Slot) { release(all: CollectionOfOne(slot)) }
 
   package func release(all slots: some Sequence<Slot>) {

@@ -8,7 +8,7 @@ package struct SlotClaim: Hashable, Sendable {
   /// What each job declares; `nil` if nothing.
   package let size: ResourceAmounts?
   /// Identifies a service's copy, which is not expected to end and does not count as a job.
-  let copy: UInt64?
+  package let copy: UInt64?
 
   package init(
     _ runner: RunnerName, clusterOwner owner: NodeName? = nil, size: ResourceAmounts? = nil, copy: UInt64? = nil

@@ -14,14 +14,18 @@ package final class Workspace: Sendable {
   private let workspaces: Workspaces
   private let executor: ProcessExecutor
   private let groups: ControlGroups?
-  private let name = FileName.random()
+  let name: FileName
   /// What `make` has written to the payload's file.
   private let writtenPayload = Mutex<String?>(nil)
 
   /// A larger payload must not block `workspaces.changes`, which all jobs share.
   private static var smallPayloadBytes: Int { 65_536 }
 
-  package init(in workspaces: Workspaces, for executor: ProcessExecutor, _ groups: ControlGroups? = nil) {
+  package init(
+    in workspaces: Workspaces, for executor: ProcessExecutor, _ groups: ControlGroups? = nil,
+    named name: FileName = .random()
+  ) {
+    self.name = name
     self.workspaces = workspaces
     self.executor = executor
     self.groups = groups
@@ -53,6 +57,12 @@ package final class Workspace: Sendable {
       // Create the group last: it would leak if a later step failed.
       return try groups?.make(.random(), limits: executor.configuration.limits.group, declaredMemory: declaredMemory)
     }
+  }
+
+  /// In place of `make`: takes over the entries that a restart in place has kept.
+  func adopt() async {
+    await workspaces.hold(names)
+    for name in names { workspaces.directory.track(name) }
   }
 
   /// After `make`: writes the payload to a file, if the executor reads it from one.

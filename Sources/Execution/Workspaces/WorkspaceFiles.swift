@@ -16,7 +16,7 @@ struct WorkspaceFiles: Sendable {
   private let attempt: Attempt
   private let service: any AttemptFiles
   /// Opened before the job runs, since the job can put something else under that name.
-  private let root: OpenFile
+  let root: OpenFile
   private let account: ProcessExecutor.Account?
   private let loop: EventLoop
   /// The job's standard input.
@@ -37,6 +37,16 @@ struct WorkspaceFiles: Sendable {
     let groups = try await insisting { try await service.inputs() }
     warnings = groups.compactMap(\.warning)
     stdin = try await download(groups)
+  }
+
+  /// Continues with the files that a restart in place has kept.
+  init(
+    _ kept: KeptAttempt, root: KeptDescriptor, _ attempt: Attempt, in path: String, by executor: ProcessExecutor,
+    from service: any AttemptFiles, on loop: EventLoop
+  ) {
+    (job, self.attempt, self.service, self.loop, account) = (kept.job, attempt, service, loop, executor.account)
+    self.root = OpenFile(adopting: root.take(), label: path)
+    stdin = kept.input.map { OpenFile(adopting: $0.take(), label: "standard input") }
   }
 
   private func download(_ groups: [InputGroup]) async throws -> OpenFile? {

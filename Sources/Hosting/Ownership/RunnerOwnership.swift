@@ -9,7 +9,7 @@ package protocol RunnerOwnership: Sendable {
 
   /// Kills the processes of the node's previous run and recovers its state. No job starts yet.
   /// - Parameter isStandalone: whether the node has no cluster, so that nobody else can own the configured runners.
-  func recover(isStandalone: Bool) async throws(SupervisorError)
+  func recover(isStandalone: Bool, adopting adopted: AdoptedAttempts?) async throws(SupervisorError)
   /// Adds the runners that only the store knows to the view. An open node reports any others as nonexistent.
   func learnRunners() async throws(SupervisorError)
   /// Returns the placement actions to carry out when the node opens, before its runners start taking jobs.

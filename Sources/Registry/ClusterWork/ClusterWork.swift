@@ -1,4 +1,5 @@
 import EventLoop
+import Synchronization
 
 /// Serves the peer calls of `workers: "cluster"`, as the owner of jobs and as the node that executes them.
 final class ClusterWork: Sendable {
@@ -7,7 +8,8 @@ final class ClusterWork: Sendable {
   private let execution: NodeExecution
   private let local: LocalNode
   private let view: ClusterView
-  private let runNumber = UInt64.random(in: 0...(.max))
+  /// A restart in place keeps it, or owners would take the jobs that run here for dead.
+  let runNumber = Atomic(UInt64.random(in: 0...(.max)))
 
   init(
     _ offers: WorkOffers, _ holders: LeaseHolders, execution: NodeExecution, local: LocalNode, view: ClusterView,
@@ -33,7 +35,8 @@ final class ClusterWork: Sendable {
   var run: NodeRun {
     let node = execution.settings.node
     return NodeRun(
-      node: node, address: view.ownership.members[node.member]?.profile.address.rawValue ?? "", number: runNumber)
+      node: node, address: view.ownership.members[node.member]?.profile.address.rawValue ?? "",
+      number: runNumber.load(ordering: .relaxed))
   }
 
   /// Describes what this node can execute. Only its own configuration can grant a withheld executor.

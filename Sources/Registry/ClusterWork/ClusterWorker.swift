@@ -27,6 +27,7 @@ actor ClusterWorker {
   private var jobs: [WorkLease: Stage] = [:] {
     didSet { execution.peerJobs.store(jobCount, ordering: .relaxed) }
   }
+  private var sources: [WorkLease: PeerSource] = [:]
   private let changes: Waiters
 
   private struct Owner {
@@ -86,7 +87,9 @@ actor ClusterWorker {
     await tasks.cancelAndWait()
   }
 
-  private var takesWork: Bool { lifecycle.unreadiness == nil && !view.ownership.isDrained }
+  private var takesWork: Bool {
+    lifecycle.unreadiness == nil && !lifecycle.isPausedForRestart && !view.ownership.isDrained
+  }
 
   private func followCluster() async {
     while !Task.isCancelled {
@@ -197,6 +200,8 @@ actor ClusterWorker {
     let source = PeerSource(
       leased: job, owner: owner, worker: self, view: view, peers: peers, routing: routing,
       maxResultBytes: execution.settings.maxResultBytes)
+    sources[job.lease] = source
+    defer { sources[job.lease] = nil }
     await execution.work.run(
       job.record.job, by: job.lease, lasting: .seconds(job.seconds), requestedAt: requestedAt, from: source,
       holding: slot.resources)
@@ -227,5 +232,42 @@ extension Ownership {
   /// The live peers that own runners.
   fileprivate var workOwners: Set<NodeName> {
     Set(Set(claims.values.lazy.map(\.owner)).filter { $0 != me && isPresent($0) }.map(\.nodeName))
+  }
+}
+
+// MARK: Restart in place
+
+extension ClusterWorker {
+  /// Names what is being ordered, started or reported, which a restart would lose.
+  func unsettledWork() async -> String? {
+    let engine = execution.work.execution
+    for lease in jobs.keys {
+      guard let attempt = await engine.attempt(under: lease), await engine.canKeep(attempt) else {
+        return "job \(lease.job)"
+      }
+    }
+    return orders.keys.first.map { "a job of runner \($0.runner)" }
+  }
+
+  var runningExecutors: [ExecutorName] { sources.values.map(\.leased.record.job.executor) }
+
+  /// Acts on the offers that were ignored during a pause.
+  func reviewOffers() {
+    for (name, owner) in owners { for runner in owner.offered.keys { reserveSlots(for: runner, of: name) } }
+  }
+
+  /// Gives each lease a full period for the restart.
+  func renewLeases() async {
+    _ = await Array(sources).concurrentMap(on: loop) { [execution] in await execution.work.renew($0.key, at: $0.value) }
+  }
+
+  func keep() -> [KeptPeerJob] {
+    sources.compactMap { lease, source in
+      guard case .executing(let slot)? = jobs[lease],
+        let start = execution.work.assumeIsolated({ $0.start(of: lease) }),
+        let attempt = execution.work.execution.assumeIsolated({ $0.attempt(under: lease) })?.keep(in: slot)
+      else { return nil }
+      return KeptPeerJob(attempt: attempt, leased: source.leased, owner: source.owner, renewedAt: KeptInstant(start))
+    }
   }
 }

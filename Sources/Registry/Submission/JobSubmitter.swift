@@ -196,7 +196,7 @@ package actor JobSubmitter: NodeActor {
   package nonisolated func run(_ job: Job) async throws(SupervisorError) -> JobResult {
     try services.lifecycle.requireOpen()
     if job.options?.after.isEmpty == false { try await refuseCycle(job) }
-    do { return try await routing.run(job) } catch { throw router.forClient(error) }
+    return try await router.outlastingRestarts { () async throws(SupervisorError) in try await routing.run(job) }
   }
 
   /// Whether a submission asks other members, so that some may go unchecked.

@@ -19,7 +19,13 @@ package actor HeldJobs {
   /// The numbers of the leases that this node's shutdown leaves to the next owners.
   private var detachedLeases: Set<UInt64> = []
 
+  /// The requests from before a restart in place, until their jobs are held again.
+  private var keptStops: [JobID: KeptStop] = [:]
+
   init(loop: EventLoop) { self.loop = loop }
+
+  package func inherit(_ stops: [KeptStop]) { for stop in stops { keptStops[stop.job] = stop } }
+  func takeKeptStop(of id: JobID) -> KeptStop? { keptStops.removeValue(forKey: id) }
 
   /// Notes that `runner` holds a job whose own runner is `own`.
   func add(_ id: JobID, of own: RunnerName, _ runner: Runner) {

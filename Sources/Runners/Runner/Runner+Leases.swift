@@ -94,6 +94,7 @@ extension Runner {
     running[ticket.id]?.phase = .running(record)
     await queue.resume(ticket, on: name)
     watchLease(ticket, record, lease, isResumed: true)
+    await repeatKeptStop(of: record)
     logger.info(
       "resumed the lease of a job that a \(lease.holder == nil ? "remote worker" : "node") fetched earlier",
       metadata: [

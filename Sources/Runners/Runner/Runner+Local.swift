@@ -32,7 +32,10 @@ extension Runner {
   /// Takes a slot for a dequeued job, and has it executed.
   func execute(_ ticket: Backlog.Ticket) {
     let slot = execution.slots.take(claim)
-    let attempt = Attempt(of: name, executor: ticket.executor, resources: slot.resources)
+    hold(ticket, Attempt(of: name, executor: ticket.executor, resources: slot.resources), in: slot)
+  }
+
+  func hold(_ ticket: Backlog.Ticket, _ attempt: Attempt, in slot: Slot?) {
     var held = HeldAttempt()
     held.slot = slot
     held.site = .local(attempt, Task(executorPreference: loop) { await self.execute(ticket, attempt) })

@@ -20,7 +20,9 @@ public actor Runner: QueueConsumer {
   package nonisolated let queue: JobQueue
   /// Grows with each change of owner.
   package nonisolated let epoch: UInt64
-  package nonisolated var isPaused: Bool { overrides[name].isPaused || lifecycle.isPausedForMove }
+  package nonisolated var isPaused: Bool {
+    overrides[name].isPaused || lifecycle.isPausedForMove || lifecycle.isPausedForRestart
+  }
 
   nonisolated let store: any JobStore
   nonisolated let abilities: StoreAbilities

@@ -9,9 +9,23 @@ extension SupervisorAPI {
       "node.status": Method(parameters: ["node"], byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.admit(params, call)
         let node: NodeName = try params.name("node")
-        return .nodeStatus(
-          try await mapErrors { () async throws(SupervisorError) in try await registry.operations.status(ofNode: node) }
-        )
+        return try await mapErrors { () async throws(SupervisorError) in
+          JSON.nodeStatus(
+            try await registry.operations.status(ofNode: node),
+            restart: try await registry.restarts.lastRestart(of: node))
+        }
+      },
+      "node.restart": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
+        _ = try authenticator.admit(params, call, fields: ["secret", "node"])
+        let node: NodeName = try params.name("node")
+        let report = try await mapErrors { () async throws(SupervisorError) in try await registry.restarts.restart(node)
+        }
+        guard let reason = report.error else { return .restart(report) }
+        let data: JSON = ["node": .string(node.rawValue), "reason": .string(reason)]
+        if report.state == .incompatible {
+          throw .conflict("Node \"\(node)\" needs a full restart: \(reason)", data: data)
+        }
+        throw .wrongState("Node \"\(node)\" was not restarted: \(reason)", data: data)
       },
       "node.decommission": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.admit(params, call, fields: ["secret", "node"])
@@ -32,11 +46,24 @@ extension SupervisorAPI {
 }
 
 extension JSON {
-  fileprivate static func nodeStatus(_ status: NodeStatus) -> JSON {
-    [
+  fileprivate static func nodeStatus(_ status: NodeStatus, restart last: RestartReport? = nil) -> JSON {
+    var object: JSONObject = [
       "node": .string(status.node.rawValue), "state": .string(status.state), "draining": .bool(status.isDraining),
       "idle": .bool(status.holdings?.isIdle == true), "holds": status.holdings.map(holdings) ?? .null,
     ]
+    if let last { object["restart"] = restart(last) }
+    return .object(object)
+  }
+
+  fileprivate static func restart(_ report: RestartReport) -> JSON {
+    var object: JSONObject = [
+      "id": .int(Int64(report.id)), "state": .string(report.state.rawValue), "version": .string(report.version),
+    ]
+    if report.state != .pending {
+      (object["jobs"], object["copies"]) = (.int(Int64(report.jobs)), .int(Int64(report.copies)))
+    }
+    if let error = report.error { object["error"] = .string(error) }
+    return .object(object)
   }
 
   private static func holdings(_ held: NodeHoldings) -> JSON {

@@ -10,8 +10,12 @@ package final class WorkerKeys: Sendable {
 
   package func issue(service: String, runners: [RunnerName]) -> String {
     let key = Self.prefix + Authenticator.makeSecret()
-    holders.withLock { $0[CreatedKey.hash(of: key)] = (service, runners) }
+    admit(key, service: service, runners: runners)
     return key
+  }
+
+  package func admit(_ key: String, service: String, runners: [RunnerName]) {
+    holders.withLock { $0[CreatedKey.hash(of: key)] = (service, runners) }
   }
 
   package func revoke(_ key: String) {

@@ -1,5 +1,6 @@
-import Execution
 import Testing
+
+@testable import Execution
 
 @Suite("Masking of secrets")
 struct OutputMaskTests {
@@ -32,6 +33,25 @@ struct OutputMaskTests {
         let text = String(String(number, radix: 2).dropFirst())
         let expected = reference(text, secrets)
         for size in [1, 3, 8] { #expect(masked(text, secrets, chunkSize: size) == expected, "\(text) \(secrets)") }
+      }
+    }
+  }
+
+  @Test("a mask that is kept at any position gives the same output")
+  func kept() {
+    let cases = [
+      ("0011000110011", ["01", "00110"]), ("1010101", ["1", "01010"]),
+      ("<a long line\nab\ncd>", ["a long line\nab\ncd"]), ("<sword\u{1B}[1mfish>", ["swordfish", "sword"]),
+    ]
+    for (text, secrets) in cases {
+      let (bytes, patterns) = (Array(text.utf8), MaskPatterns(secrets: secrets))
+      for cut in bytes.indices {
+        var (old, new) = (OutputMask(patterns), OutputMask(patterns))
+        var output = bytes[..<cut].withUnsafeBytes { old.pass($0) }
+        output += new.resume(old.kept)
+        output += bytes[cut...].withUnsafeBytes { new.pass($0) }
+        output += new.finish()
+        #expect(String(decoding: output, as: UTF8.self) == masked(text, secrets, chunkSize: 1), "\(text) at \(cut)")
       }
     }
   }

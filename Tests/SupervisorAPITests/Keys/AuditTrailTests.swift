@@ -64,6 +64,7 @@ struct AuditTrailTests {
       _ = try await node.error("remove_runner", ["x"])
       _ = try await node.error("runner.move", ["secret": .string(Key.admin), "name": "r", "node": "n9"])
       _ = try await node.error("node.drain", ["secret": .string(Key.admin), "node": "n9"])
+      _ = try await node.error("node.restart", ["secret": .string(Key.admin), "node": "n9"])
       _ = try await node.error("node.decommission", ["secret": .string(Key.admin), "node": "n9"])
       _ = try await node.call("cluster.rebalance", ["secret": .string(Key.admin)])
       _ = try await node.error("cluster.forget", ["secret": .string(Key.admin), "node": "n9"])
@@ -131,6 +132,7 @@ struct AuditTrailTests {
           "no key remove_runner runner=x: ok", "no key remove_runner runner=x: -32002",
           "admin key 1 runner.move runner=r node=n9: \(try code(of: "runner.move", in: lines))",
           "admin key 1 node.drain node=n9: \(try code(of: "node.drain", in: lines))",
+          "admin key 1 node.restart node=n9: -32002",
           "admin key 1 node.decommission node=n9: -32003", "admin key 1 cluster.rebalance: ok",
           "admin key 1 cluster.forget node=n9: -32002", "admin key 1 store.confirm_clock: ok",
           "admin key 1 store.export: accepted", "admin key 1 store.export: -32003", "admin key 1 store.resume: ok",

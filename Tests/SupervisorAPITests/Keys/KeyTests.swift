@@ -92,6 +92,7 @@ struct KeyTests {
     ("webhook.list", [.user, .register, .read], [], .cluster),
     ("runner.move", [], ["name": "nobody", "node": "n9"], .nothing), ("node.drain", [], ["node": "n9"], .nothing),
     ("node.status", [.user, .register, .read], ["node": "n1"], .cluster),
+    ("node.restart", [], ["node": "n9"], .nothing),
     ("node.decommission", [], ["node": "n9"], .nothing), ("cluster.rebalance", [], [:], .nothing),
     ("cluster.forget", [], ["node": "n9"], .nothing), ("store.confirm_clock", [], [:], .nothing),
     ("store.export", [], [:], .nothing), ("store.resume", [], [:], .nothing),

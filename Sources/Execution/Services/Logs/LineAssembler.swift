@@ -5,7 +5,7 @@ struct LineAssembler {
   /// An unfinished line is broken once it exceeds this. No line reaches much more than twice the size.
   static let limit = 65_536
 
-  private var unfinished: [UInt8] = []
+  private(set) var unfinished: [UInt8] = []
 
   /// Returns the lines that `bytes` completes, each with its line feed.
   mutating func pass(_ bytes: [UInt8]) -> [UInt8] {

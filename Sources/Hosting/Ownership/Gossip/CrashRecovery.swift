@@ -7,12 +7,15 @@ struct CrashRecovery {
   let store: any EmbeddedJobStore
   let local: LocalNode
   let logger: Logger
+  /// Set after a restart in place, when no process is an orphan.
+  var adopted: AdoptedAttempts?
 
   /// - Parameter hostsConfigured: whether to host all configured runners; in a cluster, placement decides later.
   /// - Returns: the runners that went to another owner before the restart, whose jobs may still be here.
   func run(hostsConfigured: Bool) async throws(SupervisorError) -> [ReleasedRunner] {
     let running = try await mappingStoreErrors(await store.all(.running) { $0 })
-    async let killing: Void = local.killOrphans(running.compactMap(\.process), hadJobs: !running.isEmpty)
+    async let killing: Void =
+      adopted == nil ? local.killOrphans(running.compactMap(\.process), hadJobs: !running.isEmpty) : ()
     let backlogs = try await mappingStoreErrors(await store.runnersWithBacklog())
     var released = try await restoreRunners(hostsConfigured: hostsConfigured).mapValues { ReleasedRunner(entry: $0) }
     await killing
@@ -36,19 +39,23 @@ struct CrashRecovery {
         continue
       }
       let started = try await mappingStoreErrors(await store.record(job.id))
-      if started.lease != nil {
-        // A remote worker has leased the job and may still be executing it. Resume the lease, even if the runner has
-        // another owner by now.
-        if let entry, released[job.runner]?.runner == nil { released[job.runner]?.runner = releasedInstance(entry) }
-        await (hosted[job.runner] ?? released[job.runner]?.runner)?.resume(Backlog.Ticket(started: started), started)
-      } else {
+      guard started.lease != nil || adopted?.contains(started) == true else {
         try await requeueOrFail(started, by: settings)
+        continue
+      }
+      // The job may still be executing, here or at a worker. Resume it, even if the runner has another owner by now.
+      if let entry, released[job.runner]?.runner == nil { released[job.runner]?.runner = releasedInstance(entry) }
+      guard let runner = hosted[job.runner] ?? released[job.runner]?.runner else { continue }
+      if started.lease == nil {
+        await adopted?.resume(started, among: hosted, or: runner)
+      } else {
+        await runner.resume(Backlog.Ticket(started: started), started)
       }
     }
     await local.ends.fail(jobsWithoutRunner, "its runner is no longer registered", .runnerRemoved)
     // The pages include the jobs that were just requeued.
     try await readFirstPages(of: names.compactMap { hosted[$0] })
-    if !names.isEmpty {
+    if !names.isEmpty, adopted == nil {
       logger.info(
         "unfinished jobs recovered",
         metadata: [

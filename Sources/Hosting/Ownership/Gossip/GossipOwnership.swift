@@ -28,11 +28,11 @@ package final class GossipOwnership: NodeComponent, RunnerOwnership {
 
   // MARK: Lifecycle
 
-  package func recover(isStandalone: Bool) async throws(SupervisorError) {
+  package func recover(isStandalone: Bool, adopting adopted: AdoptedAttempts?) async throws(SupervisorError) {
     // Read the transfers before `CrashRecovery` runs. The queues that it restores set timers, which would stay open if
     // this read failed afterwards.
     let transfers = try await mappingStoreErrors(await store.transfers())
-    let released = try await CrashRecovery(store: store, local: local, logger: services.logger).run(
+    let released = try await CrashRecovery(store: store, local: local, logger: services.logger, adopted: adopted).run(
       hostsConfigured: isStandalone)
     try await loadRates(of: Array(await local.queues.values))
     await receiver.restore(transfers.incoming)

@@ -32,13 +32,39 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
 
   // MARK: Lifecycle
 
-  package func recover(isStandalone: Bool) async throws(SupervisorError) {
+  package func recover(isStandalone: Bool, adopting adopted: AdoptedAttempts?) async throws(SupervisorError) {
     await shared.observe(eventHandler { $0.storeChanged($1) })
     // Kill the previous run's processes first: `begin` ends that run's lease, after which its jobs may be run again.
-    await local.killOrphans([])
+    if adopted == nil { await local.killOrphans([]) }
     try await mappingStoreErrors(await shared.begin())
+    if let adopted { try await resume(adopted) }
     services.tasks.start { [services, reconciliation] in
       await services.loop.repeating(every: Self.pollInterval) { reconciliation.request() }
+    }
+  }
+
+  /// Hosts the runners that this node still owns after a restart in place. They hold their running jobs before they
+  /// read their backlogs, which would find those jobs abandoned.
+  private func resume(_ adopted: AdoptedAttempts) async throws(SupervisorError) {
+    let all = try await mappingStoreErrors(await shared.ownedRunners())
+    let records = await Array(adopted.unclaimed.keys).concurrentMap(on: services.loop) { [shared] id in
+      await Result.of { () async throws(JobStoreError) in try await shared.record(id) }
+    }
+    for entry in try await mappingStoreErrors(await shared.claim(all.filter(\.isMine).map(\.runner), consented: false))
+    {
+      let settings = local.settings(for: entry.name, queue: entry.queue)
+      await local.add(settings, isStopped: entry.isStopped, epoch: entry.epoch, isOpen: false, isLoaded: false)
+    }
+    let hosted = await local.runners
+    for result in records {
+      if case .failure(.notFound) = result { continue }
+      let record = try result.mapError { SupervisorError.store($0) }.get()
+      let name = record.job.runner
+      guard adopted.contains(record), let owned = all.first(where: { $0.runner.name == name }) else { continue }
+      let known = hosted[name] ?? released[name]?.runner
+      let runner = known ?? local.unhostedRunner(owned.runner)
+      await adopted.resume(record, among: hosted, or: runner)
+      if known == nil { track(runner, owner: owned.owner, epoch: owned.runner.epoch) }
     }
   }
 

@@ -1,0 +1,120 @@
+import EventLoop
+import Glibc
+import HTTPServer
+import Logging
+import Supervisor
+import Terminal
+
+/// Replaces a node's program while its jobs and services keep running (docs/internals/restart.md).
+actor InPlaceRestart: NodeRestarter {
+  private nonisolated let loop: EventLoop
+  nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
+
+  private let program: Reexecution
+  private let terms: RestartTerms
+  private let registry: RunnerRegistry
+  private let store: NodeStore
+  private let logger: Logger
+  /// Tells the node that the restart is certain, so that it calls `execute`.
+  private let onCommit: @Sendable () -> Void
+  private var preparation: Task<RestartReport, Never>?
+  private(set) var lastRestart: RestartReport?
+
+  /// How long the API calls in flight may take. Clients repeat the ones that wait for longer.
+  private static let grace = Duration.milliseconds(500)
+
+  /// - Parameter previous: the restart that this program is finishing.
+  init(
+    _ program: Reexecution, _ terms: RestartTerms, _ registry: RunnerRegistry, _ store: NodeStore,
+    previous: RestartReport?, logger: Logger, onCommit: @escaping @Sendable () -> Void
+  ) {
+    (self.program, self.terms, self.registry, self.store, self.logger) = (program, terms, registry, store, logger)
+    (loop, lastRestart, self.onCommit) = (registry.loop, previous, onCommit)
+  }
+
+  /// Concurrent calls share one restart.
+  func restart() async -> RestartReport {
+    if let lastRestart, lastRestart.state == .pending { return lastRestart }
+    let task = preparation ?? Task(executorPreference: loop) { await self.prepare() }
+    preparation = task
+    return await task.value
+  }
+
+  private func prepare() async -> RestartReport {
+    defer { preparation = nil }
+    var report = RestartReport(version: terms.version)
+    do throws(RestartRefusal) {
+      let next = try await RestartCheck.terms(of: program, session: store.shared?.session, on: loop)
+      try terms.admit(next, using: [])
+      try terms.admit(next, using: try await registry.workKeeper.freeze())
+      report.version = next.version
+      lastRestart = report
+      logger.info("node restarting in place", metadata: ["program": "\(program.path)", "version": "\(next.version)"])
+      onCommit()
+    } catch {
+      await registry.workKeeper.thaw()
+      logger.warning("the restart in place was refused", metadata: ["reason": "\(error.reason)"])
+      (report.state, report.error) = (error.needsFullRestart ? .incompatible : .failed, error.reason)
+    }
+    return report
+  }
+
+  /// Gives up a restart, because the node stops instead.
+  func cancel() async {
+    preparation?.cancel()
+    _ = await preparation?.value
+    await registry.workKeeper.thaw()
+  }
+
+  /// Executes the installed program or, if that fails, the running one again.
+  func execute(_ server: HTTPServer, _ workers: NodeWorkerAccess, _ audit: AuditLog?, mustStop: @Sendable () -> Bool)
+    async -> Never
+  {
+    let sockets = loop.listeners.keep()
+    await server.shutdown(grace: Self.grace)
+    await registry.restarts.announce(begins: true)
+    await audit?.close()
+    await registry.workKeeper.flush()
+    await store.shared?.renewLease()
+    replaceProgram(sockets, await workers.certificates, mustStop: mustStop())
+  }
+
+  /// It does not suspend, so nothing changes between the snapshot and the exec.
+  private func replaceProgram(_ sockets: [ListeningSockets.Socket], _ certificates: WorkerCertificates?, mustStop: Bool)
+    -> Never
+  {
+    var handover = Handover(
+      report: lastRestart ?? RestartReport(version: terms.version), program: program.path,
+      session: store.shared.map { Int($0.session) },
+      listeners: sockets.map { Handover.Listener(address: $0.address, socket: KeptDescriptor($0.descriptor)) },
+      workerCertificates: certificates, mustStop: mustStop, work: registry.workKeeper.assumeIsolated { $0.keep() })
+    (handover.report.jobs, handover.report.copies) = (handover.work.allAttempts.count, handover.work.replicas.count)
+    let failure = handover.execute(program)
+    (handover.report.state, handover.report.error) = (.failed, failure.message)
+    Self.abandon(handover.execute(.running), logger)
+  }
+
+  /// Ends the restart that this program was executed for, once the node is ready.
+  func finish(_ server: HTTPServer) async {
+    guard var report = lastRestart else { return }
+    if report.state == .pending { report.state = .done }
+    report.version = terms.version
+    lastRestart = report
+    loop.listeners.closeUnclaimed()
+    await registry.workKeeper.thaw()
+    await server.setAccepting(true)
+    Reexecution.block([])
+    if let error = report.error {
+      logger.error("the node continues with its former program", metadata: ["reason": "\(error)"])
+    }
+    logger.info("node restarted in place", metadata: ["jobs": "\(report.jobs)", "copies": "\(report.copies)"])
+    await registry.restarts.announce(begins: false)
+  }
+
+  /// Exits as in a crash, so that the kept processes die and the next start recovers their jobs.
+  static func abandon(_ error: any Error, _ logger: Logger) -> Never {
+    let reason = (error as? CommandFailure)?.message ?? "\(error)"
+    logger.critical("the restart in place has failed; running jobs are killed", metadata: ["reason": "\(reason)"])
+    _exit(1)
+  }
+}

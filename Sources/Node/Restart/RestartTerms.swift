@@ -1,0 +1,75 @@
+import Configuration
+import JSON
+import Supervisor
+import Terminal
+
+/// What must agree between a running node and its next program. That program prints its terms as JSON.
+struct RestartTerms: Sendable {
+  let version: String
+  private let handovers: [Int]
+  /// The settings that running processes, peers and the store depend on, by name.
+  private let settings: JSONObject
+  /// How each executor isolates its processes, which cannot change while they run.
+  private let executors: JSONObject
+
+  init(_ configuration: NodeConfiguration, _ executors: Executors) {
+    (version, handovers) = (Program.version, Handover.readableVersions)
+    let (api, cluster) = (configuration.api, configuration.cluster)
+    let store = if case .sqlite(let path) = configuration.store { path } else { "postgres" }
+    settings = [
+      "the node's name": .string(configuration.nodeName.rawValue),
+      "the data directory": .string(configuration.dataDirectory), "store": .string(store),
+      "api.listen": .string("\(api.listen)"), "api.tls": .bool(api.tls != nil),
+      "api.tls.client_ca": .bool(api.tls?.clientCA != nil),
+      "cluster.name": .string("\(cluster.options.cluster)"),
+      "cluster.listen": .string(cluster.isConfigured ? "\(cluster.listen)" : ""),
+      "cluster.advertise": .string(cluster.advertise.map { "\($0)" } ?? ""),
+      "jobs.control_groups": .string("\(configuration.jobs.controlGroups)"),
+      "the set of cgroup controllers that limits need": JSON(strings: executors.controllers.sorted()),
+    ]
+    var described = JSONObject()
+    for name in executors.names {
+      guard case .process(let executor)? = executors[name] else { continue }
+      let own = executor.configuration
+      let hidesPaths = executor.isolation != .unconfined && executor.isolation != .otherUser
+      described[name.rawValue] = [
+        "isolation": .string(executor.isolation.rawValue), "user": .string(own.user ?? ""),
+        "wrapper": JSON(strings: own.wrapper), "payload": .string(own.payload.rawValue),
+        "sandbox": own.sandbox.map { [.bool($0.hasNetwork), JSON(strings: $0.readablePaths.sorted())] } ?? .null,
+        "private paths": JSON(strings: hidesPaths ? Set(configuration.privatePaths).sorted() : []),
+      ]
+    }
+    self.executors = described
+  }
+
+  init?(_ json: JSON) {
+    guard let version = json["version"]?.stringValue, let handovers = json["handovers"]?.arrayValue,
+      let settings = json["settings"]?.objectValue, let executors = json["executors"]?.objectValue
+    else { return nil }
+    (self.version, self.settings, self.executors) = (version, settings, executors)
+    self.handovers = handovers.compactMap { $0.intValue.map { Int($0) } }
+  }
+
+  var json: JSON {
+    [
+      "version": .string(version), "handovers": .array(handovers.map { .int(Int64($0)) }),
+      "settings": .object(settings), "executors": .object(executors),
+    ]
+  }
+
+  /// Throws unless a program with the terms `next` can take over. It may have more terms than this one.
+  func admit(_ next: RestartTerms, using used: Set<ExecutorName>) throws(RestartRefusal) {
+    func refusal(_ reason: String) -> RestartRefusal { RestartRefusal(reason, needsFullRestart: true) }
+    guard next.handovers.contains(Handover.version) else {
+      throw refusal("\(next.version) cannot take over from \(version)")
+    }
+    for (name, value) in settings.members where next.settings[name] != value { throw refusal("\(name) has changed") }
+    for name in used.sorted().map(\.rawValue) {
+      guard let own = executors[name]?.objectValue else { continue }
+      guard let new = next.executors[name] else { throw refusal("executor \(name) is in use, and was removed") }
+      for (trait, value) in own.members where new[trait] != value {
+        throw refusal("executor \(name) is in use, and cannot change its \(trait)")
+      }
+    }
+  }
+}

@@ -1,0 +1,102 @@
+import Cluster
+import EventLoop
+import Gossip
+
+extension Calls {
+  static let restart = Call<Void, RestartReport>("node.restart")
+  static let lastRestart = Call<Void, RestartReport?>("node.lastRestart")
+  /// Tells a peer that a node is about to restart in place (`true`), or is ready again.
+  static let noteRestart = Call<(NodeName, Bool), Void>("node.restarting")
+}
+
+/// Asks nodes to restart in place, and keeps their peers from taking them for dead meanwhile.
+package actor ClusterRestarts: NodeActor {
+  /// A node that is not ready this long after its exec is killed by its guard.
+  package static let limit = Duration.seconds(30)
+
+  package nonisolated let services: NodeServices
+  private weak var restarter: (any NodeRestarter)?
+
+  init(_ services: NodeServices) { self.services = services }
+
+  package func use(_ restarter: any NodeRestarter) { self.restarter = restarter }
+
+  nonisolated func serve(in calls: inout CallTable) {
+    calls.serve(Calls.restart) { try await self.restart(self.node) }
+    calls.serve(Calls.lastRestart) { await self.restarter?.lastRestart }
+    calls.serve(Calls.noteRestart) { peer, begins in await self.noteRestart(of: peer.member, begins: begins) }
+  }
+
+  package func restart(_ target: NodeName) async throws(SupervisorError) -> RestartReport {
+    try services.lifecycle.requireOpen()
+    let members = view.ownership.members
+    guard target == node || members[target.member] != nil else {
+      throw .nodeUnavailable(target, "no member has that name")
+    }
+    // An older peer would take over the runners.
+    if let older = members.values.first(where: { $0.isPresent && !$0.supports(.restartInPlace) }) {
+      var report = RestartReport(version: older.profile.version)
+      (report.state, report.error) = (
+        .incompatible, "node \(older.name) runs \(report.version), and all members need 0.4.0"
+      )
+      return report
+    }
+    guard target == node else {
+      return try await peers.ask(target, within: nil, "restarting node \(target)") { try await $0.call(Calls.restart) }
+    }
+    guard let restarter else { throw .nodeUnavailable(nil, "this node cannot restart itself") }
+    return await restarter.restart()
+  }
+
+  package func lastRestart(of target: NodeName) async throws(SupervisorError) -> RestartReport? {
+    if target == node { return await restarter?.lastRestart }
+    guard view.isPresent(target.member), view.ownership.supports(.restartInPlace, target) else { return nil }
+    return try await peers.ask(target, "status of node \(target)") { try await $0.call(Calls.lastRestart) }
+  }
+
+  /// A peer that misses the start treats the silence like a short partition.
+  package func announce(begins: Bool) async {
+    let told = view.ownership.peers
+    await peers.notify(told) { [node] in try await $0.call(Calls.noteRestart, (node, begins)) }
+    // The peers send no more calls, and the short ones in flight can finish.
+    if begins, !told.isEmpty { try? await services.loop.sleep(for: .milliseconds(100)) }
+  }
+
+  private func noteRestart(of peer: MemberName, begins: Bool) async {
+    guard let cluster = view.cluster else { return }
+    guard begins else { return await cluster.endRestart(of: peer) }
+    guard let member = await cluster.beginRestart(of: peer) else { return }
+    services.logger.info("member restarting in place", metadata: ["member": "\(peer)"])
+    services.tasks.start { await self.watch(member, in: cluster) }
+  }
+
+  /// Ends the wait for a peer that does not report back.
+  private func watch(_ peer: Member, in cluster: ClusterNode) async {
+    // The peer's limit begins at its exec, which follows the announcement.
+    var deadline = ContinuousClock.now + Self.limit + .seconds(15)
+    while (try? await services.loop.sleep(for: .seconds(1))) != nil, deadline > .now {
+      guard await cluster.restarting[peer.name] == peer.profile.startedAt else { return }
+      if await PortProbe.isRefused(at: peer.profile.address.rawValue, on: services.loop) { break }
+      // After a crash, the next process knows of no restart.
+      if await cluster.member(peer.name)?.profile.startedAt != peer.profile.startedAt {
+        deadline = min(deadline, .now + .seconds(5))
+      }
+    }
+    if await cluster.restarting[peer.name] == peer.profile.startedAt { await cluster.endRestart(of: peer.name) }
+  }
+}
+
+extension Router {
+  /// Repeats a wait that the restart of another node has cut off.
+  nonisolated func outlastingRestarts<Value>(_ wait: () async throws(SupervisorError) -> Value)
+    async throws(SupervisorError) -> Value
+  {
+    while true {
+      do throws(SupervisorError) { return try await wait() } catch {
+        guard case .callLost(let peer, _) = error, await view.cluster?.restarting[peer.member] != nil else {
+          throw forClient(error)
+        }
+      }
+    }
+  }
+}
