@@ -142,7 +142,7 @@ def test_jobs_keep_their_process_output_and_status(sandbox, store, background):
         s.gates.wait_for_start(f"{r}-files")
     through_peer = background(s.other.call, "job.run", job=job("run", "own", s.payload("run", after="echo ran")))
     command = background(s.node.cli, "job", "run", "-r", "own", s.payload("cli", "echo one", "echo two"))
-    client = background(lambda: Client(s.node.address, KEY).result("own-large", timeout=PATIENCE))
+    client = background(lambda: Client(s.node.address, KEY).result("own-large", wait_seconds=PATIENCE))
     for name in ("run", "cli"):
         s.gates.wait_for_start(name)
     s.begin("late", timeout=5)
