@@ -15,30 +15,13 @@ package enum WebhookFormat: String, Sendable, CaseIterable {
   /// - Parameter link: gets an attachment, because Slack is told not to turn any of the text into links.
   static func slackBody(text: String, link: String? = nil) -> [UInt8] {
     var body: JSONObject = [
-      "text": .string(escaped(text)), "mrkdwn": false, "parse": "none", "unfurl_links": false, "unfurl_media": false,
+      "text": .string(ChatText.fitted(text, link: link)), "mrkdwn": false, "parse": "none", "unfurl_links": false,
+      "unfurl_media": false,
     ]
     if let link {
       let attachment: JSON = ["title": "Open the dashboard", "title_link": .string(link), "fallback": .string(link)]
       body["attachments"] = .array([attachment])
     }
     return Array(JSON.object(body).text.utf8)
-  }
-
-  /// Escapes Slack's links and mentions. A zero-width space breaks up `@name` and `[label](url)`, which compatible
-  /// services interpret.
-  private static func escaped(_ text: String) -> String {
-    var result = ""
-    var previous: Unicode.Scalar = " "
-    for scalar in text.unicodeScalars {
-      if previous == "@" && scalar.properties.isAlphabetic || previous == "]" && scalar == "(" { result += "\u{200B}" }
-      switch scalar {
-      case "&": result += "&amp;"
-      case "<": result += "&lt;"
-      case ">": result += "&gt;"
-      default: result.unicodeScalars.append(scalar)
-      }
-      previous = scalar
-    }
-    return result
   }
 }
