@@ -12,7 +12,7 @@ extension Node {
     problems += await registry.problemChecks.healthProblems
     problems += await expiringCertificates()
 
-    problems += await failingWebhooks()
+    if !registry.overrides.isHeld { problems += await failingWebhooks() }
     problems += await spaceProblems(registry)
     problems += await store.connectionProblems()
     if await !registry.membership.isLastMember() { problems += await cluster?.node?.addressProblems() ?? [] }
