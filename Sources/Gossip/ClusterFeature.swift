@@ -39,6 +39,7 @@ package struct ClusterFeature: Hashable, Sendable, CustomStringConvertible {
   package static let runNotes = Self(8, "a note about a run")
   package static let storeMove = Self(8, "a move of the store")
   package static let serviceControls = Self(8, "a service's node, stop_target or healthy_after")
+  package static let webhookRelay = Self(8, "a webhook message for a peer")
   package static let workerRunners = Self(8, "worker_runners")
   package static let fencedOrders = Self(8, "an end of job leases with the node lease")
 }

@@ -47,6 +47,7 @@ struct WebhookSetup: Sendable {
     let source = self.source(registry)
     let hooks = source()
     let webhooks = Webhooks(path: "\(configuration.dataDirectory)/webhooks.json", on: loop, logger: logger)
+    await webhooks.use(registry.webhookRelay)
     do throws(JobStoreError) {
       switch store {
       case .sqlite(let embedded): await webhooks.use(embedded)

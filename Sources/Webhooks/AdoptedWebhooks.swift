@@ -13,6 +13,7 @@ actor AdoptedWebhooks {
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   private var hooks: [Webhook] = []
   private let store: any ClusterStore
+  private let relay: WebhookRelay?
   private let logger: Logger
   private var senders: [Log: (sender: WebhookSender, task: Task<Void, Never>)] = [:]
   private var unsaved: [Log: Int64] = [:]
@@ -22,8 +23,9 @@ actor AdoptedWebhooks {
 
   private static let pollInterval = Duration.seconds(2)
 
-  init(_ store: any ClusterStore, on loop: EventLoop, logger: Logger) {
+  init(_ store: any ClusterStore, relay: WebhookRelay?, on loop: EventLoop, logger: Logger) {
     self.store = store
+    self.relay = relay
     self.loop = loop
     self.logger = logger
   }
@@ -70,7 +72,7 @@ actor AdoptedWebhooks {
     logger.info(
       "delivering the pending webhook messages of another node",
       metadata: ["webhook": "\(hook.name)", "node": "\(log.node)"])
-    let sender = WebhookSender(hook, store, node: log.node, on: loop, logger: logger) { [unowned self] in
+    let sender = WebhookSender(hook, store, node: log.node, relay: relay, on: loop, logger: logger) { [unowned self] in
       await self.setCheckpoint($0, of: log)
     }
     senders[log] = (sender, Task(executorPreference: loop) { await sender.run(from: position, isOwnLog: false) })

@@ -28,36 +28,68 @@ extension Webhook {
       ])
   }
 
-  /// Makes one attempt. Returns why it failed, or `nil` on success.
-  func send(_ message: WebhookMessage, on loop: EventLoop) async -> DeliveryFailure? {
+  /// See `WebhookRequest.kind`. A configured webhook that hides a stored one has another receiver.
+  var kind: String { "\(revision == nil ? "configured" : "stored") \(mail == nil ? format.rawValue : "mail")" }
+
+  func request(for message: WebhookMessage) -> WebhookRequest {
+    var seen = Set<String>()
+    let recipients = mail?.recipients.filter { seen.insert($0).inserted } ?? []
+    return WebhookRequest(webhook: name, kind: kind, id: message.id, body: message.body, recipients: recipients)
+  }
+
+  /// Makes one request from this node.
+  func send(_ request: WebhookRequest, on loop: EventLoop) async -> WebhookResponse {
+    if let obstacle { return WebhookResponse(error: obstacle) }
     let (hook, time) = (self, Timestamp.now.milliseconds / 1000)
     do throws(UVError) {
       return try await loop.onOwnThread(
-        named: "webhook", { () -> DeliveryFailure? in hook.transfer(message, at: time) },
-        late: { (_: DeliveryFailure?) in })
+        named: "webhook",
+        { () -> WebhookResponse in
+          guard let mail = hook.mail else { return hook.post(request, at: time) }
+          return hook.submit(request, from: mail.sender)
+        }, late: { (_: WebhookResponse) in })
     } catch {
-      return DeliveryFailure(reason: error.message)
+      return WebhookResponse(error: error.message)
     }
   }
 
-  /// Blocks until the server has responded.
-  private func transfer(_ message: WebhookMessage, at time: Int64) -> DeliveryFailure? {
-    var error = [CChar](repeating: 0, count: 256)
-    if let mail {
-      // Only a private relay that takes no password may do without TLS.
-      let needsTLS = url.contains("@") || !allowsPrivate
-      let status = hero_mail(
-        url, mail.sender, mail.recipients.joined(separator: "\n"), message.body, message.body.count, authorityText,
-        allowsPrivate ? 1 : 0, needsTLS ? 1 : 0, &error, error.count)
-      return status == 0 ? nil : DeliveryFailure(reason: Webhooks.text(error))
-    }
-    var retryAfter = 0
+  /// Blocks until the HTTP server has responded.
+  private func post(_ request: WebhookRequest, at time: Int64) -> WebhookResponse {
+    var (error, retryAfter) = ([CChar](repeating: 0, count: 256), 0)
+    let message = WebhookMessage(id: request.id, body: request.body)
     let headers = message.headers(signedBy: secrets, at: time) + ["User-Agent: \(userAgent)"]
     let status = hero_post(
       url, headers.joined(separator: "\n"), message.body, message.body.count, authorities, authorityText,
       allowsPrivate ? 1 : 0, &retryAfter, &error, error.count)
-    // Status 0 means that the request failed without an HTTP status.
-    if status == 0 { return DeliveryFailure(reason: Webhooks.text(error)) }
-    return DeliveryFailure(status: status, retryAfterSeconds: retryAfter)
+    return WebhookResponse(status: status, retryAfterSeconds: retryAfter, error: Webhooks.text(error))
+  }
+
+  /// Blocks until the mail server has responded.
+  private func submit(_ request: WebhookRequest, from sender: String) -> WebhookResponse {
+    // Only a private relay that takes no password may do without TLS.
+    let needsTLS = url.contains("@") || url.hasPrefix("smtps:") || !allowsPrivate
+    var error = [CChar](repeating: 0, count: 256)
+    var replies = [hero_mail_reply](repeating: hero_mail_reply(), count: request.recipients.count + 1)
+    let result = hero_mail(
+      url, sender, request.recipients.joined(separator: "\n"), request.body, request.body.count, authorityText,
+      allowsPrivate ? 1 : 0, needsTLS ? 1 : 0, request.isPatient ? 120 : 20, &replies, &error, error.count)
+    let recipients = Array(zip(request.recipients, replies.dropFirst()))
+    var refusals = recipients.filter { $0.1.isRefusal }.map { (status: $0.1.status, text: "\($0.0): \($0.1.line)") }
+    if result != 0, refusals.isEmpty || refusals.count < recipients.count {
+      let last = replies[0]
+      refusals.insert(
+        last.isRefusal ? (last.status, "the mail server replied: \(last.line)") : (0, Webhooks.text(error)), at: 0)
+    }
+    // The lowest status is permanent only if all are.
+    return WebhookResponse(
+      status: refusals.map { $0.status }.min() ?? 250, error: refusals.map { $0.text }.joined(separator: "; "),
+      accepted: result == 0 ? recipients.filter { !$0.1.isRefusal }.map { $0.0 } : [])
+  }
+}
+
+extension hero_mail_reply {
+  fileprivate var isRefusal: Bool { status >= 400 }
+  fileprivate var line: String {
+    "\(status)" + withUnsafeBytes(of: text) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
   }
 }

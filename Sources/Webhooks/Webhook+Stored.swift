@@ -5,6 +5,7 @@ extension Webhook {
   package init(unreadable name: String) {
     self.init(name: name, url: "unknown://")
     revision = 0
+    isUnreadable = true
     obstacle = "this node cannot read the webhook's definition"
     filter.kinds = [.completed, .failed, .timeout]
   }

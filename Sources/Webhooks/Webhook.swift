@@ -35,8 +35,10 @@ public struct Webhook: Sendable {
   /// CA certificates in PEM format, in place of `authorities`.
   var authorityText: String?
   var mail: MailEnvelope?
-  /// Why this node cannot send. Its messages wait.
+  /// Why this node cannot send. Its messages go through peers, or wait.
   var obstacle: String?
+  /// Whether even the filter and the format are unknown, so that no message can be composed.
+  var isUnreadable = false
 
   /// How often people are told about a continuing flood of jobs; `nil` if every event is delivered by itself.
   var summaryInterval: Duration? { mail != nil ? .seconds(60) : format == .slack ? .seconds(10) : nil }

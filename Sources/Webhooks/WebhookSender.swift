@@ -16,6 +16,7 @@ actor WebhookSender {
   private let store: any JobStore
   private let outbox: (any WebhookOutbox)?
   private let node: NodeName
+  private let courier: Courier
   private let logger: Logger
   /// Receives the checkpoint: the log position up to which no delivery is pending.
   private let onCheckpoint: @Sendable (Int64) async -> Void
@@ -61,6 +62,8 @@ actor WebhookSender {
   private var now: Duration { created.duration(to: .now) }
   /// Why the latest attempt failed; `nil` after a success.
   private var problem: String?
+  /// Why mails wait after a permanent refusal. That remains a problem while other mails arrive.
+  private var refusals: [Source: String] = [:]
   /// When the first request since the receiver's last response began.
   private var silentSince: Duration?
   /// Counts of delivered messages, failed attempts, and messages dropped after `maximumAttempts`.
@@ -75,10 +78,12 @@ actor WebhookSender {
   /// count rather than a deadline, so a jump of the wall clock cannot drop messages early.
   private static let maximumAttempts = 300
   private static let attemptsWithoutBackoff = 10
+  /// About an hour, which outlasts greylisting. Meanwhile a restart would repeat the mail for the other recipients.
+  private static let attemptsForRemainingRecipients = 20
 
   init(
-    _ hook: Webhook, _ store: any JobStore, outbox: (any WebhookOutbox)? = nil, node: NodeName, on loop: EventLoop,
-    logger: Logger,
+    _ hook: Webhook, _ store: any JobStore, outbox: (any WebhookOutbox)? = nil, node: NodeName,
+    relay: WebhookRelay?, on loop: EventLoop, logger: Logger,
     onCheckpoint: @escaping @Sendable (Int64) async -> Void
   ) {
     self.hook = hook
@@ -93,11 +98,13 @@ actor WebhookSender {
     var logger = logger
     logger[metadataKey: "webhook"] = "\(hook.name)"
     self.logger = logger
+    courier = Courier(hook, node: relay?.node ?? node, relay: relay, on: loop, logger: logger)
     deliveryEnded = Waiters(on: loop)
   }
 
   var status: WebhookStatus {
-    WebhookStatus(
+    let problem = hook.obstacle ?? self.problem ?? refusals.values.min()
+    return WebhookStatus(
       name: hook.name, node: node, server: hook.server, delivered: delivered, failures: failures, givenUp: givenUp,
       waiting: undelivered.count + pendingAlerts.count, problem: hook.isHeld() ? RestoreHold.notice : problem)
   }
@@ -226,7 +233,7 @@ actor WebhookSender {
   }
 
   private func sendNext() {
-    guard !isStopping, !isDisabled, hook.obstacle == nil else { return }
+    guard !isStopping, !isDisabled, !hook.isUnreadable else { return }
     while requestsInFlight < pace.maximumRequests, !readyAlerts.isEmpty || !readyJobs.isEmpty {
       if hook.isHeld() { return setAlarm(now + .milliseconds(200)) }
       // A full backlog stops the reading of the log, which retention could then overtake.
@@ -298,44 +305,84 @@ actor WebhookSender {
     let first = batch[0]
     if batch.count == 1, let event = first.event, case .none = first.data { batch[0].data = await describe(event) }
     silentSince = silentSince ?? now
-    let failure = await hook.send(compose(batch), on: loop)
+    var request = await hook.request(for: compose(batch))
+    let recipients = request.recipients
+    let failure = await courier.send(&request, isRetry: first.attempts > 0)
+    let hasReachedSome = request.recipients != recipients
     if failure?.hasResponse != false { silentSince = nil }
     requestsInFlight -= 1
-    pace.record(failure, jobs: first.event == nil ? 0 : batch.count, at: now)
+    pace.record(hasReachedSome ? nil : failure, jobs: first.event == nil ? 0 : batch.count, at: now)
     if let failure, failure.isGone, !isDisabled {
       (isDisabled, problem) = (true, failure.reason)
       logger.error("webhook disabled until the node restarts, because the receiver returned 410 Gone")
     }
     sendNext()
     if Task.isCancelled { return }
-    if let failure {
+    if let failure, !hasReachedSome {
       await retry(batch, after: failure)
     } else {
+      note(failure, of: first)
+      if let failure { await retryRemainingRecipients(of: request, batch, after: failure) }
+      if Task.isCancelled { return }
       delivered += batch.count
-      if problem != nil, !isDisabled {
-        logger.info("webhook delivery recovered")
-        problem = nil
-      }
       await finish(batch)
     }
     tasks[first.source] = nil
     sendNext()
   }
 
+  /// Updates the status after an attempt.
+  private func note(_ failure: DeliveryFailure?, of delivery: Delivery) {
+    if failure != nil { failures += 1 }
+    if isDisabled { return }
+    if let failure, problem == nil {
+      logger.warning("webhook delivery failed; retrying", metadata: metadata(failure, of: delivery))
+    } else if failure == nil, problem != nil {
+      logger.info("webhook delivery recovered")
+    }
+    problem = failure?.reason
+  }
+
+  private func metadata(_ failure: DeliveryFailure, of delivery: Delivery) -> Logger.Metadata {
+    var metadata: Logger.Metadata = ["reason": "\(failure.reason)"]
+    if let job = delivery.event?.job { metadata["job"] = "\(job)" } else { metadata["alert"] = "\(delivery.id)" }
+    return metadata
+  }
+
+  /// Repeats a mail for the recipients that lack it. It bypasses the pace, so that it delays no other mail.
+  private func retryRemainingRecipients(of mail: WebhookRequest, _ batch: [Delivery], after first: DeliveryFailure)
+    async
+  {
+    var (request, failure) = (mail, first)
+    // One attempt follows even a permanent refusal, which may apply to one node only.
+    for attempts in 1..<Self.attemptsForRemainingRecipients where attempts == 1 || !failure.isPermanent {
+      let pause = Backoff().pause(after: attempts, fraction: .random(in: 0..<1))
+      guard (try? await loop.sleep(for: pause)) != nil else { return }
+      let next = await courier.send(&request, isRetry: true)
+      if Task.isCancelled { return }
+      note(next, of: batch[0])
+      guard let next else { return }
+      failure = next
+    }
+    givenUp += batch.count
+    logger.error("mail abandoned for some recipients", metadata: metadata(failure, of: batch[0]))
+  }
+
   private func retry(_ failed: [Delivery], after failure: DeliveryFailure) async {
-    failures += 1
+    note(failure, of: failed[0])
     if isDisabled { return }
     let job = failed[0].event?.job
-    var metadata: Logger.Metadata = ["reason": "\(failure.reason)"]
-    if let job { metadata["job"] = "\(job)" } else { metadata["alert"] = "\(failed[0].id)" }
-    if problem == nil { logger.warning("webhook delivery failed; retrying", metadata: metadata) }
-    problem = failure.reason
     var batch = failed
-    for index in batch.indices { batch[index].attempts += 1 }
+    // Messages wait for as long as this node lacks the means to send them.
+    let limit = hook.obstacle == nil ? Self.maximumAttempts : Self.maximumAttempts - 1
+    // The pause after a permanent refusal is that of three attempts.
+    for index in batch.indices {
+      batch[index].attempts = min(batch[index].attempts + (failure.isPermanent ? 3 : 1), limit)
+    }
     let abandoned = batch.filter { $0.attempts >= Self.maximumAttempts }
     if !abandoned.isEmpty {
       givenUp += abandoned.count
-      logger.error("webhook delivery abandoned after the last attempt", metadata: metadata)
+      logger.error("webhook delivery abandoned after the last attempt", metadata: metadata(failure, of: failed[0]))
       await finish(abandoned)
     }
     batch.removeAll { $0.attempts >= Self.maximumAttempts }
@@ -343,7 +390,11 @@ actor WebhookSender {
     // The pace already holds the next request, and a backoff would let jobs overtake the alert.
     let keepsTurn = job == nil && failure.isRateLimit && attempts <= Self.attemptsWithoutBackoff
     if keepsTurn { return readyAlerts.prepend(contentsOf: batch) }
-    let pause = Backoff().pause(after: attempts, fraction: .random(in: 0..<1))
+    var pause = Backoff().pause(after: attempts, fraction: .random(in: 0..<1))
+    if failure.isPermanent {
+      (pause, refusals[failed[0].source]) = (DeliveryFailure.pauseAfterPermanent, failure.reason)
+    }
+    defer { refusals[failed[0].source] = nil }
     guard (try? await loop.sleep(for: pause)) != nil else { return }
     if job == nil { readyAlerts.append(contentsOf: batch) } else { readyJobs.append(contentsOf: batch) }
   }

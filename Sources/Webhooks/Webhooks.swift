@@ -13,7 +13,7 @@ public actor Webhooks {
   /// Webhooks cannot run on this node; `reason` explains why to the operator.
   public struct Unavailable: Error { public let reason: String }
 
-  private nonisolated let loop: EventLoop
+  nonisolated let loop: EventLoop
   public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   private let file: CheckpointFile
   /// Whether the file may have a damaged copy. Only then is the disk read.
@@ -26,6 +26,7 @@ public actor Webhooks {
   private var isSaveFailing = false
   private var pendingSave: Task<Void, Never>?
   private var outbox: (any WebhookOutbox)?
+  private(set) var relay: WebhookRelay?
   private var log: (store: any JobStore, node: NodeName)?
   private var follower: (task: Task<Void, Never>, wanted: @Sendable () -> [Webhook])?
   private var (isReconciling, isSaving) = (false, false)
@@ -40,6 +41,12 @@ public actor Webhooks {
     stepEnded = Waiters(on: loop)
   }
 
+  /// Lets peers send what this node cannot, and does the same for them. Call it first.
+  package func use(_ relay: WebhookRelay) async {
+    self.relay = relay
+    await relay.serve(by: self)
+  }
+
   /// Keeps the checkpoints in a shared store, and moves those of the file there. Call it before `start`.
   package func use(_ store: any ClusterStore, for hooks: [Webhook], node: NodeName) async throws(JobStoreError) {
     let saved = readFile().checkpoints
@@ -48,7 +55,7 @@ public actor Webhooks {
     for checkpoint in try await store.claimWebhooks(hooks.map(\.name), known: known) {
       checkpoints[checkpoint.webhook] = .int(checkpoint.position)
     }
-    shared = (store, node, AdoptedWebhooks(store, on: loop, logger: logger))
+    shared = (store, node, AdoptedWebhooks(store, relay: relay, on: loop, logger: logger))
   }
 
   /// Also delivers the messages that former members have left in an embedded store. Call it before `start`.
@@ -98,7 +105,7 @@ public actor Webhooks {
 
   private func startSender(_ hook: Webhook) {
     guard let (store, node) = log else { return }
-    let sender = WebhookSender(hook, store, outbox: outbox, node: node, on: loop, logger: logger) {
+    let sender = WebhookSender(hook, store, outbox: outbox, node: node, relay: relay, on: loop, logger: logger) {
       [unowned self] position in
       await self.setCheckpoint(position, of: hook.name)
     }
@@ -212,6 +219,12 @@ public actor Webhooks {
       while: { isReconciling || !serves(Self.checked(wanted())) }, atMost: .seconds(3))
   }
 
+  /// Returns a webhook with the latest changes that this node knows of.
+  func current(_ name: String) async -> Webhook? {
+    await catchUp()
+    return senders.first { $0.sender.hook.name == name }?.sender.hook
+  }
+
   private func serves(_ wanted: [Webhook]) -> Bool {
     wanted.count == senders.count && senders.allSatisfy { wanted.contains(where: $0.sender.hook.isSameRevision) }
   }
@@ -317,18 +330,6 @@ public actor Webhooks {
   /// Decodes a NUL-terminated C string from a buffer.
   static func text(_ buffer: [CChar]) -> String {
     String(decoding: buffer.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
-  }
-}
-
-extension Webhooks: WebhookTester {
-  package func test(_ name: String) async throws(JSONRPCError) -> String? {
-    await catchUp()
-    guard let hook = senders.first(where: { $0.sender.hook.name == name })?.sender.hook, let node = log?.node else {
-      throw .notFound("webhook", name)
-    }
-    if hook.isHeld() { return RestoreHold.notice }
-    if let obstacle = hook.obstacle { return obstacle }
-    return await hook.send(hook.testMessage(from: node, at: .now), on: loop)?.reason
   }
 }
 

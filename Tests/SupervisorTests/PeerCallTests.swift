@@ -341,6 +341,7 @@ private func callClusterWork(_ node: Peer, _ peer: PeerCallTests.Recorder) async
   }
   try await callMove(node, peer)
   try await callRestart(node, peer)
+  try await callWebhooks(node, peer)
   try await node.call(Calls.retryLonger, (JobID(trusted: "a"), of: .all, timeout: 90))
   try await node.call(Calls.changeClosingJob, (closingJob: JobID(trusted: "run"), .stop))
   try await peer.returning([JobSummary]()) {
@@ -357,6 +358,13 @@ private func callRestart(_ node: Peer, _ peer: PeerCallTests.Recorder) async thr
   try await peer.returning(report) { try await node.call(Calls.restart) }
   try await peer.returning(Optional(report)) { try await node.call(Calls.lastRestart) }
   try await node.call(Calls.noteRestart, (NodeName(trusted: "a"), true))
+}
+
+private func callWebhooks(_ node: Peer, _ peer: PeerCallTests.Recorder) async throws {
+  let request = WebhookRequest(webhook: "w", kind: "stored mail", id: "i", body: [1], recipients: ["a@b", "c@d"])
+  let response: WebhookResponse? = WebhookResponse(status: 550, retryAfterSeconds: 1, error: "e", accepted: ["a@b"])
+  try await peer.returning(response) { try await node.call(Calls.carryWebhook, request) }
+  try await peer.returning(response) { try await node.call(Calls.testWebhook, "w") }
 }
 
 private func callMove(_ node: Peer, _ peer: PeerCallTests.Recorder) async throws {

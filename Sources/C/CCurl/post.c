@@ -7,6 +7,7 @@
 #include <dlfcn.h>
 #include <netdb.h>
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,6 +15,8 @@
 #include <sys/socket.h>
 
 static const long timeout_ms = 15000;
+/* RFC 5321, 4.5.3.2.6: a client that gives up on the acknowledgement sooner causes duplicates. */
+static const long mail_reply_seconds = 600;
 
 #define FUNCTIONS(DO) \
   DO(global_init) DO(easy_init) DO(easy_setopt) DO(easy_perform) DO(easy_getinfo) DO(easy_cleanup) DO(easy_strerror) \
@@ -119,7 +122,8 @@ static int perform(
   CURL *handle, struct call *call, const char *url, const char *authorities, const char *authority_text, char *error,
   size_t error_size) {
   curl.easy_setopt(handle, CURLOPT_URL, url);
-  curl.easy_setopt(handle, CURLOPT_TIMEOUT_MS, timeout_ms);
+  /* After a timeout, leave a pending DNS lookup to its thread instead of waiting for it. */
+  curl.easy_setopt(handle, CURLOPT_QUICK_EXIT, 1L);
   curl.easy_setopt(handle, CURLOPT_NOSIGNAL, 1L);
   /* Disable proxies: `open_socket` would check the proxy's address instead of the server's. */
   curl.easy_setopt(handle, CURLOPT_PROXY, "");
@@ -158,6 +162,7 @@ long hero_post(
   struct curl_slist *lines = split_lines(headers);
   struct call call = {.allows_private = allows_private};
   curl.easy_setopt(handle, CURLOPT_PROTOCOLS_STR, "http,https");
+  curl.easy_setopt(handle, CURLOPT_TIMEOUT_MS, timeout_ms);
   curl.easy_setopt(handle, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)size);
   curl.easy_setopt(handle, CURLOPT_POSTFIELDS, body);
   curl.easy_setopt(handle, CURLOPT_HTTPHEADER, lines);
@@ -173,9 +178,74 @@ long hero_post(
   return status;
 }
 
+/* An SMTP session. libcurl reports neither a reply's text nor which recipients were refused. */
+struct dialogue {
+  struct hero_mail_reply *replies;
+  /* Receives the next reply. */
+  struct hero_mail_reply *current;
+  size_t recipient_count, recipients_sent;
+  int is_continued, is_over;
+};
+
+static int starts_with(const char *line, size_t size, const char *prefix) {
+  return size >= strlen(prefix) && !memcmp(line, prefix, strlen(prefix));
+}
+
+static void add_reply_line(struct dialogue *dialogue, const char *line, size_t size) {
+  if (size < 4) return;
+  struct hero_mail_reply *reply = dialogue->current;
+  if (!dialogue->is_continued) memset(reply, 0, sizeof *reply);
+  dialogue->is_continued = line[3] == '-';
+  reply->status = strtol((char[]){line[0], line[1], line[2], 0}, NULL, 10);
+  size_t length = strlen(reply->text);
+  for (size_t i = 3; i < size && line[i] != '\r' && line[i] != '\n'; i++) {
+    if (length == sizeof reply->text - 1) {
+      memcpy(reply->text + length - 3, "...", 3);
+      return;
+    }
+    reply->text[length++] = i == 3 ? ' ' : line[i] >= ' ' && line[i] <= '~' ? line[i] : '?';
+  }
+}
+
+static int follow(CURL *handle, curl_infotype type, char *line, size_t size, void *data) {
+  (void)handle;
+  struct dialogue *dialogue = data;
+  if (type == CURLINFO_HEADER_OUT && starts_with(line, size, "QUIT\r")) dialogue->is_over = 1;
+  if (dialogue->is_over) return 0;
+  if (type == CURLINFO_HEADER_IN) {
+    add_reply_line(dialogue, line, size);
+  } else if (type == CURLINFO_HEADER_OUT) {
+    int is_recipient = starts_with(line, size, "RCPT TO:") && dialogue->recipients_sent < dialogue->recipient_count;
+    dialogue->current = dialogue->replies + (is_recipient ? ++dialogue->recipients_sent : 0);
+    memset(dialogue->current, 0, sizeof *dialogue->current);
+  }
+  return 0;
+}
+
+/* Tells a lost route from a slow server: while connecting and, with keepalive probes, while waiting for a reply. */
+static int limit_silence(void *data, curl_socket_t socket, curlsocktype purpose) {
+  (void)data, (void)purpose;
+  setsockopt(socket, IPPROTO_TCP, TCP_USER_TIMEOUT, &(unsigned){timeout_ms}, sizeof(unsigned));
+  return CURL_SOCKOPT_OK;
+}
+
+static void watch(CURL *handle, struct dialogue *dialogue, long greeting_seconds) {
+  curl.easy_setopt(handle, CURLOPT_DEBUGFUNCTION, follow);
+  curl.easy_setopt(handle, CURLOPT_DEBUGDATA, dialogue);
+  curl.easy_setopt(handle, CURLOPT_VERBOSE, 1L);
+  curl.easy_setopt(handle, CURLOPT_SOCKOPTFUNCTION, limit_silence);
+  curl.easy_setopt(handle, CURLOPT_TCP_KEEPALIVE, 1L);
+  curl.easy_setopt(handle, CURLOPT_TCP_KEEPIDLE, 5L);
+  curl.easy_setopt(handle, CURLOPT_TCP_KEEPINTVL, 5L);
+  curl.easy_setopt(handle, CURLOPT_CONNECTTIMEOUT, greeting_seconds);
+  curl.easy_setopt(handle, CURLOPT_SERVER_RESPONSE_TIMEOUT, mail_reply_seconds);
+  curl.easy_setopt(handle, CURLOPT_TIMEOUT, greeting_seconds + mail_reply_seconds);
+}
+
 int hero_mail(
   const char *url, const char *sender, const char *recipients, const void *message, size_t size,
-  const char *authority_text, int allows_private, int needs_tls, char *error, size_t error_size) {
+  const char *authority_text, int allows_private, int needs_tls, long greeting_seconds,
+  struct hero_mail_reply *replies, char *error, size_t error_size) {
   FILE *source = fmemopen((void *)message, size, "r");
   CURL *handle = source ? curl.easy_init() : NULL;
   if (!handle) {
@@ -187,17 +257,21 @@ int hero_mail(
   struct call call = {.allows_private = allows_private};
   curl.easy_setopt(handle, CURLOPT_PROTOCOLS_STR, "smtp,smtps");
   curl.easy_setopt(handle, CURLOPT_USE_SSL, (long)(needs_tls ? CURLUSESSL_ALL : CURLUSESSL_TRY));
+  if (!needs_tls && !authority_text) {
+    /* Plain text would be accepted too, so a check protects nothing (RFC 7435). Stock relays sign their own certificate. */
+    curl.easy_setopt(handle, CURLOPT_SSL_VERIFYPEER, 0L);
+    curl.easy_setopt(handle, CURLOPT_SSL_VERIFYHOST, 0L);
+  }
+  struct dialogue dialogue = {.replies = replies, .current = replies};
+  for (struct curl_slist *line = lines; line; line = line->next) dialogue.recipient_count++;
+  watch(handle, &dialogue, greeting_seconds);
+  /* libcurl before 8.2 knows only this spelling. */
+  curl.easy_setopt(handle, CURLOPT_MAIL_RCPT_ALLLOWFAILS, 1L);
   curl.easy_setopt(handle, CURLOPT_MAIL_FROM, sender);
   curl.easy_setopt(handle, CURLOPT_MAIL_RCPT, lines);
   curl.easy_setopt(handle, CURLOPT_UPLOAD, 1L);
   curl.easy_setopt(handle, CURLOPT_READDATA, source);
   int status = perform(handle, &call, url, NULL, authority_text, error, error_size);
-  long reply = 0;
-  curl.easy_getinfo(handle, CURLINFO_RESPONSE_CODE, &reply);
-  if (status != 0 && reply >= 400) {
-    size_t length = strlen(error);
-    snprintf(error + length, error_size - length, " (SMTP status %ld)", reply);
-  }
   curl.easy_cleanup(handle);
   curl.slist_free_all(lines);
   fclose(source);

@@ -85,7 +85,7 @@ struct WebhookTest: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "test", abstract: "Send a test message.",
     discussion: """
-      The responding node makes one attempt. The command fails if that does.
+      Every node sends one message. The command fails if any of them cannot.
 
       EXAMPLES
         hero-supervisor webhook test ops
@@ -97,10 +97,22 @@ struct WebhookTest: AsyncParsableCommand {
   func run() async throws {
     let result = try await client.call("webhook.test", ["name": .string(name)])
     if client.json { StandardStreams.out(json: result) }
-    guard result["delivered"] == .bool(true) else {
-      throw CommandFailure.failed("node \(result[cell: "node"]) cannot deliver to \(name): \(result[cell: "problem"])")
+    // An older node reports only itself.
+    let trials = result["nodes"]?.elements ?? [result]
+    for trial in trials where trial["delivered"]?.boolValue == nil {
+      StandardStreams.error("warning: node \(trial[cell: "node"]) was not tested: \(trial[cell: "problem"])\n")
     }
-    if !client.json { StandardStreams.out("delivered a test message to \(name)\n") }
+    let senders = trials.filter { $0["delivered"]?.boolValue == true }.map { $0[cell: "node"] }
+    if !client.json, !senders.isEmpty {
+      let origin = trials.count > 1 ? " from \(senders.joined(separator: ", "))" : ""
+      StandardStreams.out("delivered a test message to \(name)\(origin)\n")
+    }
+    let failures = trials.filter { $0["delivered"]?.boolValue == false }.map { trial -> String in
+      "node \(trial[cell: "node"]) cannot deliver to \(name): \(trial[cell: "problem"])"
+    }
+    guard let last = failures.last else { return }
+    for failure in failures.dropLast() { StandardStreams.error(CommandFailure.failed(failure).rendered) }
+    throw CommandFailure.failed(last)
   }
 }
 

@@ -38,6 +38,8 @@ extension CallTable {
     serve(Calls.history) { local.measurements.lastHour }
     serve(Calls.openProblems) { local.problemList.withLock { $0.open } }
     serve(Calls.webhooks) { await providers.webhooks() }
+    serve(Calls.carryWebhook) { request in await providers.carrier?.carry(request) }
+    serve(Calls.testWebhook) { name in await providers.carrier?.sendTest(to: name) }
     serve(Calls.holdings) { try await maintenance.holdings() }
     serve(Calls.decommission) { try await maintenance.decommission() }
     serve(Calls.adoptJobs) { adopted, ages in try await maintenance.adopt(adopted, ages: ages) }
@@ -71,12 +73,14 @@ actor NodeProviders {
     throw .nodeUnavailable(nil, "this node cannot move its store")
   }
   private var webhookStatuses: @Sendable () async -> [WebhookStatus] = { [] }
+  fileprivate private(set) weak var carrier: (any WebhookCarrier)?
 
   init(on loop: EventLoop) { self.loop = loop }
 
   func provideExports(by handler: @escaping ExportCall.Handler) { exports = handler }
   func provideMoves(by handler: @escaping MoveCall.Handler) { moves = handler }
   func provideWebhooks(by statuses: @escaping @Sendable () async -> [WebhookStatus]) { webhookStatuses = statuses }
+  func provideCarrier(_ carrier: any WebhookCarrier) { self.carrier = carrier }
 
   fileprivate func export(_ call: ExportCall) async throws -> WireBytes { WireBytes(try await exports(call).wireBytes) }
   fileprivate func move(_ call: MoveCall) async throws -> MoveReport { try await moves(call) }

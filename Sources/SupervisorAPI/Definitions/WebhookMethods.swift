@@ -4,10 +4,30 @@ import Supervisor
 
 // `webhook.*`. None of them returns a credential.
 
-/// Sends test messages from this node.
+/// The outcome of one node's test message.
+package struct WebhookTrial: Sendable {
+  let node: NodeName
+  /// `nil` if the node was not tested.
+  let isDelivered: Bool?
+  let problem: String?
+
+  package init(_ node: NodeName, problem: String?) {
+    (self.node, isDelivered, self.problem) = (node, problem == nil, problem)
+  }
+  package init(_ node: NodeName, skipped reason: String) { (self.node, isDelivered, problem) = (node, nil, reason) }
+
+  fileprivate var fields: JSONObject {
+    [
+      "node": .string(node.rawValue), "delivered": isDelivered.map(JSON.bool) ?? .null,
+      "problem": problem.map(JSON.string) ?? .null,
+    ]
+  }
+}
+
+/// Sends a test message from every member.
 package protocol WebhookTester: Sendable {
-  /// Returns why the delivery failed, or `nil` on success. Throws if this node lacks the webhook.
-  func test(_ name: String) async throws(JSONRPCError) -> String?
+  /// Throws if this node lacks the webhook.
+  func test(_ name: String) async throws(JSONRPCError) -> [WebhookTrial]
 }
 
 extension SupervisorAPI {
@@ -47,12 +67,13 @@ extension SupervisorAPI {
   }
 
   private func testWebhook(_ name: String) async throws(JSONRPCError) -> JSON {
-    guard let webhookTester else { throw .notFound("webhook", name) }
-    let problem = try await webhookTester.test(name)
-    return [
-      "node": .string(registry.node.rawValue), "delivered": .bool(problem == nil),
-      "problem": problem.map(JSON.string) ?? .null,
-    ]
+    let trials = try await webhookTester?.test(name) ?? []
+    guard let own = trials.first(where: { $0.node == registry.node }), own.isDelivered != nil else {
+      throw .notFound("webhook", name)
+    }
+    var result = own.fields
+    result["nodes"] = .array(trials.sorted { $0.node < $1.node }.map { JSON.object($0.fields) })
+    return .object(result)
   }
 
   private func describeWebhooks(_ statuses: [WebhookStatus], unreachable: [NodeName]) async -> JSON {

@@ -21,10 +21,21 @@ long hero_post(
   const char *url, const char *headers, const void *body, size_t size, const char *authorities,
   const char *authority_text, int allows_private, long *retry_after, char *error, size_t error_size);
 
-/* Sends `message`, whose lines end with CRLF, to an smtp or smtps URL, within the same time. Thread-safe.
-   - recipients: addresses separated by '\n'.
-   - needs_tls: whether to fail, before any login, if the server offers no STARTTLS. Certificates are always verified.
-   Returns 0, or -1 with a message in `error`. */
+/* A mail server's reply. `text` is printable ASCII, with a space before each line and "..." where it was cut. */
+struct hero_mail_reply {
+  long status;
+  char text[256];
+};
+
+/* Sends `message`, whose lines end with CRLF, to an smtp or smtps URL. Waits 15 seconds for the connection, and up to
+   10 minutes for a reply after the login. Thread-safe.
+   - recipients: addresses separated by '\n'. Those that the server refuses are skipped.
+   - needs_tls: whether to fail, before any login, if the server offers no STARTTLS. The certificate is verified if
+     this or `authority_text` is set.
+   - greeting_seconds: the time until the end of the login.
+   - replies: zeroed; receives the latest reply that is not about a recipient, followed by one for each recipient.
+   Returns 0 if any recipient got the message, or -1 with a message in `error`. */
 int hero_mail(
   const char *url, const char *sender, const char *recipients, const void *message, size_t size,
-  const char *authority_text, int allows_private, int needs_tls, char *error, size_t error_size);
+  const char *authority_text, int allows_private, int needs_tls, long greeting_seconds,
+  struct hero_mail_reply *replies, char *error, size_t error_size);

@@ -769,7 +769,7 @@ class AsyncClient:
         await self.call("webhook.delete", {"name": name})
 
     async def test_webhook(self, name: str) -> dict[str, Any]:
-        """Sends a test message. Returns whether it was `delivered`, and otherwise the `problem`."""
+        """Sends a test message from every node. The result and each of its `nodes` has `delivered` and `problem`."""
         return dict(await self.call("webhook.test", {"name": name}))
 
     async def drain_node(self, node: str, *, undo: bool = False) -> None:

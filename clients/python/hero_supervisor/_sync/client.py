@@ -770,7 +770,7 @@ class Client:
         self.call("webhook.delete", {"name": name})
 
     def test_webhook(self, name: str) -> dict[str, Any]:
-        """Sends a test message. Returns whether it was `delivered`, and otherwise the `problem`."""
+        """Sends a test message from every node. The result and each of its `nodes` has `delivered` and `problem`."""
         return dict(self.call("webhook.test", {"name": name}))
 
     def drain_node(self, node: str, *, undo: bool = False) -> None:
