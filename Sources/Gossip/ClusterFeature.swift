@@ -36,6 +36,7 @@ package struct ClusterFeature: Hashable, Sendable, CustomStringConvertible {
   package static let retryTimeout = Self(8, "a retry with a timeout")
   package static let runnerDefaults = Self(8, "a default for new runners")
   package static let restartInPlace = Self(8, "a restart in place")
+  package static let outputTimes = Self(8, "the times of a job's output")
   package static let runNotes = Self(8, "a note about a run")
   package static let storeMove = Self(8, "a move of the store")
   package static let serviceControls = Self(8, "a service's node, stop_target or healthy_after")

@@ -54,12 +54,44 @@ package enum MessageText {
     return nil
   }
 
+  // MARK: Waits
+
+  /// Returns what to do about a reason in `JobDetails.waiting`; `nil` if the wait is likely to end by itself.
+  package static func remedy(forWaiting reason: String) -> String? {
+    if reason.begins("no worker is connected") || reason.begins("no connected worker") { return "start a worker" }
+    if reason.begins("waiting for capacity: no node with slots") { return "start such a node" }
+    if reason.begins("waiting for job ") && reason.contains("which does not exist") { return "submit that job" }
+    if reason.begins("the runners of queue ") { return "give them the same resources" }
+    guard reason.begins("runner ") else { return nil }
+    if reason.hasSuffix(" is paused") { return "resume the runner" }
+    if reason.hasSuffix(" is stopped") { return "start the runner" }
+    return "add a node that qualifies, or lower the runner's requirements"
+  }
+
   // MARK: Endings
 
   /// What follows the id of the dependency in the error of a job that waited for it.
   package static let failedDependency = "after which it was to run, did not complete"
   /// What precedes the name of a remote worker in the reason of a `started` event.
   static let workerPrefix = "by worker "
+
+  /// The error of a run, given its first unsuccessful step and the number of the others.
+  package static func failedRun(step: JobID, others: Int) -> String {
+    "step \(step)\(others > 0 ? " and \(others) more" : "") did not complete"
+  }
+
+  /// Returns the job that the error of a run or of a dependent job blames.
+  static func dependency(in error: String, among ids: [JobID]) -> JobID? {
+    let words = error.fields(separatedBy: " ", keepingEmpty: true).dropFirst()
+    var names: [String] = []
+    if cause(ofJobError: error) == .dependency {
+      names = [String(decoding: error.utf8.dropFirst(4).dropLast(failedDependency.utf8.count + 2), as: UTF8.self)]
+    } else if error.begins("step ") {
+      // Without and with "and N more".
+      names = [3, 6].map { words.dropLast($0).joined(separator: " ") }
+    }
+    return names.map { JobID(trusted: $0) }.first { ids.contains($0) }
+  }
 
   static func worker(in reason: String) -> WorkerName? {
     guard reason.begins(workerPrefix) else { return nil }

@@ -36,6 +36,7 @@ struct WebhookSetup: Sendable {
         var hook = hook
         hook.isHeld = { overrides.isHeld }
         hook.dashboard = dashboard
+        hook.findJob = { [jobs = registry.jobs] in try? await jobs.details($0, of: $1) }
         hook.userAgent += "/\(Program.version)"
         return hook
       }

@@ -42,9 +42,11 @@ enum SQL {
     """
   }
 
-  /// SQL for a job's existing history, minus its oldest lines if it has grown too long.
+  /// SQL for a job's existing history, which if too long loses its oldest times of output, or else its oldest lines.
   static let historySoFar = """
-    CASE WHEN length(j.history) > \(JobColumns.maximumHistory)
+    CASE WHEN length(j.history) > \(JobColumns.maximumHistory) AND position(E'\\ntimes\\t' IN j.history) > 0
+    THEN regexp_replace(j.history, E'\\ntimes\\t[^\\n]*', '')
+    WHEN length(j.history) > \(JobColumns.maximumHistory)
     THEN substr(j.history, \(JobColumns.historyTrim)
       + position(E'\\n' IN substr(j.history, \(JobColumns.historyTrim))))
     ELSE COALESCE(j.history, '') END

@@ -421,6 +421,12 @@ struct StepStatements {
     }
   }
 
+  /// The line that precedes the step's event in the log; empty if it has no cause.
+  private static func causeLine(of step: PendingStep) -> String? {
+    if case .transition(.putBack) = step.kind { return "" }
+    return step.ending?.cause?.historyLine ?? ""
+  }
+
   /// Logs the events of applied steps, identified by their tokens. Skips a resent step that is already in the log.
   private var log: Statement {
     let logged = self.logged
@@ -432,9 +438,10 @@ struct StepStatements {
       sql: """
         WITH changed AS (
           SELECT j.id, j.runner, j.caller_id, j.updated_at AS at,
-            CASE WHEN x.is_new THEN j.history ELSE substring(j.history from '[^\n]*\n$') END AS events, j.options
-          FROM unnest($2::text[], $3::bigint[], $4::boolean[], $5::boolean[]) WITH ORDINALITY
-            AS x(id, step, is_new, is_in_doubt, place)
+            CASE WHEN x.is_new THEN j.history ELSE x.cause || substring(j.history from '[^\n]*\n$') END AS events,
+            j.options
+          FROM unnest($2::text[], $3::bigint[], $4::boolean[], $5::boolean[], $6::text[]) WITH ORDINALITY
+            AS x(id, step, is_new, is_in_doubt, cause, place)
           JOIN hero_jobs AS j ON \(Self.jobOfStep) AND j.step = x.step
           WHERE NOT x.is_in_doubt OR \(hasDoubts ? isUnlogged : "FALSE")
           ORDER BY x.place
@@ -442,7 +449,7 @@ struct StepStatements {
         """,
       parameters: [
         .text(writer.node), Self.ids(logged), Self.tokens(logged),
-        .bools(logged.map(\.isCreation)), .bools(logged.map(\.isInDoubt)),
+        .bools(logged.map(\.isCreation)), .bools(logged.map(\.isInDoubt)), .texts(logged.map(Self.causeLine)),
       ])
   }
 }

@@ -35,9 +35,8 @@ package final class JobEndRecorder: Sendable {
     }
     let steps = (try? await store.jobs.record(id))?.job.steps ?? []
     let first = steps.first { unsuccessful.contains($0) } ?? some
-    let others = unsuccessful.count > 1 ? " and \(unsuccessful.count - 1) more" : ""
-    await fail(
-      id, isStopped ? "stopped" : "step \(first)\(others) did not complete", isStopped ? .stopped : .dependency)
+    let reason = MessageText.failedRun(step: first, others: unsuccessful.count - 1)
+    await fail(id, isStopped ? "stopped" : reason, isStopped ? .stopped : .dependency)
   }
 
   @discardableResult

@@ -262,7 +262,8 @@ struct Commit: Sendable {
       }
     }
     if let last = change.events.last, let job = change.job {
-      try statements.insertEvents.run(JobRow.eventValues(lines, at: last.at, of: job))
+      let logged = change.events.contains { $0.usage?.times != nil } ? change.events.map(\.withoutTimes).text() : lines
+      try statements.insertEvents.run(JobRow.eventValues(logged, at: last.at, of: job))
     }
     return true
   }

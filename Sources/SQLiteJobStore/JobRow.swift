@@ -35,12 +35,16 @@ enum JobRow {
       WHERE id = ?
     """
 
-  /// SQL for a job's existing history, minus its oldest lines if it has grown too long.
+  /// SQL for a job's existing history, which if too long loses its oldest times of output, or else its oldest lines.
   private static let history = """
-    CASE WHEN length(history) > \(JobColumns.maximumHistory)
+    CASE WHEN length(history) > \(JobColumns.maximumHistory) AND \(beforeTimes) > 0
+    THEN substr(history, 1, \(beforeTimes))
+      || substr(history, \(beforeTimes) + 1 + instr(substr(history, \(beforeTimes) + 1), char(10)))
+    WHEN length(history) > \(JobColumns.maximumHistory)
     THEN substr(history, \(JobColumns.historyTrim) + instr(substr(history, \(JobColumns.historyTrim)), char(10)))
     ELSE coalesce(history, '') END
     """
+  private static let beforeTimes = "instr(history, char(10) || 'times' || char(9))"
 
   static let insertOutput = """
     INSERT OR REPLACE INTO outputs (seq, stdout, stderr, stdout_dropped, stderr_dropped)

@@ -11,9 +11,12 @@ struct JobBurst {
   /// Such as "298 jobs failed, 2 jobs timed out (runner reports)".
   var headline: String {
     let verbs = events.map { logged -> String? in
-      logged.event.cause == .stopped ? "stopped" : Self.endings.first { $0.kind == logged.event.kind }?.verb
+      if logged.event.cause == .dependency, MessageText.cause(ofJobError: logged.event.reason) == .dependency {
+        return "not run"
+      }
+      return logged.event.cause == .stopped ? "stopped" : Self.endings.first { $0.kind == logged.event.kind }?.verb
     }
-    let counts = (Self.endings.map { $0.verb } + ["stopped"]).compactMap { verb -> String? in
+    let counts = (Self.endings.map { $0.verb } + ["stopped", "not run"]).compactMap { verb -> String? in
       let count = verbs.count { $0 == verb }
       return count == 0 ? nil : "\(count) \(count == 1 ? "job" : "jobs") \(verb)"
     }

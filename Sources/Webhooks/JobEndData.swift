@@ -6,7 +6,7 @@ import SupervisorAPI
 package enum JobEndData {
   /// Adds to an event where the job ran and, if it failed, the end of its error and a link. What the store no longer has
   /// is left out.
-  package static func of(_ logged: LoggedEvent, in store: any JobStore, dashboard: String?) async -> JSON {
+  package static func of(_ logged: LoggedEvent, in store: any JobStore, for hook: Webhook) async -> JSON {
     var data = JSON.event(logged).objectValue ?? JSONObject()
     let event = logged.event
     let history: [JobEvent] = (try? await store.history(logged.job)) ?? []
@@ -14,10 +14,14 @@ package enum JobEndData {
     if event.kind != .completed, history.last(where: { $0.kind.status != nil }) == event,
       let record = try? await store.record(logged.job)
     {
-      var lines = errorLines(10, of: record)
-      if event.cause == .dependency, let step = await failedStep(of: record, in: store) {
-        lines = ["step \(step.record.job.id):"] + errorLines(9, of: step.record)
-        attempt = step.history.attempts.last
+      var lines = record.errorLines(10)
+      if record.isNotRun { data["not_run"] = true }
+      if let step = await failedStep(behind: record, at: event.node, in: store, for: hook) {
+        data["failed_step"] = step.json
+        if record.job.steps != nil {
+          lines = ["step \(step.record.job.id):"] + step.record.errorLines(9)
+          attempt = step.attempt
+        }
       }
       if case .error? = record.result { data["error_lines"] = .array(lines.map(JSON.string)) }
     }
@@ -29,28 +33,23 @@ package enum JobEndData {
       }
     }
     if event.kind == .completed { return .object(data) }
-    if let dashboard { data["url"] = .string("\(dashboard)/#/job/\(percentEncoded(logged.job.rawValue))") }
+    if let dashboard = await hook.dashboard() {
+      data["url"] = .string("\(dashboard)/#/job/\(percentEncoded(logged.job.rawValue))")
+    }
     return .object(data)
   }
 
-  private static func errorLines(_ count: Int, of record: JobRecord) -> [String] {
-    guard case .error(let error)? = record.result else { return [] }
-    return ErrorSummary.lastLines(count, of: error, maximumBytes: 200)
-  }
-
-  /// Returns the first step of a run that failed by itself. A webhook may be limited to the run's runner, so steps of
-  /// other runners are left out.
-  private static func failedStep(of run: JobRecord, in store: any JobStore) async
-    -> (record: JobRecord, history: [JobEvent])?
+  /// A webhook that is limited to some runners learns nothing about the jobs of others.
+  private static func failedStep(behind job: JobRecord, at node: NodeName, in store: any JobStore, for hook: Webhook)
+    async -> FailedStep?
   {
-    for id in run.job.steps ?? [] {
-      guard let history = try? await store.history(id), let end = history.last(where: { $0.kind.status != nil }),
-        end.kind == .failed || end.kind == .timeout, end.cause != .dependency,
-        let record = try? await store.record(id), record.job.runner == run.job.runner
-      else { continue }
-      return (record, history)
+    await FailedStep.behind(job) { id -> JobDetails? in
+      let scope = JobScope(runners: hook.filter.runners)
+      guard let record = try? await store.record(id), let history = try? await store.history(id) else {
+        return await hook.findJob(id, scope)
+      }
+      return scope.includes(record.job) ? JobDetails(record: record, history: history, node: node, waiting: nil) : nil
     }
-    return nil
   }
 
   private static func percentEncoded(_ text: String) -> String {

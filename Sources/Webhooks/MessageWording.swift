@@ -12,7 +12,7 @@ struct MessageWording {
   /// The whole message, which begins with `line`.
   var text: String {
     var lines = [line]
-    let error = data["error_lines"]?.arrayValue?.compactMap(\.stringValue) ?? []
+    let error = (failedStep ?? data)["error_lines"]?.arrayValue?.compactMap(\.stringValue) ?? []
     if error.count > 1 { lines += error.map { "  \($0)" } }
     if kind == .problemOpened { lines.append("Remedy: \(field("remedy"))") }
     if let link { lines.append(link) }
@@ -21,6 +21,7 @@ struct MessageWording {
 
   /// What happened and why, in one line.
   var line: String {
+    if let reason = failedStep?["reason"]?.stringValue { return "\(headline): \(reason)" }
     let reason = field(kind == .problemOpened ? "cause" : "reason")
     return reason.isEmpty || reason == field("cause") && kind == nil ? headline : "\(headline): \(reason)"
   }
@@ -39,10 +40,15 @@ struct MessageWording {
   private var kind: Alert.Kind? { Alert.Kind(rawValue: field("event")) }
   private var problem: String { field("kind").split(separator: "_").joined(separator: " ") }
 
+  /// The step at which a run failed. The message of a job that was not run does not repeat that step's error.
+  private var failedStep: JSON? { data["not_run"] == true ? Optional.none : data["failed_step"] }
+
   private var ending: String {
-    switch EndCause(rawValue: field("cause")) {
+    if let id = failedStep?["id"]?.stringValue { return "failed at step \(id.trimmingPrefix(field("job") + "."))" }
+    return switch EndCause(rawValue: field("cause")) {
     case .stopped?: field("by").isEmpty ? "was stopped" : "was stopped by \(field("by"))"
     case .timeout?: "timed out"
+    case .dependency? where data["not_run"] == true: "was not run"
     default: field("status")
     }
   }

@@ -26,6 +26,8 @@ public struct Webhook: Sendable {
   package var isHeld: @Sendable () -> Bool = { false }
   /// Returns the dashboard's URL, for links in messages.
   package var dashboard: @Sendable () async -> String? = { nil }
+  /// Looks for a job on all nodes.
+  package var findJob: @Sendable (JobID, JobScope) async -> JobDetails? = { _, _ in nil }
 
   /// The kinds of `filter` that are delivered only for the jobs of schedules.
   var scheduledOnly: Set<JobEvent.Kind> = []

@@ -285,7 +285,7 @@ actor WebhookSender {
   }
 
   private func describe(_ event: LoggedEvent) async -> JSON {
-    await JobEndData.of(event, in: store, dashboard: hook.dashboard())
+    await JobEndData.of(event, in: store, for: hook)
   }
 
   private func compose(_ batch: [Delivery]) async -> WebhookMessage {

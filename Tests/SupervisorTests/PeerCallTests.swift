@@ -287,6 +287,11 @@ private func callClusterWork(_ node: Peer, _ peer: PeerCallTests.Recorder) async
   }
   try await node.call(Calls.reportUnstarted, (lease, report, .machine))
   try await node.call(Calls.reportAdvised, (lease, report, .retry(after: .seconds(2)), masked))
+  var timed = report
+  timed.times = OutputTimes([[1000, 1, 2]])
+  try await peer.returning([LeasedJob]()) {
+    try await node.call(Calls.reportTimedWork, (lease, TimedReport(timed), next: order))
+  }
   try await node.call(Calls.checkHealth)
   try await peer.returning(true) { try await node.call(Calls.stopWork, lease) }
   try await peer.returning(run) { try await node.call(Calls.currentRun) }

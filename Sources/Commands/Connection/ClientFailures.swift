@@ -73,6 +73,7 @@ extension CommandFailure {
     let name = String(path.prefix { $0 != "." && $0 != "[" })
     if path.hasPrefix("check.") { return "--" + String(path).replacing(".", with: "-").replacing("_", with: "-") }
     if path == "unique.for" { return "--unique-for" }
+    if path.hasPrefix("params.") { return "--param \(path.trimmingPrefix("params."))" }
     if path.hasPrefix("env_vars.") { return "--env \(path.trimmingPrefix("env_vars."))" }
     return irregularArguments[name] ?? "--" + name.replacing("_seconds", with: "").replacing("_", with: "-")
   }

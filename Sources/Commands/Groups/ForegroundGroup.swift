@@ -47,7 +47,8 @@ final class ForegroundGroup: Sendable {
     var incomplete: Set<String> = []
     // With --flatten, nothing is saved until all are known not to clash.
     var unsaved: [JobGraph.Member] = []
-    var waiting = WaitingReason()
+    var waiting = WaitingReason(warningOn: console)
+    var notRunCount = 0
     while let ends = try await watch.next() {
       // `interrupt` ends the program.
       while isInterrupted.load(ordering: .relaxed) { try? await Task.sleep(for: .seconds(1)) }
@@ -64,6 +65,7 @@ final class ForegroundGroup: Sendable {
         if let outage = outputs.compactMap(\.problem).first(where: { $0.status == .unreachable }) { throw outage }
         for (end, output) in zip(part, outputs) {
           let member = group.members[end.index]
+          if output.isNotRun { notRunCount += 1 }
           if !report(member, output) { incomplete.insert(member.id) }
           guard member.template["artifacts"]?.elements.isEmpty == false, output.status != "deleted" else { continue }
           if destination.flatten {
@@ -73,8 +75,7 @@ final class ForegroundGroup: Sendable {
           }
         }
       }
-      guard StandardStreams.errorIsTerminal else { continue }
-      let reason = await waiting.text(for: watch.queuedJob, on: group.node)
+      let reason = await waiting.check(watch.queuedJob, on: group.node)
       let state = "\(watch.counts), \(ProgressLine.elapsed(start.duration(to: .now)))"
       console.showProgress(reason.map { "\(state): \($0)" } ?? "\(watch.bar) \(state)")
     }
@@ -90,7 +91,8 @@ final class ForegroundGroup: Sendable {
       if group.source != .array {
         hints.append("or fix the steps and repeat the command with --resume \(shellWord(group.run.prefix))")
       }
-      throw .failed("\(watch.failedCount) of \(total) failed", hints: hints)
+      let rest = notRunCount > 0 ? ", \(notRunCount) not run" : ""
+      throw .failed("\(watch.failedCount - notRunCount) of \(total) failed\(rest)", hints: hints)
     }
     if !incomplete.isEmpty {
       throw .failed("the output or artifacts of \(incomplete.count) of \(total) are incomplete")
@@ -122,8 +124,8 @@ final class ForegroundGroup: Sendable {
       console.clearProgress()
       StandardStreams.out(output.json.text + "\n")
     } else {
-      if member.step != nil { console.notice("step \(member.name): \(output.status)\n") }
-      output.print(to: console)
+      if member.step != nil { console.notice("step \(member.name): \(output.outcome)\n") }
+      if member.step == nil || !output.isNotRun { output.print(to: console) }
     }
     if let problem = output.problem { console.notice(problem.rendered) }
     return output.problem == nil

@@ -14,6 +14,17 @@ struct MemberOutput: Sendable {
   private var isTruncated = false
   private var masked: Int64 = 0
   private let isTask: Bool
+  private(set) var isNotRun = false
+  /// The node or worker on which it failed.
+  private var site: String?
+  /// The job because of which it was not run.
+  private var culprit: String?
+
+  /// The status as people read it.
+  var outcome: String {
+    if isNotRun { return "not run (\(culprit.map { "\($0) failed" } ?? error ?? status))" }
+    return site.map { "\(status) on \($0)" } ?? status
+  }
 
   init(id: String, status: String, isTask: Bool) { (self.id, self.status, self.isTask) = (id, status, isTask) }
 
@@ -44,6 +55,9 @@ struct MemberOutput: Sendable {
       guard error.code == ErrorCode.responseTooBig, status == "completed" else { throw error }
     }
     error = result?["error"]?.stringValue
+    if error != nil, let job = try? await node.silent.call("job.get", ["job_id": .string(id)]) {
+      (isNotRun, site, culprit) = (job["not_run"] == true, JobShow.site(of: job), job["failed_step"]?["id"]?.cell)
+    }
     let console = JobConsole()
     var (output, errors) = (LiveCopy("stdout", of: id, to: console), LiveCopy("stderr", of: id, to: console))
     var missing: Int64 = 0
@@ -71,7 +85,9 @@ struct MemberOutput: Sendable {
     if masked > 0 { console.notice(maskWarning(job: id, count: masked)) }
     guard let error else { return }
     console.notice(
-      CommandFailure.failed("job \(id) failed: \(ForegroundJob.reason(in: error, after: stderr))").rendered)
+      CommandFailure.failed(
+        "job \(id) \(isNotRun ? "was not run" : "failed"): \(ForegroundJob.reason(in: error, after: stderr))"
+      ).rendered)
   }
 
   /// The fields that `job run --json` prints for a single job.

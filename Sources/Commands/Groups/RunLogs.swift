@@ -14,7 +14,7 @@ struct RunLogs {
   /// Names a job, its status and its node on standard error.
   static func announce(_ job: JSON) {
     let site = JobShow.site(of: job).map { " on \($0)" } ?? ""
-    StandardStreams.error("job \(job[cell: "id"]): \(job[cell: "status"])\(site)\n")
+    StandardStreams.error("job \(job[cell: "id"]): \(JobShow.status(of: job))\(site)\n")
   }
 
   /// Prints all steps, and then throws if one was deleted or truncated.

@@ -21,12 +21,12 @@ struct ForegroundJob {
     await interrupt.install()
     defer { interrupt.isWaiting.store(false, ordering: .relaxed) }
     let (output, errors) = (startCopy("stdout"), startCopy("stderr"))
-    let progress = StandardStreams.errorIsTerminal ? Task { await showProgress() } : nil
+    let progress = Task { if StandardStreams.errorIsTerminal { await showProgress() } else { await watchStart() } }
     let outcome = await Result.of { () async throws(CommandFailure) in try await node.call(method, params) }
-    progress?.cancel()
+    progress.cancel()
     output.cancel()
     errors.cancel()
-    await progress?.value
+    await progress.value
     // From here on use `node`, not `node.silent`. Each client first tries the endpoint that responded to it last: for
     // `node` that is the one that just reported the job's end, while the one that streamed may hang by now.
     let (stdout, stderr) = (await output.value, await errors.value)
@@ -38,7 +38,7 @@ struct ForegroundJob {
       }
       if let text = result["success"]?.stringValue { return try await reportSuccess(text, stdout, stderr) }
       guard let error = result["error"]?.stringValue else { throw CommandFailure.unexpected(method, result) }
-      let status = await reportFailure(error, stdout, stderr)
+      let status = await reportFailure(error, of: params["job"]?["payload"]?.stringValue, stdout, stderr)
       // Shells report death by a signal as 128 plus its number.
       throw ExitCode(interrupt.signal.map { 128 + $0 } ?? status.rawValue)
     case .failure(let error):
@@ -88,7 +88,9 @@ struct ForegroundJob {
     throw ExitCode(ExitStatus.failed.rawValue)
   }
 
-  private func reportFailure(_ error: String, _ stdout: LiveCopy, _ stderr: LiveCopy) async -> Terminal.ExitStatus {
+  private func reportFailure(_ error: String, of payload: String?, _ stdout: LiveCopy, _ stderr: LiveCopy) async
+    -> Terminal.ExitStatus
+  {
     let status = (try? await node.status(ofJob: id)) ?? "failed"
     if printsJSON {
       StandardStreams.out(json: ["job_id": .string(id), "status": .string(status), "error": .string(error)])
@@ -97,7 +99,8 @@ struct ForegroundJob {
       let reason = Self.reason(in: error, after: await finish(stderr))
       let saysTimeout = MessageText.cause(ofJobError: reason) == .timeout
       let text = status != "timeout" ? "failed: \(reason)" : saysTimeout ? reason : "timed out: \(reason)"
-      console.notice(CommandFailure.failed("job \(id) \(text)").rendered)
+      let hint = payload.flatMap { LocalFileHint.text(payload: $0, error: error) }
+      console.notice(CommandFailure.failed("job \(id) \(text)", hints: hint.map { [$0] } ?? []).rendered)
     }
     return status == "timeout" ? .timeout : .failed
   }
@@ -139,13 +142,22 @@ struct ForegroundJob {
     return failure
   }
 
+  /// Without a progress line, only warns if the job cannot start.
+  private func watchStart() async {
+    var waiting = WaitingReason(warningOn: console)
+    repeat {
+      await waiting.check(id, on: node)
+      try? await Task.sleep(for: WaitingReason.interval)
+    } while !Task.isCancelled && !waiting.hasStarted
+  }
+
   /// Redraws the progress line ten times a second and asks for the job's status once a second.
   private func showProgress() async {
     let clock = ContinuousClock()
     let start = clock.now
     var status = "starting"
     var lastPoll = start
-    var waiting = WaitingReason()
+    var waiting = WaitingReason(warningOn: console)
     // Show no progress line for a job that ends within 300 ms.
     try? await Task.sleep(for: .milliseconds(300))
     while !Task.isCancelled {
@@ -154,7 +166,7 @@ struct ForegroundJob {
         status = (try? await node.status(ofJob: id, timeout: .seconds(2))) ?? status
         if Task.isCancelled { break }
       }
-      let reason = await waiting.text(for: ["created", "queued"].contains(status) ? id : nil, on: node)
+      let reason = await waiting.check(["created", "queued"].contains(status) ? id : nil, on: node)
       let state = "\(status), \(ProgressLine.elapsed(start.duration(to: clock.now)))"
       // A UUID and a reason do not fit on one line.
       console.showProgress(reason.map { "\(state): \($0)" } ?? "job \(id): \(state)")

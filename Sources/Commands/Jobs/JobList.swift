@@ -92,16 +92,17 @@ struct JobList: AsyncParsableCommand {
     if let search { query["search"] = .string(search) }
     if let start { query["created_from"] = .string("\(start)") }
     if let site { query["ran_on"] = .string(site) }
-    if !lists.isJSON(client), !lists.isNamesOnly {
+    let fields: [JSON] = [
+      "runner", "executor", "status", "attempt", "created_at", "started_at", "completed_at", "command",
+    ]
+    for wanted in [fields + [JSON.string("not_run")], fields] where !lists.isJSON(client) && !lists.isNamesOnly {
       var (found, columns) = (JobQueryResults(), query)
-      columns["fields"] = [
-        "runner", "executor", "status", "attempt", "created_at", "started_at", "completed_at", "command",
-      ]
+      columns["fields"] = .array(wanted)
       do throws(CommandFailure) {
         try await found.fetch(columns, from: node, limit: limit)
         return found
       } catch {
-        // Version 0.1.0 rejects `command`.
+        // Version 0.3.0 rejects `not_run`, and 0.1.0 `command`.
         guard error.code == ErrorCode.invalidParams else { throw error }
       }
     }
@@ -118,8 +119,11 @@ struct JobList: AsyncParsableCommand {
   /// Renders the compact table, meant for 80 columns.
   private static func narrowTable(_ jobs: [JSON]) -> String {
     let rows = jobs.map { job in
-      job.cells("id", "runner", "status")
-        + [ShortTime.since(job["created_at"]), ShortTime.between(job["started_at"], job["completed_at"])]
+      job.cells("id", "runner")
+        + [
+          JobShow.status(of: job), ShortTime.since(job["created_at"]),
+          ShortTime.between(job["started_at"], job["completed_at"]),
+        ]
     }
     let header = ["JOB", "RUNNER", "STATUS", "AGE", "TOOK"]
     let used = Table(header, rightAligned: ["TOOK"], rows: rows).rendered.prefix { $0 != "\n" }.count + 2
@@ -130,8 +134,9 @@ struct JobList: AsyncParsableCommand {
 
   private static func wideTable(_ jobs: [JSON]) -> String {
     let header = ["JOB", "RUNNER", "EXECUTOR", "STATUS", "ATTEMPT", "CREATED", "COMPLETED", "COMMAND"]
-    let rows = jobs.map {
-      $0.cells("id", "runner", "executor", "status", "attempt", "created_at", "completed_at", "command")
+    let rows = jobs.map { job -> [String] in
+      job.cells("id", "runner", "executor") + [JobShow.status(of: job)]
+        + job.cells("attempt", "created_at", "completed_at", "command")
     }
     return Table(header, rightAligned: ["ATTEMPT"], rows: rows).rendered
   }

@@ -25,13 +25,34 @@ struct JobShow: AsyncParsableCommand {
   }
 
   /// The node or worker that executed the latest attempt of a job from `job.get`.
-  static func site(of job: JSON) -> String? {
-    guard let attempt = job["attempts"]?.elements.last else { return nil }
-    return attempt["worker"].map { "worker \($0.cell)" } ?? attempt[cell: "node"]
+  static func site(of job: JSON) -> String? { job["attempts"]?.elements.last.flatMap { site(ofAttempt: $0) } }
+
+  private static func site(ofAttempt attempt: JSON) -> String? {
+    attempt["worker"].map { "worker \($0.cell)" } ?? attempt["node"]?.cell
+  }
+
+  /// A job's status as people read it.
+  static func status(of job: JSON) -> String { job["not_run"] == true ? "not run" : job[cell: "status"] }
+
+  /// The rows that say why a job failed: its own error, or that of the step at fault.
+  private static func failure(of job: JSON) -> [(String, String)] {
+    func rows(_ name: String, _ lines: [String]) -> [(String, String)] {
+      lines.enumerated().map { ($0.offset == 0 ? name : "", $0.element) }
+    }
+    if let step = job["failed_step"] {
+      let (id, place) = (step[cell: "id"], site(ofAttempt: step).map { " on \($0)" } ?? "")
+      let lines = rows("error", step["error_lines"]?.elements.map(\.cell) ?? [])
+      return [("failed step", id + place)] + lines + [("step logs", "hero-supervisor job logs \(shellWord(id))")]
+    }
+    guard let error = job["result"]?["error"]?.stringValue else { return [] }
+    // The first of them is either in the row above, or one too many.
+    var end = Array(ErrorSummary.lastLines(11, of: error, maximumBytes: maximumWidth).dropFirst())
+    if end.isEmpty, error.count > maximumWidth { end = [String(error.suffix(maximumWidth))] }
+    return [("error", summary(error))] + rows("error ends", end)
   }
 
   private static func text(_ job: JSON, timeout: String) -> String {
-    var rows: [(String, String)] = [("job", job[cell: "id"]), ("status", job[cell: "status"])]
+    var rows: [(String, String)] = [("job", job[cell: "id"]), ("status", status(of: job))] + failure(of: job)
     if let reason = job["waiting"]?.stringValue { rows.append(("waiting", reason)) }
     let dependents = job["dependents"]?.elements.map(\.cell) ?? []
     if !dependents.isEmpty { rows.append(("needed by", dependents.joined(separator: ", "))) }
@@ -48,13 +69,6 @@ struct JobShow: AsyncParsableCommand {
     if let payload = job["payload"]?.stringValue { rows.append(("payload", summary(payload))) }
     for name in ["args", "artifacts", "input_from", "secret_env"] {
       if let value = job[name] { rows.append((name.replacing("_", with: " "), summary(value.text))) }
-    }
-    if let error = job["result"]?["error"]?.stringValue {
-      rows.append(("error", summary(error)))
-      let lines = error.split(whereSeparator: \.isNewline)
-      if let last = lines.last, lines.count > 1 || last.count > maximumWidth {
-        rows.append(("error ends", String(last.suffix(maximumWidth))))
-      }
     }
     if let output = job["result"]?["success"]?.stringValue { rows.append(("output", summary(output))) }
     let omitted = job["omitted"]?.elements.map(\.cell) ?? []

@@ -1,21 +1,36 @@
 import JSONRPC
+import Supervisor
+import Terminal
 
-/// Finds out why the job that a command waits for does not start, for the progress line.
+/// Finds out why the job that a command waits for does not start.
 struct WaitingReason {
+  private let console: JobConsole
   private var job: String?
   private var askedAt = ContinuousClock.now
+  private var pause = WaitingReason.interval
   private var reason: String?
+  private var reported: Set<String> = []
+  /// Whether the latest lookup found the job started.
+  private(set) var hasStarted = false
 
   /// `job.get` is expensive, and a shorter wait needs no explanation.
-  private static let interval = Duration.seconds(2)
+  static let interval = Duration.seconds(2)
 
-  /// Returns the latest known reason.
+  init(warningOn console: JobConsole) { self.console = console }
+
+  /// Returns the latest known reason, for the progress line. Warns once about each that needs somebody to act.
   /// - Parameter id: `nil` while the job is running.
-  mutating func text(for id: String?, on node: NodeConnection) async -> String? {
-    if id != job { (job, askedAt, reason) = (id, .now, nil) }
-    guard let id, askedAt.duration(to: .now) >= Self.interval else { return reason }
+  @discardableResult
+  mutating func check(_ id: String?, on node: NodeConnection) async -> String? {
+    if id != job { (job, askedAt, pause, reason) = (id, .now, Self.interval, nil) }
+    guard let id, askedAt.duration(to: .now) >= pause else { return reason }
     let details = try? await node.silent.call("job.get", ["job_id": .string(id)], timeout: Self.interval)
     (askedAt, reason) = (.now, details?["waiting"]?.stringValue)
+    hasStarted = details?["started_at"]?.stringValue != nil
+    if !StandardStreams.errorIsTerminal { pause = min(pause * 2, .seconds(60)) }
+    if let reason, let remedy = MessageText.remedy(forWaiting: reason), reported.insert(reason).inserted {
+      console.notice("warning: job \(id) cannot start yet: \(reason); \(remedy)".printableBelow + "\n")
+    }
     return reason
   }
 }

@@ -10,7 +10,7 @@ struct JobLogCopy: Sendable {
   /// `stdout`, `stderr`, or both.
   let streams: [String]
   let follows: Bool
-  /// Whether each line shows when it was received.
+  /// Whether each line shows when it was written.
   let showsTimes: Bool
   let printsJSON: Bool
   private let output = LogOutput()
@@ -42,6 +42,9 @@ struct JobLogCopy: Sendable {
         "job \(job) has had no attempt \(attempt) so far",
         hints: ["`hero-supervisor job show \(shellWord(job))` shows its attempts"])
     }
+    if !follows, attempts.lacksTimes.load(ordering: .relaxed) {
+      notice("note: job \(job) has no times: its attempt is still running, was lost, or ran on an older version\n")
+    }
     return (attempts.last, missing)
   }
 
@@ -51,12 +54,13 @@ struct JobLogCopy: Sendable {
   ) async throws(CommandFailure) -> Int64 {
     var missing: Int64 = 0
     var (stream, printer) = (stream, printer)
-    // With `--timestamps`, first read the existing output without waiting. It gets a dash in place of a timestamp,
+    // With `--timestamps`, first read the existing output without waiting. It gets its recorded times or a dash,
     // because it may have been written long before it was received.
     var isCatchingUp = showsTimes
+    stream.wantsTimes = showsTimes
     while !stream.isAtEnd {
       let bytes = try await stream.next(from: node, waits: follows && !isCatchingUp)
-      if bytes.isEmpty { isCatchingUp = false }
+      if bytes.isEmpty { (isCatchingUp, stream.wantsTimes) = (false, false) }
       if attempts.recordAndDetectRestart(stream.attempt) { reportNewAttempt(stream) }
       missing += stream.gap
       if stream.gap > 0, follows {
@@ -64,7 +68,14 @@ struct JobLogCopy: Sendable {
         output.notice(
           "\(start)(\(stream.gap) bytes of \(stream.name) omitted: the output exceeds jobs.max_output_bytes)\n")
       }
-      if !bytes.isEmpty { printer.print(bytes, at: isCatchingUp ? nil : .now) } else if !follows { break }
+      if bytes.isEmpty {
+        if !follows { break }
+      } else if !stream.times.isEmpty {
+        printer.print(bytes, times: stream.times)
+      } else {
+        printer.print(bytes, at: isCatchingUp ? nil : .now)
+        if isCatchingUp { attempts.lacksTimes.store(true, ordering: .relaxed) }
+      }
     }
     printer.end()
     if stream.name == "stdout", stream.masked > 0, printer.label == nil {
@@ -98,6 +109,7 @@ struct JobLogCopy: Sendable {
   /// Tracks the latest attempt seen on any of a job's streams.
   private final class Attempts: Sendable {
     private let seen = Mutex<Int64>(0)
+    let lacksTimes = Atomic(false)
 
     var last: Int64 { seen.withLock(\.self) }
 
@@ -127,6 +139,9 @@ struct JobLogStream {
   private(set) var dropped: Int64 = 0
   /// At the end: how often a secret was replaced in the stream.
   private(set) var masked: Int64 = 0
+  var wantsTimes = false
+  /// When the stretches of the latest chunk were written; empty if that is unknown.
+  private(set) var times: [(index: Int, at: Timestamp)] = []
   /// The number of trailing lines to start with.
   private var tail: Int?
   /// The attempt whose output is wanted; `nil` for the last.
@@ -167,6 +182,10 @@ struct JobLogStream {
     gap = tail == nil ? max(0, end - Int64(bytes.count) - offset) : 0
     dropped = answer["dropped"]?.intValue ?? 0
     masked = answer["masked"]?.intValue ?? 0
+    times = (answer["times"]?.elements ?? []).compactMap { entry -> (index: Int, at: Timestamp)? in
+      guard let index = entry["index"]?.intValue, let time = Timestamp(rfc3339: entry[cell: "at"]) else { return nil }
+      return (min(max(Int(index), 0), bytes.count), time)
+    }
     // Fewer lines than requested, although they are not the first: the lines before them were dropped.
     if let tail, end > bytes.count, bytes.count < Self.chunkBytes - 3,
       bytes.dropLast().count(where: { $0 == UInt8(ascii: "\n") }) + 1 < tail
@@ -185,6 +204,14 @@ struct JobLogStream {
     if waits { request["wait_seconds"] = 10 }
     if let tail { request["tail"] = .int(Int64(tail)) }
     if let wanted { request["attempt"] = .int(wanted) }
+    if wantsTimes {
+      var timed = request
+      timed["times"] = true
+      do throws(CommandFailure) { return try await node.call("job.logs", .object(timed)) } catch {
+        // Version 0.3.0 rejects `times`.
+        guard error.code == ErrorCode.invalidParams else { throw error }
+      }
+    }
     return try await node.call("job.logs", .object(request))
   }
 }

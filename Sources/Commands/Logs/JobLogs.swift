@@ -13,12 +13,14 @@ struct JobLogs: AsyncParsableCommand {
       output was dropped because it exceeded jobs.max_output_bytes.
 
       The two streams are stored separately, so the order between them is lost.
-      Nodes do not timestamp lines. --timestamps shows when this command received a
-      line, and a dash for earlier output.
+      --timestamps shows when each line was written, to about a second. Until the
+      attempt ends, --follow shows when it received a line, and earlier ones get a
+      dash.
 
       EXAMPLES
         hero-supervisor job logs backup-1
-        hero-supervisor job logs backup-1 --follow --tail 10 --timestamps
+        hero-supervisor job logs backup-1 --timestamps
+        hero-supervisor job logs backup-1 --follow --tail 10
         hero-supervisor job logs backup-1 --stream stderr --attempt 2
         hero-supervisor job logs --runner nightly --tail 20
         hero-supervisor job logs --runner nightly --follow --since 5m
@@ -42,7 +44,7 @@ struct JobLogs: AsyncParsableCommand {
       "Start with this many trailing lines. (default: all; 100 with --runner; 10 per job with --runner --follow)",
       valueName: "lines"))
   var tail: Int?
-  @Flag(help: "With --follow: show when each line was received.") var timestamps = false
+  @Flag(help: "Show when each line was written.") var timestamps = false
   @Option(help: ArgumentHelp("The output of this attempt, counted from 1.", valueName: "number")) var attempt: Int64?
   @Option(
     help: ArgumentHelp(
@@ -64,10 +66,10 @@ struct JobLogs: AsyncParsableCommand {
       throw ValidationError("with --runner, --since and --stream require --follow")
     }
     if runner != nil, attempt != nil { throw ValidationError("--attempt cannot be combined with --runner") }
-    if timestamps, !follow { throw ValidationError("--timestamps requires --follow: nodes do not timestamp lines") }
+    if runner != nil, timestamps, !follow { throw ValidationError("with --runner, --timestamps requires --follow") }
     if let attempt, attempt < 1 { throw ValidationError("--attempt must be at least 1, got \(attempt)") }
     guard let since else { return }
-    if runner == nil { throw ValidationError("--since requires --runner: nodes do not timestamp lines") }
+    if runner == nil { throw ValidationError("--since requires --runner; for one job, use --tail") }
     guard TimeSpan(argument: since)?.milliseconds != nil else {
       throw ValidationError("--since: expected \(TimeSpan.expectation), got \(quoted(since))")
     }

@@ -16,6 +16,8 @@ struct LogPrinter {
   let printsJSON: Bool
   let output: LogOutput
   private var line = LineAssembly()
+  /// The time of the first byte in `line`.
+  private var lineTime: Timestamp?
 
   init(job: String, stream: String, label: String?, showsTimes: Bool, printsJSON: Bool, output: LogOutput) {
     self.job = job
@@ -26,7 +28,7 @@ struct LogPrinter {
     self.output = output
   }
 
-  /// - Parameter time: when the chunk was received; `nil` if unknown.
+  /// - Parameter time: when the chunk was written; `nil` if unknown.
   mutating func print(_ bytes: [UInt8], at time: Timestamp?) {
     if printsJSON {
       var piece: JSONObject = ["stream": .string(stream), "data": .string(String(decoding: bytes, as: UTF8.self))]
@@ -37,12 +39,30 @@ struct LogPrinter {
     } else if label == nil && !showsTimes {
       output.write(bytes, toError: stream == "stderr")
     } else {
-      write(line.add(bytes), at: time)
+      if line.isEmpty { lineTime = time }
+      let lines = line.add(bytes)
+      guard let first = lines.first else { return }
+      write([first], at: lineTime)
+      write(Array(lines.dropFirst()), at: time)
+      lineTime = time
+    }
+  }
+
+  /// Prints a chunk whose stretches were written at different times.
+  mutating func print(_ bytes: [UInt8], times: [(index: Int, at: Timestamp)]) {
+    var rest = bytes[...]
+    for (time, end) in zip(times, times.dropFirst().map { $0.index } + [bytes.count]) {
+      let length = max(0, end - rest.startIndex)
+      // A character that was written in two parts stays whole.
+      let overhang = rest.dropFirst(length).prefix(3).prefix { $0 & 0xC0 == 0x80 }.count
+      let stretch = rest.prefix(length + overhang)
+      if !stretch.isEmpty { print(Array(stretch), at: time.at) }
+      rest = rest.dropFirst(stretch.count)
     }
   }
 
   /// Flushes an unterminated last line at the end of the stream.
-  mutating func end() { if let rest = line.end() { write([rest], at: showsTimes ? .now : nil) } }
+  mutating func end() { if let rest = line.end() { write([rest], at: lineTime) } }
 
   private func write(_ lines: [[UInt8]], at time: Timestamp?) {
     guard !lines.isEmpty else { return }
@@ -65,6 +85,8 @@ struct LineAssembly {
   private var rest: [UInt8] = []
   /// The size at which output without line breaks, such as a progress bar, is flushed as a line.
   static let maximumBytes = 65_536
+
+  var isEmpty: Bool { rest.isEmpty }
 
   /// - Returns: the lines completed by `bytes`, without their newlines.
   mutating func add(_ bytes: [UInt8]) -> [[UInt8]] {

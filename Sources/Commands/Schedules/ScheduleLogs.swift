@@ -21,6 +21,7 @@ struct ScheduleLogs: AsyncParsableCommand {
   @Flag(name: .shortAndLong, help: "Follow the output until the run ends.") var follow = false
   @Option(help: "Only stdout or only stderr.", completion: .list(["stdout", "stderr"])) var stream: String?
   @Option(help: ArgumentHelp("Start with this many trailing lines. (default: all)", valueName: "lines")) var tail: Int?
+  @Flag(help: "Show when each line was written.") var timestamps = false
 
   func validate() throws { try JobLogs.check(tail: tail, stream: stream) }
 
@@ -29,7 +30,7 @@ struct ScheduleLogs: AsyncParsableCommand {
     let job = try await lastJob(on: node)
     let copy = JobLogCopy(
       node: node, streams: ["stdout", "stderr"].filter { stream == nil || $0 == stream }, follows: follow,
-      showsTimes: false, printsJSON: client.json)
+      showsTimes: timestamps, printsJSON: client.json)
     defer { copy.finish() }
     if let run = RunLogs(job: job) { return try await run.print(by: copy, tail: tail) }
     let id = job[cell: "id"]

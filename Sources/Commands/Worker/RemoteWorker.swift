@@ -189,6 +189,7 @@ actor RemoteWorker {
     added["cpu_seconds"] = usage?.cpuSeconds.map { .double($0) }
     added["peak_memory_bytes"] = usage?.peakMemoryBytes.map { .int(Int64($0)) }
     added["masked"] = usage?.masked?.json
+    added["output_times"] = usage?.times?.json
     if fetchesWithFinish, stopRequests == 0, !lacksResources, !held.contains(lease) {
       let requestedAt = ContinuousClock.now
       var next = request(for: 1)
@@ -209,6 +210,11 @@ actor RemoteWorker {
   ) async throws(ClientError) -> JSON {
     let extended = JSONObject(members: params.members + fields.members)
     do throws(ClientError) { return try await node.client.call(method, .object(extended)) } catch {
+      if fields["output_times"] != nil, !error.isTransient, !error.has(ErrorCode.wrongState) {
+        // Release 0.3.0 does not know them, and they may have made the request too large.
+        let rest = JSONObject(members: fields.members.filter { $0.key != "output_times" })
+        return try await call(method, params, adding: rest)
+      }
       guard error.has(ErrorCode.invalidParams) else { throw error }
       guard fields["masked"] != nil else { return try await node.client.call(method, .object(params)) }
       // Release 0.2.0 knows the others.

@@ -96,6 +96,7 @@ public actor WorkExecution {
       } else {
         let process = try launch(attempt, assignment, by: executor, in: workspace, payloadFile, group, mask)
         source.noteLaunch(after: begun.duration(to: .now))
+        await process.countTime(from: begun)
         let staged = try? files?.get()
         for warning in staged?.warnings ?? [] { await process.warn(warning) }
         let launched = Attempt.Launch(

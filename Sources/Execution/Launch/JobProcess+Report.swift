@@ -7,6 +7,7 @@ extension JobProcess {
     (report.usage, report.isStreamed) = (usage, isStreamed)
     let (stdout, stderr) = replacements
     report.masked = MaskCounts(stdout: stdout, stderr: stderr, result: report.end.isSuccess ? stdout : 0)
+    report.times = clock.times
     if !isStreamed { report.output = output }
     if !report.end.isSuccess || hasMoreThanResult { report.unstored = unstoredPieces }
     return report

@@ -41,6 +41,7 @@ package actor JobProcess {
   private let outputWaiters: Waiters
   private let execPipe: ExecPipe?
   private var spool = OutputSpool()
+  private(set) var clock = OutputClock()
   /// Whether the store may have some of the output.
   private var hasPieces = false
   /// The number of output bytes received since `keepOutput` last flushed.
@@ -330,6 +331,9 @@ package actor JobProcess {
   /// After `close`: how often a secret was replaced.
   var replacements: (stdout: Int, stderr: Int) { (masks.first?.count ?? 0, masks.last?.count ?? 0) }
 
+  /// Before `run`: dates the output from the attempt's start instead of the launch.
+  func countTime(from start: ContinuousClock.Instant) { clock.backdate(by: start.duration(to: .now)) }
+
   /// Before `run`: adds a line to the job's standard error.
   func warn(_ text: String) { capture(masked: Array("hero-supervisor: warning: \(text)\n".utf8), isStderr: true) }
 
@@ -377,6 +381,7 @@ package actor JobProcess {
 
   private func capture(_ bytes: UnsafeRawBufferPointer, isStderr: Bool) {
     outputHandler?(Array(bytes), isStderr)
+    clock.noteOutput(stdout: stdout.count, stderr: stderr.count)
     if isStderr { stderr.append(bytes) } else { stdout.append(bytes) }
     outputSignal.signal()
     let before = unstoredBytes

@@ -77,6 +77,8 @@ struct WorkspaceFiles: Sendable {
   /// - Parameter timeoutSeconds: the job's, or 0. The search for patterns may use that much time again.
   func collect(after report: inout AttemptReport, mask: OutputMask?, timeoutSeconds: Double) async {
     guard case .finished(var outcome) = report.end, !job.attachments.artifacts.isEmpty else { return }
+    // The upload can make a short attempt a long one.
+    defer { report.times = outputTimes }
     let searchTime = timeoutSeconds > 0 ? max(Duration.seconds(timeoutSeconds), Self.leastSearchTime) : nil
     let uploading = Task(executorPreference: loop) { try await upload(searchTime: searchTime) }
     attempt.onStop = { uploading.cancel() }
@@ -100,6 +102,8 @@ struct WorkspaceFiles: Sendable {
     }
     await replaceEnd(of: &report, by: .finished(outcome))
   }
+
+  private var outputTimes: OutputTimes? { attempt.process?.assumeIsolated { $0.clock.times } }
 
   private func replaceEnd(of report: inout AttemptReport, by end: AttemptEnd) async {
     report.end = end

@@ -6,7 +6,7 @@ public struct JobMinute: Hashable, Sendable {
   public let minute: Int
   /// Jobs that succeeded.
   public var completed = 0
-  /// Jobs that failed or ran into their timeout.
+  /// Jobs that failed or ran into their timeout, except closing jobs and those that were not run.
   public var failed = 0
   /// Jobs that started for the first time.
   public var started = 0

@@ -161,6 +161,10 @@ extension JobResult {
 
 // MARK: As text
 
+extension EndCause {
+  package var historyLine: String { "cause\t\(rawValue)\n" }
+}
+
 extension Collection<JobEvent> {
   /// Serializes all events like `JobEvent.text`, into one buffer since each job has several.
   @specialized(where Self == [JobEvent])
@@ -174,7 +178,7 @@ extension Collection<JobEvent> {
     }
     for event in self {
       // These have lines of their own, which older nodes skip. With more fields, they would skip the event.
-      if let cause = event.recordedCause { bytes.append(utf8: "cause\t\(cause.rawValue)\n") }
+      if let cause = event.recordedCause { bytes.append(utf8: cause.historyLine) }
       if let usage = event.usage {
         bytes.append(utf8: "usage\t")
         if let time = usage.cpuMicroseconds { bytes.append(decimal: Int64(time)) }
@@ -184,6 +188,7 @@ extension Collection<JobEvent> {
         if let masked = usage.masked {
           bytes.append(utf8: "masked\t\(masked.stdout)\t\(masked.stderr)\t\(masked.result)\n")
         }
+        if let times = usage.times { bytes.append(utf8: "times\t\(times.text)\n") }
       }
       if let time { bytes.append(utf8: time) } else { bytes.append(decimal: event.at.milliseconds) }
       append(field: event.kind.rawValue)
@@ -222,8 +227,10 @@ extension JobEvent {
       if fields.count == 4, fields[0].isExactly("masked") {
         let counts = fields.map { Int($0) ?? 0 }
         usage = ResourceUsage(
-          cpuMicroseconds: usage?.cpuMicroseconds, peakMemoryBytes: usage?.peakMemoryBytes,
-          masked: MaskCounts(stdout: counts[1], stderr: counts[2], result: counts[3]))
+          usage, masked: MaskCounts(stdout: counts[1], stderr: counts[2], result: counts[3]), times: nil)
+      }
+      if fields.count == 2, fields[0].isExactly("times") {
+        usage = ResourceUsage(usage, masked: usage?.masked, times: OutputTimes(text: fields[1]))
       }
       guard fields.count == 5 || fields.count == 6, let milliseconds = Int64(fields[0]),
         let kind = Kind(exactly: fields[1]),

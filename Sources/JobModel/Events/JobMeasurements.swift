@@ -66,6 +66,8 @@ public final class JobMeasurements: Sendable {
       lastExhaustion.store(end.milliseconds, ordering: .relaxed)
     }
     if let start = record.startedAt { running.add(start.duration(to: end)) }
+    // A fault counts once: for the job that had it, and not for the later steps or the run.
+    if record.status == .failed, record.isNotRun || record.job.steps != nil { return }
     let ran = record.startedAt.map { end.milliseconds - $0.milliseconds }
     history.withLock { $0.ended(at: end, isCompleted: record.status == .completed, ran: ran) }
   }

@@ -56,9 +56,6 @@ extension [JobEvent] {
 extension AttemptReport {
   package var masked: MaskCounts? {
     get { usage?.masked }
-    set {
-      usage = ResourceUsage(
-        cpuMicroseconds: usage?.cpuMicroseconds, peakMemoryBytes: usage?.peakMemoryBytes, masked: newValue)
-    }
+    set { usage = ResourceUsage(usage, masked: newValue, times: usage?.times) }
   }
 }

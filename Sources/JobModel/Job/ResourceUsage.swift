@@ -6,16 +6,28 @@ package struct ResourceUsage: Hashable, Sendable {
   package let cpuMicroseconds: Int?
   /// The peak resident size of its largest process.
   package let peakMemoryBytes: Int?
+  package var masked: MaskCounts? { extras.value?.masked }
+  package var times: OutputTimes? { extras.value?.times }
   /// Not part of the wire encoding, which is older.
-  package var masked: MaskCounts? { rareMasked.value }
-  private let rareMasked: Rare<MaskCounts>
+  private let extras: Rare<Extras>
+
+  private struct Extras: Hashable, Sendable {
+    let masked: MaskCounts?
+    let times: OutputTimes?
+  }
 
   /// Fails if nothing is known.
-  package init?(cpuMicroseconds: Int?, peakMemoryBytes: Int?, masked: MaskCounts? = nil) {
-    if cpuMicroseconds == nil, peakMemoryBytes == nil, masked == nil { return nil }
-    rareMasked = Rare(masked)
+  package init?(cpuMicroseconds: Int?, peakMemoryBytes: Int?, masked: MaskCounts? = nil, times: OutputTimes? = nil) {
+    if cpuMicroseconds == nil, peakMemoryBytes == nil, masked == nil, times == nil { return nil }
+    extras = Rare(masked == nil && times == nil ? nil : Extras(masked: masked, times: times))
     self.cpuMicroseconds = cpuMicroseconds
     self.peakMemoryBytes = peakMemoryBytes
+  }
+
+  /// Takes the CPU time and the memory from `base`.
+  init?(_ base: ResourceUsage?, masked: MaskCounts?, times: OutputTimes?) {
+    self.init(
+      cpuMicroseconds: base?.cpuMicroseconds, peakMemoryBytes: base?.peakMemoryBytes, masked: masked, times: times)
   }
 
   package var cpuSeconds: Double? { cpuMicroseconds.map { Double($0) / 1e6 } }

@@ -48,3 +48,25 @@ extension AttemptReport: WireValue {
     if let piece = try reader.value(OutputPiece?.self) { (output, unstored) = (piece.output, [piece]) }
   }
 }
+
+/// Encodes a report together with the parts that are newer than its own encoding.
+package struct TimedReport: Sendable, WireValue {
+  package let report: AttemptReport
+
+  package init(_ report: AttemptReport) { self.report = report }
+
+  package func encode(into writer: inout WireWriter) {
+    writer.add(report)
+    writer.add(report.advice)
+    writer.add(report.masked)
+    writer.add(report.times)
+  }
+
+  package init(from reader: inout WireReader) throws(MalformedWire) {
+    var report: AttemptReport = try reader.value()
+    report.advice = try reader.value(FailureAdvice?.self)
+    report.masked = try reader.value(MaskCounts?.self)
+    report.times = try reader.value(OutputTimes?.self)
+    self.init(report)
+  }
+}

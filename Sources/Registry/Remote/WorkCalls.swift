@@ -35,6 +35,8 @@ extension Calls {
   static let reportUnstarted = Call<(WorkLease, AttemptReport, StartFault), Void>("work.unstarted")
   /// Reports a failure together with what its worker wants to become of the job.
   static let reportAdvised = Call<(WorkLease, AttemptReport, FailureAdvice, MaskCounts?), Void>("work.reportAdvised")
+  /// Like `reportWork`, with the times of the output and all else that the report's encoding lacks.
+  static let reportTimedWork = Call<(WorkLease, TimedReport, WorkOrder?), [LeasedJob]>("work.reportTimed")
   /// Stops a job that this node executes for the caller. Returns whether it has the job.
   static let stopWork = Call<WorkLease, Bool>("work.stop")
 }
@@ -76,18 +78,22 @@ extension LocalJobs {
       report.masked = masked
       try await jobs.finish(lease, report)
     }
+    calls.serve(Calls.reportTimedWork) { lease, timed, next in try await finish(lease, timed.report, next: next) }
     calls.serve(Calls.stopWork) { lease in await clusterWork.stop(lease) }
   }
 }
 
 extension Peer {
-  /// Reports an attempt with its `StartFault`, `FailureAdvice` or `MaskCounts`, unless this node is too old to take them.
+  /// Reports an attempt with its start fault, advice, mask counts and times, as far as this node takes them.
   func report(_ report: AttemptReport, of lease: WorkLease, next: WorkOrder? = nil, in view: ClusterView)
     async throws -> [LeasedJob]
   {
     if let fault = report.startFault, view.ownership.members[name.member]?.supports(.health) == true {
       try await call(Calls.reportUnstarted, (lease, report, fault))
       return []
+    }
+    if report.times != nil, view.ownership.members[name.member]?.supports(.outputTimes) != false {
+      return try await call(Calls.reportTimedWork, (lease, TimedReport(report), next: next))
     }
     if let advice = report.advice, view.ownership.members[name.member]?.supports(.failureAdvice) != false {
       try await call(Calls.reportAdvised, (lease, report, advice, report.masked))

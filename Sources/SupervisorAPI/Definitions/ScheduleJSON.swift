@@ -16,6 +16,9 @@ extension SupervisorAPI {
       var object = await members(of: entry, warning: warning)
       let runs = (found.runs[entry.schedule.name] ?? []).map { $0.json(of: entry.schedule.name) }
       object["last_run"] = runs.first ?? JSON.null
+      if count > 0, let durations = RunDurations(found.runs[entry.schedule.name] ?? []) {
+        object["durations"] = durations.json
+      }
       if count > 0 { object["runs"] = .array(runs) }
       // Not in the header, about which clients warn: the schedule itself is complete.
       if !found.unreachable.isEmpty { object["unreachable"] = .nodeNames(found.unreachable) }

@@ -20,6 +20,9 @@ extension SupervisorAPI {
         job["truncated"] = .bool(
           try await mapErrors { () async throws(SupervisorError) in try await registry.jobs.isTruncated(details) })
         job["masked"] = details.history.masked(inAttempt: details.record.attempt)?.json
+        if details.record.isNotRun { job["not_run"] = true }
+        let step = await FailedStep.behind(details.record) { try? await registry.details($0, of: grant.jobs) }
+        if let step { job["failed_step"] = step.json }
         if await registry.jobs.isNotice(details.record.result, of: details.record.job.id) {
           job["result_in_log"] = true
         }

@@ -8,12 +8,14 @@ struct FailureGroup {
   private var count = 0
   private var runners: Set<RunnerName> = []
 
-  /// Groups jobs by reason, the largest group first.
+  /// Groups jobs by reason, the largest group first. Leaves out those that failed because of another of them.
   static func all(of jobs: [JobRecord]) -> [FailureGroup] {
     var groups: [FailureGroup] = []
     var indices: [[UInt8]: Int] = [:]
+    let ids = Set(jobs.map(\.job.id))
     for job in jobs.sorted(by: { $0.updatedAt > $1.updatedAt }) {
       guard case .error(let error)? = job.result else { continue }
+      if let dependency = job.failedDependency, ids.contains(dependency) { continue }
       let reason = Reason(error)
       let key = Array(job.status.rawValue.utf8) + reason.pattern
       let index = indices[key] ?? groups.count

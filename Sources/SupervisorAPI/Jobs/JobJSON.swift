@@ -32,6 +32,7 @@ extension JSON {
     case .notBefore: record.notBefore.map { time($0) }
     case .result: record.result.map(result)
     case .command: .string(ShortCommand.text(of: job.payload))
+    case .notRun: record.isNotRun ? JSON.bool(true) : Optional.none
     case .run:
       job.runMark.map { mark -> JSON in
         [

@@ -17,9 +17,10 @@ enum ListedField: String, CaseIterable {
   case notBefore = "not_before"
   case result
   case command, after, run
+  case notRun = "not_run"
 
   /// The fields of the views. The others are written only on request.
-  static let standard = allCases.filter { $0 != .command && $0 != .after && $0 != .run }
+  static let standard = allCases.filter { ![ListedField.command, .after, .run, .notRun].contains($0) }
 
   /// The fields of the schema `Job` in the API contract, `openrpc.json`, in the order in which they are written.
   static let contract: [ListedField] = [
@@ -33,6 +34,7 @@ enum ListedField: String, CaseIterable {
     case .environment: .environment
     case .result: .result
     case .command: .payloadStart
+    case .notRun: .error
     default: []
     }
   }

@@ -10,7 +10,10 @@ extension SupervisorAPI {
 
   func logs(_ params: Params, _ call: APICall) async throws(JSONRPCError) -> JSON {
     let grant = try authenticator.admit(params, call)
-    try params.refuseOthers(than: ["secret", "job_id", "attempt", "stream", "offset", "limit", "tail", "wait_seconds"])
+    try params.refuseOthers(than: [
+      "secret", "job_id", "attempt", "stream", "offset", "limit", "tail", "wait_seconds", "times",
+    ])
+    let wantsTimes = try params.bool("times", default: false)
     let id: JobID = try params.name("job_id")
     let isStdout = try params.choice("stream", expected: #""stdout" or "stderr""#) != Stream.stderr
     let offset = Int(try params.int("offset", in: 0...(1 << 40), default: 0))
@@ -38,6 +41,18 @@ extension SupervisorAPI {
       let masked = try? await registry.details(id, of: grant.jobs).history.masked(inAttempt: answer.attempt)
     {
       result["masked"] = .int(Int64(isStdout ? masked.stdout : masked.stderr))
+    }
+    if wantsTimes, count == 0 {
+      result["times"] = .array([])
+    } else if wantsTimes, let history = try? await registry.details(id, of: grant.jobs).history,
+      let attempt = history.attempts.last(where: { $0.number == answer.attempt }), let times = attempt.outputTimes
+    {
+      let stretches = times.stretches(of: isStdout ? \.stdout : \.stderr, in: part.offset..<part.offset + count)
+      result["times"] = .array(
+        stretches.map { offset, milliseconds -> JSON in
+          let time = Timestamp(milliseconds: attempt.startedAt.milliseconds + Int64(milliseconds))
+          return ["index": .int(Int64(offset - part.offset)), "at": .time(time)]
+        })
     }
     return .object(result)
   }

@@ -134,6 +134,7 @@ public final class Metrics: Sendable {
         "hero_runners_with_parked_jobs", "gauge", "Runners of this node that have more blocked jobs than they watch.",
         Double(await registry.runnersWithParkedJobs)),
       Family("hero_schedule_firings_total", "Schedule firings, by outcome.", outcomes: jobs.firings),
+      RunDurations.family(of: registry.schedules),
       Family(
         "hero_jobs_exhausted_total", "counter", "Jobs that did not complete, though they were started more than once.",
         Double(jobs.exhausted)),

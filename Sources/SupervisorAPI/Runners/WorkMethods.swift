@@ -56,7 +56,7 @@ extension SupervisorAPI {
           params, call,
           fields: [
             "secret", "lease", "success", "error", "exit_status", "cause", "next", "cpu_seconds", "peak_memory_bytes",
-            "masked", "not_started", "retry", "retry_after_seconds", "decline_seconds",
+            "masked", "not_started", "retry", "retry_after_seconds", "decline_seconds", "output_times",
           ])
         let lease = try Self.lease(try params.required("lease", "a lease"), params.field("lease"), grant)
         let (outcome, usage) = (try params.workOutcome(), try params.resourceUsage())
@@ -219,7 +219,20 @@ extension Params {
     }
     return ResourceUsage(
       cpuMicroseconds: microseconds, peakMemoryBytes: try optionalInt("peak_memory_bytes", in: 0...(1 << 53)),
-      masked: try maskCounts())
+      masked: try maskCounts(), times: try outputTimes())
+  }
+
+  private func outputTimes() throws(JSONRPCError) -> OutputTimes? {
+    guard let value = optional("output_times") else { return nil }
+    // One more than fits is enough to be refused.
+    let rows = value.arrayValue?.prefix(OutputTimes.maximumMarks + 1).map { row -> [Int] in
+      (row.arrayValue ?? []).prefix(4).map { Int($0.intValue ?? -1) }
+    }
+    guard let rows, let times = OutputTimes(rows) else {
+      let shape = "[milliseconds, stdout offset, stderr offset]"
+      throw invalid("output_times", expected: "at most \(OutputTimes.maximumMarks) arrays \(shape) that never decrease")
+    }
+    return times
   }
 
   private func maskCounts() throws(JSONRPCError) -> MaskCounts? {

@@ -55,6 +55,7 @@ from .types import (
     LeasedJob,
     LogLine,
     LogPart,
+    LogTime,
     Member,
     RunnerStatus,
 )
@@ -89,6 +90,7 @@ __all__ = [
     "LeasedJob",
     "LogLine",
     "LogPart",
+    "LogTime",
     "Member",
     "MethodNotFound",
     "NotFinished",

@@ -8,6 +8,7 @@ import threading
 from typing import Any, Optional
 
 from ._masking import Mask, MaskedStream
+from ._output_times import OutputClock
 
 #: The default of `jobs.max_output_bytes`, for nodes that do not send their value.
 DEFAULT_LIMIT = 1 << 20
@@ -52,6 +53,7 @@ class Output:
         self.mask = mask or Mask()
         self._filters = {"stdout": MaskedStream(self.mask), "stderr": MaskedStream(self.mask)}
         self._streams = {"stdout": _Stream(limit), "stderr": _Stream(limit)}
+        self._clock = OutputClock()
         self._lock = threading.Lock()
         self._pid = os.getpid()
         self._number = 0
@@ -75,6 +77,7 @@ class Output:
     def _append(self, name: str, data: bytes) -> None:
         stream = self._streams[name]
         stream.append(data)
+        self._clock.note(name, len(data))
         self._has_new_tail |= bool(stream.tail or stream.dropped)
         self.is_empty = False
 
@@ -87,11 +90,14 @@ class Output:
                     self._append(name, held)
 
     def with_counts(self, outcome: dict[str, Any]) -> dict[str, Any]:
-        """Adds to the parameters of `work.finish` how often secrets were replaced."""
+        """Adds to the parameters of `work.finish` how often secrets were replaced, and when output was written."""
         counts = {name: masked.count for name, masked in self._filters.items()}
         counts["result"] = self.mask.in_result if "success" in outcome else 0
         if self.is_empty:  # The node then serves the result as stdout.
             counts["stdout"] = counts["result"]
+            self._clock.note("stdout", len(outcome.get("success", "")))
+        if (marks := self._clock.marks()) is not None:
+            outcome = {**outcome, "output_times": marks}
         return {**outcome, "masked": counts} if any(counts.values()) else outcome
 
     def next_chunk(self) -> Optional[dict[str, Any]]:

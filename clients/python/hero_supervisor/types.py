@@ -215,6 +215,10 @@ class JobDetails(Record):
     masked: Optional[Mapping[str, int]] = None
     #: Set only by `Client.get`: why the job did not complete, such as `exit`, `stopped` or `dependency`.
     cause: Optional[str] = None
+    #: True if it failed without a start, because it was stopped or a dependency failed. In lists, name it in `fields`.
+    not_run: Optional[bool] = None
+    #: Set only by `Client.get`: the `id`, `node` and `error_lines` of the step or dependency that failed by itself.
+    failed_step: Optional[Mapping[str, Any]] = None
 
 
 @dataclass(frozen=True)
@@ -247,6 +251,14 @@ class JobStatus(Record):
 
 
 @dataclass(frozen=True)
+class LogTime(Record):
+    """When the bytes of a `LogPart` from `index` on were written."""
+
+    index: int
+    at: Optional[datetime] = _time()
+
+
+@dataclass(frozen=True)
 class LogPart:
     """A part of what a job wrote."""
 
@@ -261,6 +273,8 @@ class LogPart:
     attempt: int
     #: With `eof`: how often a secret was replaced by `***` in the stream.
     masked: int = 0
+    #: If requested and known: where each stretch of `data` begins, and when it was written.
+    times: Optional[tuple[LogTime, ...]] = None
 
 
 @dataclass(frozen=True)

@@ -608,7 +608,7 @@ class _Work:
     async def _finish(self, outcome: _outcome.Outcome) -> None:
         if not _outcome.ADVICE.isdisjoint(outcome):
             with contextlib.suppress(InvalidParams):
-                await self._call("work.finish", outcome)
+                await self._call_finish(outcome)
                 return
             outcome = _outcome.without_advice(outcome)
         usage = _outcome.usage(outcome)
@@ -625,14 +625,23 @@ class _Work:
             if is_recorded:
                 return
         try:
-            leased = await self._call("work.finish", {**outcome, **extras})
+            leased = await self._call_finish({**outcome, **extras})
             if "next" in extras and leased:
                 self._following = leased[0], since
         except InvalidParams:
             if not extras:
                 raise
             # Older releases do not know all of these fields.
-            await self._call("work.finish", {name: value for name, value in outcome.items() if name not in extras})
+            await self._call_finish({name: value for name, value in outcome.items() if name not in extras})
+
+    async def _call_finish(self, params: Mapping[str, Any]) -> Any:
+        try:
+            return await self._call("work.finish", params)
+        except HeroError as error:
+            if isinstance(error, WrongState) or "output_times" not in params:
+                raise
+        # Release 0.3.0 does not know the times, and they may have made the request too large.
+        return await self._call("work.finish", {name: value for name, value in params.items() if name != "output_times"})
 
     async def _release(self) -> None:
         """Gives the job back. If it has partly run and must not start twice, the node fails it."""

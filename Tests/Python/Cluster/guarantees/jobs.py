@@ -87,6 +87,23 @@ class LargeLogs(Feature):
         assert self.get("job")["attempts"] == [self.attempt] and self.attempt["peak_memory_bytes"] > 0
 
 
+class LineTimes(Feature):
+    title = "Times of log lines"
+    settings = {"workers": "remote", "lease_seconds": 600}
+
+    def times(self):
+        return self.call("job.logs", job_id=self.id("job"), times=True)["times"]
+
+    def arrange(self):
+        self.submit("job")
+        [work] = wait_for("the job", lambda: self.call("work.fetch", runner=self.runner, worker="w"))
+        self.call("work.finish", lease=work["lease"], success="a\nb\n", output_times=[[5000, 2, 0]])
+        self.before = self.times()
+
+    def check(self):
+        assert self.times() == self.before and [each["index"] for each in self.before] == [0, 2]
+
+
 class Leases(Feature):
     title = "Worker leases"
     settings, is_busy = {"workers": "remote", "lease_seconds": 600}, True

@@ -25,6 +25,7 @@ from ..types import (
     LocalPath,
     LogLine,
     LogPart,
+    LogTime,
     Member,
     RunnerStatus,
     scheduled,
@@ -406,9 +407,14 @@ class AsyncClient:
         tail: Optional[int] = None,
         wait_seconds: int = 0,
         attempt: Optional[int] = None,
+        times: bool = False,
     ) -> LogPart:
-        """One part of what a job wrote, from `offset` on."""
+        """One part of what a job wrote, from `offset` on.
+
+        :param times: also return when it was written, once the attempt has ended.
+        """
         params = {"job_id": job_id, "stream": stream, "offset": offset, "limit": limit, "tail": tail, "attempt": attempt}
+        params["times"] = times or None
         return _log_part(await self.call("job.logs", _given({**params, "wait_seconds": wait_seconds})))
 
     async def events(
@@ -900,7 +906,8 @@ def _given(params: Mapping[str, Any]) -> dict[str, Any]:
 
 def _log_part(part: Mapping[str, Any]) -> LogPart:
     data = base64.b64decode(part["data"]) if part["encoding"] == "base64" else part["data"].encode()
-    return LogPart(data, part["offset"], part["eof"], part["dropped"], part["attempt"], part.get("masked", 0))
+    times = tuple(LogTime.read(each) for each in part["times"]) if "times" in part else None
+    return LogPart(data, part["offset"], part["eof"], part["dropped"], part["attempt"], part.get("masked", 0), times)
 
 
 def _event_page(page: Mapping[str, Any]) -> EventPage:
