@@ -29,6 +29,7 @@ VIEWS = {
     "#/job/colours": ("Error 3",), "#/job/broken": ("Payload",), "#/job/soon": ("Payload",), "#/events": ("was queued",),
     "#/keys": ("No keys yet",), "#/new": ("Payload",), "#/schedules": ("nightly",), "#/newschedule": ("Payload",),
     "#/workers": (), "#/templates": ("No templates yet",), "#/job/etl.load": ("3 of 3 finished", "Artifacts"),
+    "#/schedules/nightly": ("Duration of recent runs", "Waiting and running"),
 }
 
 
@@ -86,7 +87,7 @@ def shows_failures(page):
     page.go("#/")
     page.sees("Latest failures", "exit status 3: no such table: <b>users</b>")
     page.click("exit status 3: no such table: <b>users</b>")
-    page.sees("Attempts", "Timeline", "5 min (runner default)")
+    page.sees("Attempts", "History", "5 min (runner default)")
 
 
 def follows_and_stops(page):
@@ -462,8 +463,9 @@ def retries_groups(page):
         page.confirm("Retry")
         page.sees("1 job queued for retry.")
         page.go("#/job/etl.load")
-        page.sees("Pipeline etl", "failed 2")
-        assert page.find("//*[@class='graph']").text.split() == "fetch completed clean failed load failed".split()
+        page.sees("Pipeline etl", "failed 1", "not run 1", "etl.clean failed on n")
+        graph = " ".join(page.find("//*[@class='graph']").text.split())
+        assert re.fullmatch(r"fetch completed \S+ \w+ clean failed \S+ \w+ load not run", graph), graph
         assert len(page.browser.find_elements(By.CSS_SELECTOR, ".graph path")) == 2
         page.click("Retry failed …")
         page.confirm("Retry")

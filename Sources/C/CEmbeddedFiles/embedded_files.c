@@ -18,6 +18,9 @@ static const unsigned char app_js[] = {
 static const unsigned char artifacts_js[] = {
 #embed "../../Dashboard/Page/artifacts.js"
 };
+static const unsigned char cause_js[] = {
+#embed "../../Dashboard/Page/cause.js"
+};
 static const unsigned char colours_js[] = {
 #embed "../../Dashboard/Page/colours.js"
 };
@@ -108,11 +111,17 @@ static const unsigned char refresh_js[] = {
 static const unsigned char route_js[] = {
 #embed "../../Dashboard/Page/route.js"
 };
+static const unsigned char runchart_js[] = {
+#embed "../../Dashboard/Page/runchart.js"
+};
 static const unsigned char runners_js[] = {
 #embed "../../Dashboard/Page/runners.js"
 };
 static const unsigned char runnersettings_js[] = {
 #embed "../../Dashboard/Page/runnersettings.js"
+};
+static const unsigned char schedule_js[] = {
+#embed "../../Dashboard/Page/schedule.js"
 };
 static const unsigned char scheduleform_js[] = {
 #embed "../../Dashboard/Page/scheduleform.js"
@@ -129,6 +138,12 @@ static const unsigned char services_js[] = {
 static const unsigned char session_js[] = {
 #embed "../../Dashboard/Page/session.js"
 };
+static const unsigned char steps_js[] = {
+#embed "../../Dashboard/Page/steps.js"
+};
+static const unsigned char storedlog_js[] = {
+#embed "../../Dashboard/Page/storedlog.js"
+};
 static const unsigned char style_css[] = {
 #embed "../../Dashboard/Page/style.css"
 };
@@ -137,6 +152,9 @@ static const unsigned char templates_js[] = {
 };
 static const unsigned char terminal_js[] = {
 #embed "../../Dashboard/Page/terminal.js"
+};
+static const unsigned char timeline_js[] = {
+#embed "../../Dashboard/Page/timeline.js"
 };
 static const unsigned char totals_js[] = {
 #embed "../../Dashboard/Page/totals.js"
@@ -161,6 +179,7 @@ const struct hero_embedded_file *hero_dashboard_files(void) {
     FILE("actions.js", actions_js),
     FILE("app.js", app_js),
     FILE("artifacts.js", artifacts_js),
+    FILE("cause.js", cause_js),
     FILE("colours.js", colours_js),
     FILE("connection.js", connection_js),
     FILE("dialog.js", dialog_js),
@@ -191,16 +210,21 @@ const struct hero_embedded_file *hero_dashboard_files(void) {
     FILE("problems.js", problems_js),
     FILE("refresh.js", refresh_js),
     FILE("route.js", route_js),
+    FILE("runchart.js", runchart_js),
     FILE("runners.js", runners_js),
     FILE("runnersettings.js", runnersettings_js),
+    FILE("schedule.js", schedule_js),
     FILE("scheduleform.js", scheduleform_js),
     FILE("schedules.js", schedules_js),
     FILE("selection.js", selection_js),
     FILE("services.js", services_js),
     FILE("session.js", session_js),
+    FILE("steps.js", steps_js),
+    FILE("storedlog.js", storedlog_js),
     FILE("style.css", style_css),
     FILE("templates.js", templates_js),
     FILE("terminal.js", terminal_js),
+    FILE("timeline.js", timeline_js),
     FILE("totals.js", totals_js),
     FILE("webhooks.js", webhooks_js),
     FILE("workers.js", workers_js),

@@ -17,6 +17,7 @@ import {watchLogin} from "./login.js";
 import * as overview from "./overview.js";
 import {currentRoute} from "./route.js";
 import * as runners from "./runners.js";
+import * as schedule from "./schedule.js";
 import * as scheduleform from "./scheduleform.js";
 import * as schedules from "./schedules.js";
 import * as services from "./services.js";
@@ -64,7 +65,7 @@ function showView({keepsFocus = false} = {}) {
     return;
   }
   logoutWarning = undefined;
-  const view = views[route.view] ?? overview;
+  const view = route.view === "schedules" && route.name ? schedule : views[route.view] ?? overview;
   view.show(main, route, ending.signal, problem => {
     error.hidden = !problem;
     if (problem && error.textContent !== problem.message) error.textContent = problem.message;

@@ -40,8 +40,16 @@ export function span(seconds) {
   return `${Math.round(seconds / 86400)} days`;
 }
 
-/** Like `span`, but in milliseconds below a second. */
-export const preciseSpan = seconds => seconds < 1 ? `${Math.round(Math.max(0, seconds) * 1000)} ms` : span(seconds);
+/** Like `span`, but with at least two digits, so that durations can be compared. */
+export function preciseSpan(seconds) {
+  if (seconds < 1) return `${Math.round(Math.max(0, seconds) * 1000)} ms`;
+  const [unit, length] = seconds < 5400 ? ["min", 60] : seconds < 129600 ? ["h", 3600] : ["days", 86400];
+  return seconds >= length && seconds < 10 * length ? `${(seconds / length).toFixed(1)} ${unit}` : span(seconds);
+}
+
+/** A setting's duration, which must not be rounded. */
+export const exactSpan = seconds =>
+  seconds % 3600 === 0 ? `${seconds / 3600} h` : seconds % 60 === 0 ? `${seconds / 60} min` : `${seconds} s`;
 
 /** How long something took, or has taken until now. */
 export const took = (from, to) => from ? preciseSpan(((to ? new Date(to) : Date.now()) - new Date(from)) / 1000) : "";
@@ -54,7 +62,14 @@ export const someOf = names =>
   names.slice(0, 5).join(", ") + (names.length > 5 ? ` and ${names.length - 5} more` : "");
 
 /** A state, in its colour and with its sign. */
-export const state = name => h("span", {class: `state ${name}`}, name);
+export const state = name => h("span", {class: `state ${name}`}, name === NOT_RUN ? "not run" : name);
+
+/** Shown instead of `failed` for a job that never started, because a dependency failed or it was stopped. */
+export const NOT_RUN = "not-run";
+
+export const stateOf = job => job.not_run ? NOT_RUN : job.status;
+
+export const executedBy = ({node, worker}) => worker ? `worker ${worker}` : node;
 
 /** A reason without colours. Events of 0.1.0 have spaces for their escapes; a reset gives such sequences away. */
 export const plainReason = text => plainText(/ \[(0|39)m/.test(text) ? text.replaceAll(/ \[\d[\d;]*m/g, "") : text);
@@ -66,6 +81,8 @@ export function firstLine(text = "") {
 }
 
 export const jobAddress = id => `#/job/${encodeURIComponent(id)}`;
+
+export const scheduleAddress = name => `#/schedules/${encodeURIComponent(name)}`;
 
 export const serviceAddress = name => `#/services/${encodeURIComponent(name)}`;
 

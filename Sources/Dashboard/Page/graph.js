@@ -1,12 +1,13 @@
 // Draws jobs and their dependencies, from left to right.
 
+import {firstFailure} from "./cause.js";
 import {h, shape} from "./dom.js";
-import {jobAddress, state} from "./format.js";
+import {jobAddress, state, stateOf, took} from "./format.js";
 
-const [WIDTH, HEIGHT, COLUMN_GAP, ROW_GAP, LANE] = [150, 52, 48, 10, 6];
+const [WIDTH, HEIGHT, COLUMN_GAP, ROW_GAP, LANE] = [170, 52, 36, 10, 6];
 
 /**
- * @param steps each with `id`, `name`, `status` and `after`.
+ * @param steps as `loadSteps` returns them.
  * @param current the ID of the job to mark.
  */
 export function drawGraph(steps, current) {
@@ -20,19 +21,21 @@ export function drawGraph(steps, current) {
     edges.append(...sources.map(from =>
       shape("path", {d: `M${from.x + WIDTH} ${from.y}C${bend} ${from.y} ${bend} ${y} ${x - 6} ${y}${end}`})));
   }
-  return h("div", {}, edges, places.filter(place => place.step).map(({x, y, step: {id, name, status, after}}) => {
+  const failed = firstFailure(steps);
+  return h("div", {}, edges, places.filter(place => place.step).map(({x, y, step}) => {
+    const {id, name, after, started_at: start, completed_at: end} = step;
     const box = h("a", {
-      href: jobAddress(id), class: status, "aria-current": id === current && "page",
+      href: jobAddress(id), class: stateOf(step), "data-cause": step === failed, "aria-current": id === current && "page",
       title: after.length ? `${id}, after ${after.join(", ")}` : id,
-    }, h("strong", {class: "line"}, name), state(status));
+    }, h("strong", {class: "line"}, name), state(stateOf(step)), " ", h("small", {}, end && took(start, end)));
     Object.assign(box.style, {left: `${x}px`, top: `${y - HEIGHT / 2}px`, width: `${WIDTH}px`, height: `${HEIGHT}px`});
     return box;
   }));
 }
 
-/** Scrolls the graph, but not the page, to the marked step. */
+/** Scrolls the graph, but not the page, to the marked step, or else to the one that failed first. */
 export function revealCurrent(frame) {
-  const box = frame.querySelector("[aria-current]");
+  const box = frame.querySelector("[aria-current]") ?? frame.querySelector("[data-cause]");
   if (box) frame.scrollTo(box.offsetLeft - (frame.clientWidth - WIDTH) / 2, box.offsetTop - (frame.clientHeight - HEIGHT) / 2);
 }
 

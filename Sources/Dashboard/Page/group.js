@@ -1,20 +1,19 @@
-// The jobs of one context: an array as a progress bar, a pipeline also as a graph.
+// The jobs of one context: an array as a progress bar, a pipeline also as a graph and a timeline.
 
 import {actionButton, askRetry, retryJob} from "./actions.js";
+import {causeOf, firstFailure, showCause} from "./cause.js";
 import {connection} from "./connection.js";
 import {notify} from "./dialog.js";
 import {h, showList} from "./dom.js";
-import {count, digits, state} from "./format.js";
+import {count, digits, NOT_RUN, state} from "./format.js";
 import {drawGraph, revealCurrent} from "./graph.js";
 import {keepFresh, PROMPTLY} from "./refresh.js";
 import {address} from "./route.js";
+import {loadSteps, memberName} from "./steps.js";
+import {Timeline} from "./timeline.js";
 
-const STATES = ["completed", "failed", "timeout", "running", "queued", "created"];
-const MOST_STEPS = 300;
+const STATES = ["completed", "failed", "timeout", NOT_RUN, "running", "queued", "created"];
 const MOST_COUNTED = 1000000;
-
-/** The index of an array's member or the name of a pipeline's step; empty for other jobs. */
-export const memberName = (id, context) => id.startsWith(`${context}.`) ? id.slice(context.length + 1) : "";
 
 export const isGrouped = ({id, context_id: context, after, dependents}) =>
   Boolean(context && (memberName(id, context) || after?.length || dependents?.length));
@@ -31,46 +30,64 @@ function kindOf(jobs, context) {
  * Fills `parent` if the context is an array or a pipeline. Returns a function that requests a refresh.
  * @param current the ID of the job to mark.
  * @param changed is called after a retry.
+ * @param isExplained returns whether the page already shows the cause of a failure.
  */
-export function showGroup(parent, {context, current, changed}, signal, report) {
+export function showGroup(parent, {context, current = context, changed, isExplained}, signal, report) {
   const [head, progress, graph] = [h("div"), h("div"), h("div", {class: "graph"})];
-  const element = h("section", {class: "group", "aria-label": "Progress", hidden: true}, head, progress, graph);
-  parent.append(element);
+  const [cause, timeline] = [h("div"), new Timeline()];
+  const element = h("section", {class: "group", "aria-label": "Progress", hidden: true}, head, progress, graph, timeline.element);
+  parent.append(cause, element);
   const retry = async () => {
     await retryFailed(context);
     refresh();
     changed();
   };
-  let kind;
-  let isTooLarge = false;
+  let kind, knownFailures, explained;
+  let [steps, isTooLarge] = [[], false];
   const refresh = keepFresh(async () => {
-    if (kind !== "Array" && !isTooLarge) {
-      const {jobs, next} = await connection.call("jobs.query", {context_id: context, fields: ["status", "after"], limit: MOST_STEPS});
-      kind = kindOf(jobs, context);
-      element.hidden = !kind;
-      if (!kind) return jobs.length && "final";
-      isTooLarge = Boolean(next);
-      const steps = jobs.map(job => ({after: [], ...job, name: memberName(job.id, context) || job.id}))
-        .sort((a, b) => a.name.localeCompare(b.name, undefined, {numeric: true}));
-      const isNew = !graph.firstChild;
-      showList(graph, kind === "Pipeline" ? [steps] : [], () => "graph", () =>
-        isTooLarge ? h("p", {class: "none"}, "Too many steps to draw.") : drawGraph(steps, current));
-      if (isNew) revealCurrent(graph);
+    const countJobs = () => connection.call("jobs.count", {context_id: context, limit: MOST_COUNTED});
+    let totals = kind && await countJobs();
+    // Of an array's members, only the failed ones matter here.
+    if (!isTooLarge && (kind !== "Array" || failuresOf(totals) !== knownFailures)) {
+      knownFailures = totals && failuresOf(totals);
+      ({steps, isTooLarge} = await loadSteps(context));
+      kind = kindOf(steps, context);
+      element.hidden = cause.hidden = !kind;
+      if (!kind) return steps.length && "final";
+      if (isTooLarge) steps = [];
     }
-    const totals = await connection.call("jobs.count", {context_id: context, limit: MOST_COUNTED});
-    showList(head, [totals.counts.failed + totals.counts.timeout > 0], () => kind, hasFailures => h("div", {class: "bar"},
+    totals ??= await countJobs();
+    showList(head, [failuresOf(totals) > 0], () => kind, hasFailures => h("div", {class: "bar"},
       h("h2", {}, `${kind} `, h("a", {class: "id", href: address("jobs", {context_id: context})}, context)),
       hasFailures && actionButton("jobs.retry", "Retry failed …", retry)));
-    showList(progress, [totals], () => "progress", () => progressBar(context, totals));
+    showList(progress, [separateNotRun(totals, steps)], () => "progress", item => progressBar(context, item));
+
+    const failed = firstFailure(steps);
+    const isNew = !graph.firstChild || failed && !graph.querySelector("[data-cause]");
+    showList(graph, kind === "Pipeline" ? [steps] : [], () => "graph", () =>
+      isTooLarge ? h("p", {class: "none"}, "Too many steps to draw.") : drawGraph(steps, current));
+    if (isNew) revealCurrent(graph);
+    const unexplained = !isExplained?.() && failed;
+    if (JSON.stringify(unexplained) !== explained) showCause(cause, unexplained && causeOf(await connection.call("job.get", [failed.id])));
+    explained = JSON.stringify(unexplained);
+    // On a step's own page, its output matters more.
+    if (kind === "Pipeline" && current === context) await timeline.show(steps);
   }, signal, report, PROMPTLY);
   return refresh;
+}
+
+const failuresOf = ({counts}) => counts.failed + counts.timeout;
+
+function separateNotRun({counts, ...rest}, steps) {
+  const notRun = Math.min(counts.failed, steps.filter(step => step.not_run).length);
+  return {...rest, counts: {...counts, failed: counts.failed - notRun, [NOT_RUN]: notRun}};
 }
 
 /** Sums up the result of `jobs.count`, as a `bar` and in `words`. */
 export function progressOf({counts, capped}) {
   const present = STATES.filter(name => counts[name]);
   const total = present.reduce((sum, name) => sum + counts[name], 0);
-  const ended = counts.completed + counts.failed + counts.timeout;
+  const ended = total - counts.created - counts.queued - counts.running;
   const parts = present.map(name => {
     const part = h("span", {class: name});
     part.style.flexGrow = counts[name];
@@ -87,7 +104,8 @@ function progressBar(context, totals) {
   const {bar, words, present} = progressOf(totals);
   return h("div", {}, bar,
     h("p", {class: "tally"}, h("strong", {}, words),
-      present.map(status => h("a", {href: address("jobs", {context_id: context, status})}, state(status), ` ${digits(counts[status])}`)),
+      present.map(status => h("a", {href: address("jobs", {context_id: context, status: status === NOT_RUN ? "failed" : status})},
+        state(status), ` ${digits(counts[status])}`)),
       unreachable && h("span", {class: "warning"}, `Omits jobs on unreachable nodes: ${unreachable.join(", ")}.`)));
 }
 

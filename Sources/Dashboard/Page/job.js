@@ -2,10 +2,13 @@
 
 import {actionButton, askRetry, deleteJob, perform, retryJob, stopJob} from "./actions.js";
 import {describeArtifacts} from "./artifacts.js";
+import {showCause} from "./cause.js";
 import {connection} from "./connection.js";
 import {cell, h, showList, table} from "./dom.js";
 import {follow} from "./feed.js";
-import {ago, firstLine, jobLink, plainReason, preciseSpan, size, state, templateLink, took} from "./format.js";
+import {
+  ago, exactSpan, executedBy, firstLine, jobLink, plainReason, preciseSpan, scheduleAddress, size, state, stateOf, templateLink, took,
+} from "./format.js";
 import {isGrouped, showGroup} from "./group.js";
 import {Output} from "./output.js";
 import {describeOptions, isTimed, timedStart} from "./options.js";
@@ -26,21 +29,22 @@ export function show(main, {name: id}, signal, report) {
   const status = h("span", {role: "status"});
   const summary = h("span", {}, "Loading …");
   const reason = h("pre", {class: "reason", role: "group", tabindex: "0", "aria-label": "Reason", hidden: true});
-  const buttons = h("div");
+  const [cause, buttons] = [h("div"), h("div")];
   const output = new Output(id, signal);
   const details = h("section", {"aria-label": "Details"});
   const attempts = table("Attempts", ["Attempt", "Ran on", "Outcome", "Reason", "Started", "Duration", "CPU time", "Peak memory"]);
   const [group, artifacts] = [h("div"), h("div")];
-  const timeline = h("ol", {class: "events"});
+  const events = h("ol", {class: "events"});
   const execution = h("div", {}, output.element, artifacts, h("h2", {}, "Attempts"), attempts);
-  main.append(h("h1", {class: "id"}, id), h("p", {class: "summary"}, status, " ", summary), reason, buttons,
-    group, execution, details, h("h2", {}, "Timeline"), timeline);
+  main.append(h("h1", {class: "id"}, id), h("p", {class: "summary"}, status, " ", summary), cause, reason, buttons,
+    group, execution, details, h("h2", {}, "History"), events);
 
   let shown = "";
   /** The end of the attempt whose artifacts are shown. */
   let collectedAt;
   let runner;
   let refreshGroup;
+  let isExplained;
   const refresh = keepFresh(async () => {
     const [job, history] = await Promise.all([connection.call("job.get", [id]), connection.call("job.history", [id])]);
     // The runner may have been removed, or be unreachable.
@@ -48,25 +52,28 @@ export function show(main, {name: id}, signal, report) {
     if (signal.aborted) return;
     execution.hidden = isClosing(job);
     if (!isClosing(job) && job.status !== "created" && job.status !== "queued") output.follow(job.attempt);
-    showList(status, [(isClosing(job) && RUN_STATES[job.status]) || job.status], () => "state", state);
+    showList(status, [(isClosing(job) && RUN_STATES[job.status]) || stateOf(job)], () => "state", state);
     summary.replaceChildren(...summarize(job));
     const pace = ENDED.includes(job.status) ? "final" : "changing";
     const text = JSON.stringify([job, history]);
     if (text === shown) return pace;
+    // A run has no cause until its last step ends, so the group shows an earlier failure.
+    isExplained = !isClosing(job) || Boolean(job.failed_step);
     refreshGroup?.();
     const context = isClosing(job) ? id : isGrouped(job) && job.context_id;
-    if (context) refreshGroup ??= showGroup(group, {context, current: id, changed: refresh}, signal, report);
+    if (context) refreshGroup ??= showGroup(group, {context, current: id, changed: refresh, isExplained: () => isExplained}, signal, report);
     // The summary already shows the start time, in the user's local time.
     const isTold = isTimed(job) && job.waiting?.endsWith(job.not_before);
     const words = job.result?.error ?? (isTold ? "" : job.waiting ?? "");
     reason.textContent = plainText(words);
-    reason.hidden = !words;
+    reason.hidden = !words || Boolean(job.failed_step) && job.cause === "dependency";
+    showCause(cause, job.failed_step);
     reason.className = ENDED.includes(job.status) ? "reason error" : "reason";
     showList(buttons, [{status: job.status, isTimed: isTimed(job), run: job.run}], () => "actions", state =>
       h("p", {class: "actions"}, actions(id, state, refresh)));
     showList(details, [job], () => "details", () => h("div", {}, describe(job, runner)));
     showList(attempts.tBodies[0], job.attempts, attempt => attempt.attempt, attemptRow);
-    showList(timeline, history.map(step => ({...step, place: placeOf(step, job.attempts)})), step => JSON.stringify(step), stepItem);
+    showList(events, history.map(step => ({...step, place: placeOf(step, job.attempts)})), step => JSON.stringify(step), stepItem);
     const endedAt = ENDED.includes(job.status) && job.completed_at;
     if (endedAt !== collectedAt) artifacts.replaceChildren(...await describeArtifacts(job, Boolean(endedAt)));
     collectedAt = endedAt;
@@ -78,8 +85,6 @@ export function show(main, {name: id}, signal, report) {
   }, REGULARLY);
   follow({job: id}, 1, signal, news => { if (news.length) refresh(); });
 }
-
-const executedBy = ({node, worker}) => worker ? `worker ${worker}` : node;
 
 function summarize(job) {
   if (isClosing(job)) {
@@ -122,9 +127,6 @@ function actions(id, {status, isTimed, run}, refresh) {
   ];
 }
 
-const exactSpan = seconds =>
-  seconds % 3600 === 0 ? `${seconds / 3600} h` : seconds % 60 === 0 ? `${seconds / 60} min` : `${seconds} s`;
-
 function describeTimeout(job, runner) {
   if (job.timeout) return exactSpan(job.timeout);
   if (!runner) return "runner default";
@@ -133,7 +135,9 @@ function describeTimeout(job, runner) {
 
 function describe(job, runner) {
   const variables = Object.entries(job.env_vars ?? {});
+  const schedule = /^(.+)@\d{4}-\d\d-\d\dT[\d:]{8}Z$/.exec(job.run?.id ?? job.id)?.[1];
   const origin = [
+    ["Schedule", schedule && h("a", {href: scheduleAddress(schedule)}, schedule)],
     ["Template", job.run && templateLink(job.run.template)],
     ["Run", job.run?.role === "step" && jobLink(job.run.id)],
   ];

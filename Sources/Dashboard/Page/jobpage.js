@@ -1,7 +1,7 @@
 // Loads a page of the job list. An array, a pipeline or a run is one row, at the place of its newest matching member.
 
 import {connection} from "./connection.js";
-import {memberName} from "./group.js";
+import {memberName} from "./steps.js";
 
 const FIELDS = [
   "command", "status", "runner", "context_id", "caller_id", "created_at", "started_at", "completed_at", "attempt", "not_before",
@@ -9,7 +9,6 @@ const FIELDS = [
 const PAGE = 50;
 /** How many calls a page takes before it asks whether to continue. Each examines at most 1,000 jobs. */
 const [SEARCH_CALLS, GROUPING_CALLS] = [20, 120];
-const INVALID_PARAMS = -32602;
 
 const isMember = job => Boolean(job.context_id && memberName(job.id, job.context_id));
 const groupOf = job => job.run?.role === "closing" ? job.id : isMember(job) ? job.context_id : null;
@@ -35,11 +34,11 @@ export async function loadPage(parameters, cursor, isGrouped, signal) {
   return {...page, rows: own.filter(Boolean)};
 }
 
-/** After a failover, a node of 0.2.0 may be the one that answers. */
-const query = (plain, grouping) => connection.call("jobs.query", {...plain, ...grouping}).catch(error => {
-  if (!grouping || error.code !== INVALID_PARAMS) throw error;
-  return connection.call("jobs.query", plain);
-});
+/** 0.3.0 lacks `not_run`, and 0.2.0 also the grouping. */
+function query(plain, grouping) {
+  const grouped = {...plain, ...grouping};
+  return connection.callWithFallback("jobs.query", {...grouped, fields: [...grouped.fields, "not_run"]}, grouped, plain);
+}
 
 async function isOnOtherPage({job, group}, parameters, cursor) {
   if (!group || (!cursor && isMember(job))) return false;

@@ -2,8 +2,8 @@
 
 import {connection} from "./connection.js";
 import {cell, h, showList, table} from "./dom.js";
-import {ago, command, digits, jobLink, state, templateLink, took} from "./format.js";
-import {memberName, progressOf, showGroup} from "./group.js";
+import {ago, command, digits, jobLink, state, stateOf, templateLink, took} from "./format.js";
+import {progressOf, showGroup} from "./group.js";
 import {filterForm, parametersOf, readFilters} from "./jobfilters.js";
 import {addProgress, listMembers, loadPage} from "./jobpage.js";
 import {isTimed, timedStart} from "./options.js";
@@ -11,6 +11,7 @@ import {keepFresh, REGULARLY} from "./refresh.js";
 import {address, showLinks} from "./route.js";
 import {Selection} from "./selection.js";
 import {session} from "./session.js";
+import {memberName} from "./steps.js";
 
 const STATES = ["created", "queued", "running", "completed", "failed", "timeout"];
 /** A group has the first of these states that a member has. */
@@ -45,7 +46,7 @@ export function show(main, {query}, signal, report) {
   main.append(
     h("div", {class: "bar title"}, h("h1", {}, "Jobs"),
       session.may("jobs.create") && h("a", {class: "button", href: "#/new"}, "New job")),
-    filterForm(filters, changed), group, tabs, selection.bar, gaps, exact, none, jobs, pages);
+    group, filterForm(filters, changed), tabs, selection.bar, gaps, exact, none, jobs, pages);
   showTabs(tabs, filters);
   if (filters.context_id) showGroup(group, {context: filters.context_id, changed}, signal, report);
   // A whole ID is found immediately, however old the job is. Any other text is an error here.
@@ -100,7 +101,7 @@ const filterLink = (job, name) =>
 
 const jobCells = job => [
   cell("", h("span", {class: "line", title: job.id}, jobLink(job.id))),
-  command(job.command), cell("", state(job.status), isTimed(job) && h("small", {}, ", ", timedStart(job))),
+  command(job.command), cell("", state(stateOf(job)), isTimed(job) && h("small", {}, ", ", timedStart(job))),
   ...originCells(job), cell("took", job.completed_at && took(job.started_at, job.completed_at)),
 ];
 

@@ -3,26 +3,35 @@
 import {styled} from "./colours.js";
 import {connection} from "./connection.js";
 import {h} from "./dom.js";
-import {fromBase64, save} from "./download.js";
+import {save} from "./download.js";
 import {Finder} from "./finder.js";
+import {bytesOf, readLog, STREAMS} from "./storedlog.js";
 import {plainText, Terminal} from "./terminal.js";
 
-const STREAMS = ["stdout", "stderr"];
 /** After these a job writes nothing more. */
 const ENDS = ["job.completed", "job.failed", "job.timeout", "job.deleted"];
 /** How many characters the page holds. Browsers stall on much more. */
 const MOST_SHOWN = 4000000;
+const CLOCK = new Intl.DateTimeFormat("en", {timeStyle: "medium", hourCycle: "h23"});
+
+/** The user's choice, which carries over to the next job. */
+let showsTimes = false;
 
 export class Output {
   element;
   #text = h("pre", {role: "group", tabindex: "0", "aria-label": "Output", class: "output wrap"});
   #state = h("span", {class: "none"});
   #cut = h("p", {class: "warning", hidden: true}, "Only the end of this output is shown and searched. Download it to see the rest.");
-  #order = h("small", {hidden: true}, "stdout and stderr are stored separately, so the order between them is lost.");
+  #note = h("small");
+  /** Whether the shown output has the node's times; undefined until the stored log is read. */
+  #hasStoredTimes;
   #shown = 0;
   #jobID;
   #signal;
-  /** Per stream: the offset reached, its decoders, the element of its unfinished line, and all its bytes for the download. */
+  /**
+   * Per stream: the offset reached, its decoders, the element and the time of its unfinished line, all its bytes for the download,
+   * and the offset from which output arrives as it is written.
+   */
   #streams;
   #attempt;
   #isFollowing = false;
@@ -44,9 +53,14 @@ export class Output {
       h("option", {value: ""}, "stdout and stderr"), STREAMS.map(name => h("option", {}, name)));
     const wrap = h("input", {type: "checkbox", onchange: () => this.#text.classList.toggle("wrap", wrap.checked)});
     wrap.checked = true;
+    const times = h("input", {type: "checkbox", checked: showsTimes, onchange: () => {
+      showsTimes = times.checked;
+      this.#tell();
+      if (showsTimes && this.#hasEnded && this.#hasStoredTimes === undefined) this.#showStored();
+    }});
     this.element = h("section", {"aria-label": "Output"},
       h("div", {class: "bar"}, h("h2", {}, "Output"), this.#state,
-        this.#attemptChoice, h("label", {}, "Show ", choice), h("label", {}, wrap, " Wrap lines"),
+        this.#attemptChoice, h("label", {}, "Show ", choice), h("label", {}, wrap, " Wrap lines"), h("label", {}, times, " Times"),
         new Finder(this.#text).element,
         h("span", {},
           h("button", {type: "button", onclick: () => this.#download(choice.value)}, "Download"), " ",
@@ -54,16 +68,17 @@ export class Output {
             type: "button", title: "Without colours and other control characters",
             onclick: () => this.#download(choice.value, plain),
           }, "Download as text"))),
-      this.#cut, this.#text, this.#order);
+      this.#cut, this.#text, this.#note);
     this.#begin();
   }
 
-  #begin(attempt) {
+  #begin(attempt, liveFrom = Infinity) {
+    this.#hasStoredTimes = undefined;
     this.#attempt = attempt;
     this.#dropped = 0;
     this.#masked = 0;
     this.#streams = new Map(STREAMS.map(name =>
-      [name, {offset: 0, decoder: new TextDecoder(), terminal: new Terminal(), line: null, bytes: []}]));
+      [name, {offset: 0, decoder: new TextDecoder(), terminal: new Terminal(), line: null, lineAt: null, bytes: [], liveFrom}]));
     this.#shown = 0;
     this.#cut.hidden = true;
     this.#text.replaceChildren();
@@ -79,12 +94,22 @@ export class Output {
     if (attempt !== this.#attempt) this.#begin(attempt);
     this.#isFollowing = true;
     this.#hasEnded = false;
+    this.#findLiveOffsets();
     try {
       await connection.subscribe("job", {job_id: this.#jobID}, signal, event => this.#take(event));
     } catch {
       if (!signal.aborted) this.#isFollowing = false;
     }
     this.#tell();
+  }
+
+  /** A subscription begins with older output, whose arrival says nothing about its time. */
+  #findLiveOffsets() {
+    for (const [name, stream] of this.#streams) {
+      stream.liveFrom = Infinity;
+      connection.call("job.logs", {job_id: this.#jobID, attempt: this.#attempt, stream: name, tail: 0})
+        .then(({offset}) => { stream.liveFrom = offset; }, () => {});
+    }
   }
 
   /** Only a new subscription delivers an attempt's output from its start. */
@@ -102,26 +127,29 @@ export class Output {
     if (!this.#isPast) this.#attempts.value = last;
   }
 
-  async #choose(attempt) {
+  #choose(attempt) {
     this.#unfollow();
     this.#isPast = attempt !== this.#last;
     this.#hasEnded = false;
     this.#begin(attempt);
-    if (!this.#isPast) return this.follow(attempt);
+    if (this.#isPast) this.#showStored(); else this.follow(attempt);
+  }
+
+  async #showStored() {
+    const [attempt, streams] = [this.#attempt, this.#streams];
+    const isWanted = () => streams === this.#streams && !this.#signal.aborted;
     try {
-      for (const stream of STREAMS) {
-        for (let part = {offset: 0}; !part.eof && this.#attempt === attempt && !this.#signal.aborted;) {
-          part = await connection.call("job.logs", {job_id: this.#jobID, attempt, stream, offset: part.offset});
-          const bytes = bytesOf(part);
-          if (this.#attempt === attempt) this.#add(stream, bytes, part.offset - bytes.length);
-        }
-      }
+      const chunks = await readLog(this.#jobID, attempt, isWanted);
+      if (!isWanted()) return;
+      const hasTimes = chunks.some(chunk => chunk.at);
+      // Otherwise the times of arrival are the best that there are.
+      if (hasTimes) this.#begin(attempt);
+      this.#hasStoredTimes = hasTimes;
+      this.#show(chunks);
       await this.#countDropped();
     } catch (error) {
       if (this.#attempt === attempt) this.#state.textContent = error.message;
-      return;
     }
-    this.#tell();
   }
 
   #take(event) {
@@ -131,15 +159,23 @@ export class Output {
     } else if (ENDS.includes(event.event)) {
       this.#isFollowing = false;
       this.#hasEnded = true;
-      this.#countDropped().catch(() => {});
+      if (showsTimes && this.#attempt) this.#showStored(); else this.#countDropped().catch(() => {});
     } else if (event.event === "job.output") {
-      if (event.attempt !== this.#attempt) this.#begin(event.attempt);
-      this.#add(event.stream, bytesOf(event), event.offset);
+      if (event.attempt !== this.#attempt) this.#begin(event.attempt, 0);
+      const {stream, offset} = event;
+      this.#show([{stream, offset, bytes: bytesOf(event), at: offset >= this.#streams.get(stream).liveFrom ? Date.now() : null}]);
     }
     this.#tell();
   }
 
-  #add(name, bytes, offset) {
+  #show(chunks) {
+    const pre = this.#text;
+    const isAtEnd = pre.scrollHeight - pre.scrollTop - pre.clientHeight < 40;
+    for (const chunk of chunks) this.#add(chunk);
+    if (isAtEnd) pre.scrollTop = pre.scrollHeight;
+  }
+
+  #add({stream: name, bytes, offset, at}) {
     const stream = this.#streams.get(name);
     // After a lost connection the output comes from its beginning.
     const end = offset + bytes.length;
@@ -154,27 +190,30 @@ export class Output {
     }
     stream.offset = end;
     stream.bytes.push(bytes);
-    this.#append(name, stream.decoder.decode(bytes, {stream: true}));
+    const text = stream.decoder.decode(bytes, {stream: true});
+    // A line has the time of its first byte, so the rest of an unfinished one is drawn separately.
+    const rest = stream.line ? text.indexOf("\n") + 1 : 0;
+    if (rest) this.#append(name, text.slice(0, rest), at);
+    this.#append(name, text.slice(rest), at);
   }
 
-  #append(name, text) {
+  #append(name, text, at) {
     const pre = this.#text;
-    const isAtEnd = pre.scrollHeight - pre.scrollTop - pre.clientHeight < 40;
     const stream = this.#streams.get(name);
     const {finished, current} = stream.terminal.write(text);
     if (stream.line?.parentNode) this.#remove(stream.line);
-    this.#draw(name, finished);
-    stream.line = this.#draw(name, current);
+    if (!stream.line) stream.lineAt = at;
+    this.#draw(name, finished, stream.lineAt);
+    stream.line = this.#draw(name, current, stream.lineAt);
     while (this.#shown > MOST_SHOWN && pre.childElementCount > 2) {
       this.#remove(pre.firstChild);
       this.#cut.hidden = false;
     }
-    if (isAtEnd) pre.scrollTop = pre.scrollHeight;
   }
 
-  #draw(name, runs) {
+  #draw(name, runs, at) {
     if (!runs.length) return null;
-    const block = h("span", {class: name});
+    const block = h("span", {class: name, "data-time": at ? CLOCK.format(at) : "–"});
     for (const run of runs) block.append(styled(...run));
     this.#shown += block.textContent.length;
     return this.#text.appendChild(block);
@@ -199,13 +238,23 @@ export class Output {
 
   #tell() {
     const isEmpty = STREAMS.every(name => !this.#streams.get(name).offset);
-    this.#order.hidden = STREAMS.some(name => !this.#streams.get(name).offset);
+    this.#text.classList.toggle("times", showsTimes);
+    this.#note.textContent = isEmpty ? "" : this.#describeOrder();
     const changes = [
       this.#dropped && `Truncated: ${this.#dropped} bytes dropped (jobs.max_output_bytes)`,
       this.#masked && `Secrets replaced by ***: ${this.#masked} (artifacts are not masked)`,
     ].filter(Boolean).join(". ");
     this.#state.className = changes ? "warning" : "none";
     this.#state.textContent = this.#isFollowing ? "live" : changes || (isEmpty ? "none" : "");
+  }
+
+  #describeOrder() {
+    const order = this.#hasStoredTimes ? "is approximate" : "is lost";
+    return [
+      STREAMS.every(name => this.#streams.get(name).offset) && `stdout and stderr are stored separately, so the order between them ${order}.`,
+      showsTimes && this.#isFollowing && "Until the job ends, times show when this page received the output.",
+      showsTimes && this.#hasStoredTimes === false && "No times were recorded for this attempt.",
+    ].filter(Boolean).join(" ");
   }
 
   async #download(choice, change = bytes => bytes) {
@@ -216,6 +265,3 @@ export class Output {
 }
 
 const plain = async bytes => plainText(await bytes.text());
-
-/** Decodes an output chunk to bytes. */
-const bytesOf = ({data, encoding}) => encoding === "base64" ? fromBase64(data) : new TextEncoder().encode(data);

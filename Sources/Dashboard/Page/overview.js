@@ -4,10 +4,10 @@ import {connection} from "./connection.js";
 import {h, shortList, showList} from "./dom.js";
 import {describe} from "./events.js";
 import {follow, watchCluster} from "./feed.js";
-import {ago, count} from "./format.js";
+import {count} from "./format.js";
 import {Nodes} from "./nodes.js";
 import {showPlots} from "./plots.js";
-import {describeProblem, findProblems, problemsOfSchedule} from "./problems.js";
+import {describeProblem, findProblems, problemItem, problemsOfSchedules} from "./problems.js";
 import {keepFresh, PROMPTLY, REGULARLY} from "./refresh.js";
 import {session} from "./session.js";
 import {Totals} from "./totals.js";
@@ -49,7 +49,7 @@ export function show(main, {query}, signal, report) {
   }, signal, report, REGULARLY);
   if (!session.may("cluster.members")) {
     const drawOwn = () => {
-      const found = [...reported.map(describeProblem), ...schedules.flatMap(problemsOfSchedule)];
+      const found = [...reported.map(describeProblem), ...problemsOfSchedules(schedules, reported)];
       problems.show(found);
       open.hidden = !found.length;
     };
@@ -121,9 +121,6 @@ function showFailover(element, {summary, size_warning}) {
   if (element.textContent === text.replaceAll("`", "")) return;
   element.replaceChildren(...text.split("`").map((part, index) => index % 2 ? h("code", {}, part) : part));
 }
-
-const problemItem = ({text, detail, at, href, isSevere}) => h("li", {class: isSevere && "severe"},
-  h("strong", {}, href ? h("a", {href}, text) : text), " ", ago(at), h("div", {}, detail));
 
 /** How a member came to be in its state, as an event. */
 const changeOf = ({name, state, since}) =>

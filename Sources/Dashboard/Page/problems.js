@@ -1,6 +1,7 @@
 // What an operator should know of the cluster, from what a node knows of it.
 
-import {count, jobAddress, serviceAddress, someOf} from "./format.js";
+import {h} from "./dom.js";
+import {ago, count, jobAddress, scheduleAddress, serviceAddress, someOf} from "./format.js";
 
 const BAD_RUNS = {failed: "failed", timeout: "timed out", missed: "was missed", lost: "was lost", refused: "was refused"};
 
@@ -19,7 +20,7 @@ export function findProblems(members, status, runners, reported, schedules) {
     ...(status.links ?? []).map(({from, to, reason}) => ({text: `${from} cannot reach ${to}`, detail: reason})),
     // The members' events tell of a failed node sooner.
     ...reported.filter(({kind}) => kind !== "node_down").map(describeProblem),
-    ...schedules.flatMap(problemsOfSchedule),
+    ...problemsOfSchedules(schedules, reported),
   ];
   if (!status.ready) found.push({text: `${status.node} is not ready`, detail: status.reason, isSevere: true});
   if (status.alone && !reported.some(({kind}) => kind === "node_alone")) {
@@ -48,7 +49,10 @@ export function describeProblem({kind, subject, since, cause, remedy, reported_b
     records_set_aside: {text: `${subject} has set outdated definitions aside`},
     run_lost: {text: `Run ${subject} is on a lost node`, href: "#/schedules"},
     run_out_of_order: {text: `Run ${subject} follows a later run`, href: jobAddress(subject)},
-    schedule_failing: {text: `Schedule ${subject} is failing`, isSevere: true, href: "#/schedules"},
+    schedule_blocked: {text: `Schedule ${subject} is blocked by an earlier run`, isSevere: true, href: scheduleAddress(subject)},
+    schedule_failing: {text: `Schedule ${subject} is failing`, isSevere: true, href: scheduleAddress(subject)},
+    schedule_runs_failing: {text: `The runs of ${subject} keep failing`, isSevere: true, href: scheduleAddress(subject)},
+    schedule_slow: {text: `A run of ${subject} is taking longer than expected`, href: scheduleAddress(subject)},
     service_failing: {text: `Service ${subject} is failing`, isSevere: true, href: serviceAddress(subject)},
     service_access_lost: {text: `Service ${subject} has lost access to a file`, href: serviceAddress(subject)},
     service_halted: {text: `The update of service ${subject} has halted`, href: serviceAddress(subject)},
@@ -58,6 +62,9 @@ export function describeProblem({kind, subject, since, cause, remedy, reported_b
   };
   return {text: `${subject}: ${kind.replaceAll("_", " ")}`, detail: `${cause}. Remedy: ${remedy}.`, at: since, ...known[kind]};
 }
+
+export const problemItem = ({text, detail, at, href, isSevere}) => h("li", {class: isSevere && "severe"},
+  h("strong", {}, href ? h("a", {href}, text) : text), " ", ago(at), h("div", {}, detail));
 
 function problemsOf({name, state, since, draining, problems = []}, isStoreShared) {
   const found = problems.map(problem => ({text: name, detail: problem}));
@@ -70,12 +77,13 @@ function problemsOf({name, state, since, draining, problems = []}, isStoreShared
   return found;
 }
 
-/** Reports a bad last run, which `cluster.problems` does not list. */
-export function problemsOfSchedule({name, state, last_run: run}) {
+/** Reports bad last runs, which `cluster.problems` lists only when they repeat. */
+export const problemsOfSchedules = (schedules, reported) => schedules.flatMap(({name, state, last_run: run}) => {
   if (state === "failing" || state === "paused" || !BAD_RUNS[run?.outcome]) return [];
-  const href = run.job_id ? jobAddress(run.job_id) : "#/schedules";
+  if (reported.some(({kind, subject}) => kind === "schedule_runs_failing" && subject === name)) return [];
+  const href = run.job_id ? jobAddress(run.job_id) : scheduleAddress(name);
   return [{text: `The last run of ${name} ${BAD_RUNS[run.outcome]}`, at: run.at, href}];
-}
+});
 
 function problemsOfRunners(runners, members) {
   const found = [];

@@ -63,6 +63,9 @@ function scheduleForm(runners, schedule, template) {
     h("fieldset", {class: "pairs"}, h("legend", {}, "Timing"), field("Type", kind), byCron, byInterval,
       field("If the previous job has not finished", h("select", {name: "overlap"},
         Object.entries(OVERLAPS).map(([value, text]) => h("option", {value, selected: value === schedule.overlap}, text)))),
+      field("Warn after (seconds)",
+        h("input", {name: "warn_after_seconds", type: "number", min: 0, max: 31536000, value: schedule.warn_after_seconds}),
+        "Reports a run that takes longer, without stopping it. Leave empty for no warning."),
       h("datalist", {id: "zones"}, Intl.supportedValuesOf("timeZone").map(value => h("option", {value})))),
     template
       ? h("fieldset", {class: "pairs"}, h("legend", {}, "Template ", templateLink(template.name)), parameterFields(template, schedule.params))
@@ -79,10 +82,12 @@ function readWork(data, schedule, template) {
 async function save(data, schedule, template) {
   const times = data.get("kind") === "cron"
     ? {cron: data.get("cron"), time_zone: data.get("time_zone")} : {every_seconds: Number(data.get("every_seconds"))};
+  const warnAfter = Number(data.get("warn_after_seconds"));
   try {
     const {name, next} = await connection.call(schedule.name ? "schedule.update" : "schedule.create", {
       name: schedule.name ?? data.get("name"), ...times,
       ...(data.get("overlap") !== schedule.overlap && {overlap: data.get("overlap")}),
+      ...(warnAfter !== (schedule.warn_after_seconds ?? 0) && {warn_after_seconds: warnAfter}),
       ...readWork(data, schedule, template),
     });
     location.hash = "#/schedules";

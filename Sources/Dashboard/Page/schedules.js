@@ -4,15 +4,14 @@ import {actionButton, perform} from "./actions.js";
 import {connection} from "./connection.js";
 import {ask} from "./dialog.js";
 import {cell, h, showList, table} from "./dom.js";
-import {ago, command, jobAddress, jobLink, ownerNote, span, state, templateLink, until} from "./format.js";
+import {ago, command, jobAddress, jobLink, ownerNote, scheduleAddress, state, templateLink, until} from "./format.js";
 import {parametersText} from "./parameters.js";
 import {keepFresh} from "./refresh.js";
 import {address, pageOf, showLinks} from "./route.js";
+import {describeRun, signOf} from "./runchart.js";
 import {session} from "./session.js";
 
-const RUNS = 20;
-/** So that outcomes differ by more than their colour. */
-const SIGNS = {completed: "✓", failed: "✕", timeout: "✕", refused: "!", missed: "!", lost: "!", skipped: "–", running: "▸"};
+export const RUNS = 20;
 
 export function show(main, {query}, signal, report) {
   const none = h("p", {class: "none", hidden: true}, "No schedules yet. Create one to run a recurring job.");
@@ -36,7 +35,7 @@ export function show(main, {query}, signal, report) {
 const row = (schedule, refresh) => {
   const {name, cron, overlap, next, job, template} = schedule;
   return h("tr", {},
-    h("th", {scope: "row"}, name,
+    h("th", {scope: "row"}, h("a", {href: scheduleAddress(name)}, name),
       !template && h("small", {}, "on ", h("a", {href: address("jobs", {runner: job.runner})}, job.runner)), ownerNote(schedule)),
     template ? templateCell(schedule) : command(schedule.command),
     cell("", health(schedule)), cell("", timing(schedule), h("small", {}, `overlap: ${overlap}`)),
@@ -60,27 +59,28 @@ function outcomes({runs, unreachable}) {
   ];
 }
 
-function mark({at, outcome, job_id: id, seconds}) {
-  const title = `${new Date(at).toLocaleString()}: ${outcome}${seconds === null ? "" : `, ${span(seconds)}`}`;
+function mark(run) {
+  const {outcome, job_id: id} = run;
+  const title = describeRun(run);
   // The Tab key stops only at runs that need attention.
   const role = id ? {href: jobAddress(id), tabindex: outcome === "completed" && "-1"} : {role: "img"};
-  return h(id ? "a" : "span", {class: outcome, title, "aria-label": title, ...role}, SIGNS[outcome] ?? "·");
+  return h(id ? "a" : "span", {class: outcome, title, "aria-label": title, ...role}, signOf(outcome));
 }
 
 /** The state, with the reason for a failure and any warnings. Nodes of version 0.1.0 report only `paused`. */
-const health = ({paused, state: name = paused ? "paused" : "active", problem, warnings = []}) => [
+export const health = ({paused, state: name = paused ? "paused" : "active", problem, warnings = []}) => [
   state(name), problem && h("div", {}, problem), warnings.map(warning => h("div", {class: "warning"}, warning)),
 ];
 
 /** Names the browser's time zone, which may differ from the schedule's. */
-const shortTime = at =>
+export const shortTime = at =>
   new Date(at).toLocaleString([], {month: "short", day: "numeric", hour: "numeric", minute: "2-digit", timeZoneName: "short"});
 
-const timing = ({cron, time_zone: zone, every_seconds: seconds}) =>
+export const timing = ({cron, time_zone: zone, every_seconds: seconds}) =>
   cron ? [h("code", {}, cron), " ", h("span", {class: "zone"}, zone)] : `every ${seconds} s`;
 
-function buttons({name, paused}, refresh) {
-  const run = async (method, done) => { if (await perform(method, {name}, done)) refresh(); };
+export function buttons({name, paused}, refresh, deleted = refresh) {
+  const run = async (method, done, then = refresh) => { if (await perform(method, {name}, done)) then(); };
   return [
     actionButton("schedule.trigger", "Run now", () => run("schedule.trigger", id => [jobLink(id), " queued."]),
       {label: `Run ${name} now`}),
@@ -94,7 +94,7 @@ function buttons({name, paused}, refresh) {
     actionButton("schedule.delete", "Delete …", async () => {
       const text = "The schedule stops creating jobs. Existing jobs are not affected.";
       if (await ask(`Delete ${name}?`, {text, action: "Delete", danger: true})) {
-        await run("schedule.delete", `${name} deleted.`);
+        await run("schedule.delete", `${name} deleted.`, deleted);
       }
     }, {danger: true, label: `Delete ${name}`}),
   ];

@@ -4,6 +4,7 @@ import base64
 import hashlib
 import os
 import subprocess
+from datetime import datetime
 
 import pytest
 from harness import settled
@@ -61,6 +62,18 @@ def keeps_focus(page, control, change, result):
     page.refresh()
     page.find(result)
     assert page.has_focus(control)
+
+
+def is_on_screen(page, xpath):
+    """Whether an element is wholly visible without scrolling."""
+    script = """
+        const box = document.evaluate(arguments[0], document).iterateNext()?.getBoundingClientRect();
+        return box?.width > 0 && box.left >= 0 && box.right <= innerWidth && box.bottom + scrollY <= innerHeight"""
+    return page.browser.execute_script(script, xpath)
+
+
+def milliseconds(time):
+    return datetime.fromisoformat(time).timestamp() * 1000
 
 
 def test_a_login_survives_a_reload_but_no_logout(page, node):
@@ -132,7 +145,7 @@ def test_a_pipeline_and_its_artifact(page, node, gates, tmp_path):
     submit(node, "etl.b", "echo rows >out.csv", context_id="etl", after=["etl.a"], artifacts=["out.csv"])
     page.go("#/job/etl.a")
     step = "//*[@class='graph']//a[strong='b']"
-    keeps_focus(page, step, lambda: gates.open("a"), f"{step}[@class='failed']")
+    keeps_focus(page, step, lambda: gates.open("a"), f"{step}[@class='not-run']")
     page.press(Keys.ENTER)
     page.enter("//button[.='Retry failed …']")
     page.enter("//dialog//button[.='Retry']")
@@ -146,18 +159,155 @@ def test_a_pipeline_and_its_artifact(page, node, gates, tmp_path):
 
 
 def test_a_failed_chain_on_a_phone(page, node):
-    run(node, "chain.a", "false", context_id="chain")
+    run(node, "chain.a", "echo broken link >&2; false", context_id="chain")
     for before, step in "ab", "bc", "cd":
         run(node, f"chain.{step}", context_id="chain", after=[f"chain.{before}"])
     page.resize(360, 740)
     page.go("#/")
-    page.find("//ul[@class='failures']/li[strong='3×']/a[contains(., 'did not complete')]").click()
-    page.sees("chain.b", "chain.c")
+    page.find("//ul[@class='failures']/li[strong='1×']/a[contains(., 'broken link')]")
+    assert "did not complete" not in page.text()
+    page.go("#/jobs?context_id=chain")
+    cause = "//*[@aria-label='Cause'][p='chain.a failed on n1'][contains(pre, 'broken link')]"
+    page.until("the cause", lambda: is_on_screen(page, cause))
+    page.find("//tr[td='chain.b'][td='not run']")
     page.go("#/job/chain.d")
+    page.find("//*[@role='status'][.='not run']")
+    page.until("the cause", lambda: is_on_screen(page, cause))
     page.find("//*[@class='graph']//a[@aria-current]")
     edge = "return document.querySelector('.graph [aria-current]').getBoundingClientRect().right"
     assert page.browser.execute_script(edge) <= 360
     page.resize(1280, 900)
+
+
+def test_a_failed_run_shows_its_cause_first(page, node):
+    node.call("register_runner", name="held", queue="held")
+    node.call("runner.pause", name="held")
+    steps = {
+        "a": {"payload": "true"},
+        "b": {"payload": "true", "after": ["a"]},
+        "c": {"payload": "seq 200 >&2; echo '<b>no rows' >&2; exit 3", "after": ["b"]},
+        "d": {"payload": "true", "after": ["c"]},
+        "side": {"payload": "true", "runner": "held"},
+    }
+    node.call("template.set", name="import", runner="default", steps=steps)
+    node.call("template.run", name="import", id="import:1")
+    node.call("job.result", job_id="import:1.d")
+    page.resize(360, 740)
+    page.go("#/job/import:1")
+    cause = "//*[@aria-label='Cause'][p='import:1.c failed on n1'][contains(pre, '<b>no rows')]"
+    page.find(cause)
+    node.call("runner.resume", name="held")
+    page.find("//*[@role='status'][.='failed']")
+    page.sees("5 of 5 finished", "failed 1", "not run 1")
+    page.until("one cause", lambda: page.text().count("<b>no rows") == 1 and is_on_screen(page, cause))
+    assert "did not complete" not in page.text().split("Details")[0]
+    page.resize(360, 2000)
+    page.until("the failed step", lambda: is_on_screen(page, "//*[@class='graph']//a[strong='c']"))
+    page.resize(1280, 900)
+
+
+def test_the_timeline_separates_waiting_from_running(page, node, tmp_path):
+    retry = {"max_attempts": 2, "retry_on": ["failed"], "backoff": {"kind": "constant", "seconds": 1}}
+    submit(node, "timed.a", f"sleep 0.2; ! mkdir {tmp_path}/ran", context_id="timed", **retry)
+    run(node, "timed.b", "sleep 0.2", context_id="timed", after=["timed.a"])
+    a, b = (node.call("job.get", job_id=f"timed.{name}") for name in "ab")
+    attempts = a["attempts"] + b["attempts"]
+    created = node.call("job.history", job_id="timed.a")[0]["at"]
+    times = [created, *(attempt[edge] for attempt in attempts for edge in ("started_at", "ended_at"))]
+    times = [milliseconds(time) - milliseconds(created) for time in times]
+    starts = times[:-1]
+    starts[4] = max(starts[4], milliseconds(b["created_at"]) - milliseconds(created))
+    page.go("#/jobs?context_id=timed")
+    page.sees("in 2 attempts")
+    bars = page.browser.execute_script("""return [...document.querySelectorAll(".track > *")].map(bar =>
+        [bar.className, parseFloat(bar.style.left) / 100, parseFloat(bar.style.width) / 100])""")
+    assert [kind for kind, _, _ in bars] == ["waited", "ran"] * 3
+    assert [left * times[-1] for _, left, _ in bars] == pytest.approx(starts, abs=2)
+    assert [(left + width) * times[-1] for _, left, width in bars] == pytest.approx(times[1:], abs=2)
+    page.find("//*[@class='graph']//a[strong='b'][contains(small, ' ')]")
+    script = "return import('/dashboard/format.js').then(format => arguments[0].map(format.preciseSpan))"
+    spans = page.browser.execute_script(script, [0.6, 8.6, 84, 6120, 8640])
+    assert spans == ["600 ms", "8.6 s", "1.4 min", "1.7 h", "2.4 h"]
+
+
+def test_a_schedule_page_explains_each_run(page, node, tmp_path):
+    # Triggers within one second would be one run.
+    payload = f"mkdir {tmp_path}/ran || exit 0; sleep 1; echo quota $((6 * 7)) >&2; false"
+    node.call("template.set", name="sync", runner="default", steps={"copy": {"payload": payload}})
+    node.call("schedule.create", name="sync", cron="0 0 29 2 *", template="sync")
+    page.go("#/schedules")
+    page.click("sync", "//th")
+    page.sees("No runs yet.")
+    for _ in range(2):
+        node.call("job.result", job_id=node.call("schedule.trigger", name="sync"))
+    good, bad = node.call("schedule.get", name="sync", runs=2)["runs"]
+    page.refresh()
+    page.find("//button[@class='completed'][@aria-pressed='true']")
+    page.sees("completed: median")
+    script = "return [...document.querySelectorAll('.columns span')].map(bar => parseFloat(bar.style.height))"
+    older, newer = page.browser.execute_script(script)
+    assert older / newer == pytest.approx(bad["seconds"] / good["seconds"], rel=0.01)
+    page.enter("//button[@class='failed']")
+    page.sees(f"{bad['job_id']}.copy failed on n1", "quota 42")
+    page.find("//*[@class='timeline']//li[a='copy'][span='failed']")
+    assert page.has_focus("//button[@class='failed'][@aria-pressed='true']")
+    page.click("copy")
+    page.click("sync", "//div[dt='Schedule']")
+    page.click("Delete …")
+    page.confirm("Delete")
+    page.find("//h1[.='Schedules']")
+
+
+def test_a_schedule_warns_of_a_slow_run(page, node, gates):
+    job = {"runner": "default", "payload": "sleep 1; " + gates.job("hung", "")["payload"]}
+    node.call("schedule.create", name="hung", cron="0 0 29 2 *", job=job)
+    page.go("#/schedule/hung")
+    page.fill(warn_after_seconds="1" + Keys.ENTER)
+    page.sees("hung runs next")
+    job_id = node.call("schedule.trigger", name="hung")
+    wait_for("the problem", lambda: "schedule_slow" in str(node.call("cluster.problems")))
+    page.go("#/")
+    page.click("A run of hung is taking longer than expected")
+    page.sees("Warn after\n1 s", "taking longer than expected")
+    gates.open("hung")
+    node.call("job.result", job_id=job_id)
+    page.refresh()
+    page.find("//*[@class='limit']")
+    page.click("Edit")
+    page.fill(warn_after_seconds=Keys.ENTER)
+    page.find("//h1[.='Schedules']")
+    assert "warn_after_seconds" not in node.call("schedule.get", name="hung")
+    node.call("schedule.delete", name="hung")
+
+
+def test_the_log_has_times_while_a_job_runs_and_afterwards(page, node, tmp_path):
+    def shown():
+        return dict(
+            page.browser.execute_script("""return [...document.querySelectorAll(".output > *")].flatMap(block =>
+            block.textContent.trimEnd().split("\\n").map(line =>
+              [line, getComputedStyle(block, "::before").content.replaceAll('"', "")]))""")
+        )
+
+    ticks = f"until [ -e {tmp_path}/end ]; do echo tick >&2; sleep 0.2; done"
+    submit(node, "clock", f"printf 'été\\nhalf'; {ticks}; sleep 1.2; printf ' done\\nlast\\n'")
+    wait_for("its output", lambda: "half" in node.call("job.logs", job_id="clock")["data"])
+    page.go("#/job/clock")
+    switch = page.find("//label[contains(., 'Times')]/input")
+    switch.click()
+    page.until("a live time", lambda: ":" in shown().get("tick", "") and "été" in shown())
+    assert shown()["été"] == "–"
+    (tmp_path / "end").touch()
+    node.call("job.result", job_id="clock")
+    marks = node.call("job.logs", job_id="clock", times=True)["times"]
+    first, last = (f"{datetime.fromisoformat(marks[index]['at']).astimezone():%H:%M:%S}" for index in (0, -1))
+    stored = {"été": first, "half done": first, "last": last}
+    page.until("the stored times", lambda: stored.items() <= shown().items())
+    switch.click()
+    page.go("#/job/clock")
+    page.until("no times", lambda: shown().get("last") == "none")
+    switch.click()
+    page.until("the stored times", lambda: stored.items() <= shown().items())
+    switch.click()
 
 
 def test_a_schedule_that_gains_runs(page, node):
