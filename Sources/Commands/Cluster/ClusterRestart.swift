@@ -1,4 +1,5 @@
 import ArgumentParser
+import Configuration
 import JSON
 import JSONRPC
 import Terminal
@@ -20,7 +21,7 @@ struct ClusterRestart: AsyncParsableCommand {
   @OptionGroup var client: ClientOptions
   @Argument(help: "The node name.", completion: .nodeName) var node: String?
   @Flag(help: "Restart all nodes that are up.") var all = false
-  @Flag(help: "Restart the node that this command calls.") var local = false
+  @Flag(help: "Restart this machine's node, or the one at --endpoint.") var local = false
 
   /// Longer than a node's guard allows a restart to take.
   private static let patience = Duration.seconds(60)
@@ -32,7 +33,11 @@ struct ClusterRestart: AsyncParsableCommand {
   }
 
   func run() async throws {
-    let connection = try NodeConnection.open(client)
+    var options = client
+    if local, options.endpoint.isEmpty {
+      options.endpoint = ["unix:\(DataDirectory.socket(in: DataDirectory.standard(environment: processEnvironment())))"]
+    }
+    let connection = try NodeConnection.open(options)
     let names = try await targets(connection)
     var reports = JSONObject()
     defer { if client.json { StandardStreams.out(JSON.object(reports).pretty()) } }

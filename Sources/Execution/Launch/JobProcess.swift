@@ -413,6 +413,7 @@ package actor JobProcess {
       },
       command: command, cpuSeconds: cpuSeconds, graceSeconds: killGrace / .seconds(1),
       inputOffset: inputOffset - (streams.stdin?.queuedBytes ?? 0), stdout: stdout, stderr: stderr, spool: spool,
+      clock: clock,
       hasPieces: hasPieces, secrets: masks.first?.secrets ?? [], masks: masks.map(\.kept), stopReason: stopReason,
       hasTimedOut: cause == .timedOut, deadline: timer.remaining.map { KeptInstant(.now + $0) })
   }
@@ -436,7 +437,7 @@ package actor JobProcess {
   }
 
   private func resume(_ kept: KeptProcess) {
-    (inputOffset, spool, hasPieces) = (kept.inputOffset, kept.spool, kept.hasPieces)
+    (inputOffset, spool, clock, hasPieces) = (kept.inputOffset, kept.spool, kept.clock, kept.hasPieces)
     unstoredBytes = stdout.count - spool.stdoutBytesStored + stderr.count - spool.stderrBytesStored
     cause = kept.hasTimedOut ? .timedOut : kept.stopReason.map { .stopped($0) }
     for (index, mask) in zip(masks.indices, kept.masks) {

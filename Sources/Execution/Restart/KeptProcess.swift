@@ -13,6 +13,7 @@ struct KeptProcess {
   let stdout: OutputCapture
   let stderr: OutputCapture
   let spool: OutputSpool
+  let clock: OutputClock
   let hasPieces: Bool
   /// The values that it was started with, which may have been changed since.
   let secrets: [String]
@@ -49,13 +50,15 @@ struct KeptMask {
 extension KeptProcess: WireValue {
   func encode(into writer: inout WireWriter) {
     writer.add(
-      each: launcher, group, command, cpuSeconds, graceSeconds, inputOffset, stdout, stderr, spool, hasPieces, secrets,
+      each: launcher, group, command, cpuSeconds, graceSeconds, inputOffset, stdout, stderr, spool, clock, hasPieces,
+      secrets,
       masks, stopReason, hasTimedOut, deadline)
   }
 
   init(from reader: inout WireReader) throws(MalformedWire) {
     (
-      launcher, group, command, cpuSeconds, graceSeconds, inputOffset, stdout, stderr, spool, hasPieces, secrets, masks,
+      launcher, group, command, cpuSeconds, graceSeconds, inputOffset, stdout, stderr, spool, clock, hasPieces, secrets,
+      masks,
       stopReason, hasTimedOut, deadline
     ) = try reader.values()
   }

@@ -27,6 +27,9 @@ struct RestartTerms: Sendable {
       "jobs.control_groups": .string("\(configuration.jobs.controlGroups)"),
       "the set of cgroup controllers that limits need": JSON(strings: executors.controllers.sorted()),
     ]
+    // A new file in a private directory is hidden already.
+    let paths = Set(configuration.privatePaths)
+    let hidden = paths.filter { path in !paths.contains { path.hasPrefix("\($0)/") && !path.contains("/../") } }
     var described = JSONObject()
     for name in executors.names {
       guard case .process(let executor)? = executors[name] else { continue }
@@ -36,7 +39,7 @@ struct RestartTerms: Sendable {
         "isolation": .string(executor.isolation.rawValue), "user": .string(own.user ?? ""),
         "wrapper": JSON(strings: own.wrapper), "payload": .string(own.payload.rawValue),
         "sandbox": own.sandbox.map { [.bool($0.hasNetwork), JSON(strings: $0.readablePaths.sorted())] } ?? .null,
-        "private paths": JSON(strings: hidesPaths ? Set(configuration.privatePaths).sorted() : []),
+        "private paths": JSON(strings: hidesPaths ? hidden.sorted() : []),
       ]
     }
     self.executors = described
