@@ -242,8 +242,8 @@ public actor ClusterNode {
   public func send(_ message: [UInt8], to peer: MemberName, within limit: Duration?) async throws(ClusterError)
     -> [UInt8]
   {
-    let deadline = limit.map { MonotonicClock.now + $0 }
     if !restarting.isEmpty { try await awaitRestart(of: peer, atMost: limit) }
+    let deadline = limit.map { MonotonicClock.now + $0 }
     let link = try await link(to: peer, until: deadline)
     return try await link.request(.invocation, message, until: deadline)
   }

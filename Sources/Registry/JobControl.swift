@@ -134,8 +134,9 @@ package actor JobControl: NodeActor {
   package func output(
     _ id: JobID, of scope: JobScope = .all, _ request: OutputRequest
   ) async throws(SupervisorError) -> OutputPart {
-    try await routing.askHolder(of: id, within: .milliseconds(request.waitMilliseconds) + ClusterSystem.defaultLimit) {
-      try await $0.call(Calls.output, (id, of: scope, request))
+    let limit = .milliseconds(request.waitMilliseconds) + ClusterSystem.defaultLimit
+    return try await router.outlastingRestarts { () async throws(SupervisorError) in
+      try await routing.askHolder(of: id, within: limit) { try await $0.call(Calls.output, (id, of: scope, request)) }
     }
   }
 

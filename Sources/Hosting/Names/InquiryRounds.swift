@@ -100,8 +100,15 @@ actor InquiryRounds: NodeActor {
 
   private func inquire(_ member: Member, _ claims: [NameClaim]) async throws(SupervisorError) -> NameReply {
     let inquiry = NameInquiry(asker: node, since: marks[member.nodeName], claims: claims)
-    return try await peers.ask(member.nodeName, within: Self.timeout, "a check of job ids") {
-      try await $0.call(Calls.inquire, inquiry)
+    while true {
+      do throws(SupervisorError) {
+        return try await peers.ask(member.nodeName, within: Self.timeout, "a check of job ids") {
+          try await $0.call(Calls.inquire, inquiry)
+        }
+      } catch {
+        // A peer that restarts in place is about to respond.
+        guard !Task.isCancelled, await view.cluster?.restarting[member.name] != nil else { throw error }
+      }
     }
   }
 

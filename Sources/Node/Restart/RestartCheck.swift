@@ -88,8 +88,8 @@ package enum RestartCheck {
     let end =
       hasTimedOut
       ? "no response in \(limit)" : status.signal == 0 ? "exit status \(status.code)" : "signal \(status.signal)"
-    let words = String(decoding: output[1].prefix(4096), as: UTF8.self).split(whereSeparator: \.isWhitespace)
-    throw RestartRefusal(
-      "\(program.path) failed its check (\(end))" + (words.isEmpty ? "" : ": \(words.joined(separator: " "))"))
+    let message = String(decoding: output[1].prefix(4096), as: UTF8.self).trimmingPrefix("hero-supervisor: ")
+    let lines = message.split(separator: "\n").map { String($0.drop(while: \.isWhitespace)) }
+    throw RestartRefusal((["\(program.path) failed its check (\(end))"] + lines).joined(separator: "; "))
   }
 }

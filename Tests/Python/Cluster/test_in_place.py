@@ -116,7 +116,7 @@ def is_alive(pid):
 
 @pytest.fixture
 def background():
-    pool = ThreadPoolExecutor(8)
+    pool = ThreadPoolExecutor(16)
     yield pool.submit
     pool.shutdown(wait=False)
 
@@ -145,16 +145,19 @@ def test_jobs_keep_their_process_output_and_status(sandbox, store, background):
     client = background(lambda: Client(s.node.address, KEY).result("own-large", wait_seconds=PATIENCE))
     for name in ("run", "cli"):
         s.gates.wait_for_start(name)
+    followers = [background(node.cli, "job", "logs", "-f", "own-secret") for node in (s.node, s.other)]
     s.begin("late", timeout=5)
     timeout_end = time.monotonic() + 5
     started = s.gates.starts()
 
     with s.gap():
+        duplicate = background(s.call, "jobs.submit", jobs=[job("own-closed", "peer")])
         stops = [background(s.call, "job.stop", job_id=f"{r}-stopped") for r in runners]
         s.gates.open(*(f"{r}-{name}" for r in runners for name in ("exits", "large")))
         wait_for("the exits", lambda: not any(is_alive(s.pid(f"{r}-exits")) for r in runners))
         wait_for("the timeout to pass", lambda: time.monotonic() > timeout_end)
     assert s.result("late")["error"].startswith("timed out")
+    assert duplicate.result()[0]["error"]["code"] == -32004
     for stop in stops:
         stop.result()
     s.restart()
@@ -177,6 +180,7 @@ def test_jobs_keep_their_process_output_and_status(sandbox, store, background):
     assert "ran" in str(through_peer.result())
     assert command.result().stdout == "one\ntwo\n"
     client.result()
+    assert [follower.result().stdout for follower in followers] == ["<***>"] * 2
     assert s.gates.starts() == started
     assert {s.call("job.get", job_id=row["id"])["attempt"] for row in s.other.jobs()} == {1}
     wait_for("the workspaces to go", lambda: not any((s.node.data / "work").iterdir()))
