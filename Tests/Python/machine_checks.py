@@ -110,6 +110,13 @@ def use_drop_ins(*names):
     must("systemctl", "restart", UNIT)
 
 
+def reset():
+    must("systemctl", "stop", UNIT)
+    link_drop_ins()
+    for path in [*DATA.iterdir(), *CONFIGURATION.iterdir()]:
+        must("rm", "-r", str(path))
+
+
 def processes(mark):
     """Living processes whose command line has the mark."""
     found = []

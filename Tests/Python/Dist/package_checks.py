@@ -5,10 +5,10 @@ import sys
 from pathlib import Path
 
 from machine_checks import (
-    CHECKS, CONFIGURATION, DATA, UNIT, configure, eventually, expect, journal, link_drop_ins, main, must, output, ready,
-    unit,
+    CHECKS, DATA, UNIT, configure, eventually, expect, journal, main, must, output, ready, reset, unit,
 )
 from unit_checks import UNIT_CHECKS
+from upgrade_checks import expect_installed_program, in_place
 
 # How version 0.1.0 ran the node.
 DYNAMIC_UNIT = """[Service]
@@ -24,13 +24,6 @@ StateDirectoryMode=0700
 def expect_kept_job():
     result = must("hero-supervisor", "job", "result", "kept")
     expect(result == "kept", result)
-
-
-def reset():
-    must("systemctl", "stop", UNIT)
-    link_drop_ins()
-    for path in [*DATA.iterdir(), *CONFIGURATION.iterdir()]:
-        must("rm", "-r", str(path))
 
 
 def takeover():
@@ -59,9 +52,8 @@ def takeover():
 
 def upgrade():
     """is restarted by an upgrade, stopped by a purge, and keeps its data"""
-    before = unit("MainPID")
     must("dpkg", "--install", "/root/newer.deb")
-    expect(unit("MainPID") not in ("0", before), "the upgrade did not restart the node")
+    expect_installed_program()
     expect_kept_job()
     must("dpkg", "--purge", UNIT)
     expect(not ready() and not shutil.which(UNIT), "the node or its program remains")
@@ -97,7 +89,8 @@ def database():
 
 
 if __name__ == "__main__":
-    known = {check.__name__: check for check in [takeover, upgrade, *CHECKS, cluster, *UNIT_CHECKS, database]}
+    ordered = [takeover, upgrade, *CHECKS, cluster, *UNIT_CHECKS, in_place, database]
+    known = {check.__name__: check for check in ordered}
     checks = [known[name] for name in sys.argv[1:] or known]
     if takeover not in checks:
         must("dpkg", "--install", "/root/newer.deb")

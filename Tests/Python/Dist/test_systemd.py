@@ -44,7 +44,7 @@ def test_service(suite, engine, tmp_path):
     run("sed", "-i", "s/^Version: .*/&+1/", tmp_path / "package/DEBIAN/control")
     run("dpkg-deb", "-Znone", "--build", tmp_path / "package", root / "root/newer.deb")
     shutil.copy(artifact("*.deb"), root / "root/hero.deb")
-    for script in ("machine_checks.py", "Dist/package_checks.py", "Dist/unit_checks.py"):
+    for script in ("machine_checks.py", "Dist/package_checks.py", "Dist/unit_checks.py", "Dist/upgrade_checks.py"):
         shutil.copy(ROOT / "Tests/Python" / script, root / "root")
     shutil.copy(ROOT / "docs/operations/worker-service.md", root / "root")
     (root / "etc/systemd/system/checks.service").write_text(UNIT.format(checks=os.environ.get("HERO_CHECKS", "")))
