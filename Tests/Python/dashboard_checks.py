@@ -587,7 +587,7 @@ def shows_what_the_key_allows(page):
         assert ("New job" in page.text()) == (name == "one-runner")
         page.go("#/")
         page.sees("Nodes" if name == "reader" else "Your key does not have access to cluster status.")
-        assert "Drain" not in page.text()
+        assert "Drain" not in page.text() and "Restart" not in page.text()
         assert name == "reader" or "last hour" not in page.text()
 
 

@@ -1,13 +1,16 @@
 // The nodes with their slots, their table, and what can be done with one.
 
 import {actionButton, perform} from "./actions.js";
-import {ask} from "./dialog.js";
+import {connection, UNAUTHORIZED} from "./connection.js";
+import {ask, notify} from "./dialog.js";
 import {cell, h, number, showList, table} from "./dom.js";
-import {ago, nodeLink, size, state} from "./format.js";
+import {ago, count, nodeLink, size, state} from "./format.js";
 import {address, pageOf, showLinks} from "./route.js";
 
 const STATES = ["failed", "suspect", "left", "alive"];
 const MOST_LARGE_CARDS = 21;
+/** Longer than a node's guard allows a restart to take. */
+const RESTART_PATIENCE_MS = 60000;
 
 export class Nodes {
   #table = table("Nodes", ["Node", "State", "Since", "Runners", "Running", "Queued", "Reserved", "Zone", "Labels", "Version", "API", ""]);
@@ -68,7 +71,47 @@ const labels = member => (member.labels ?? []).filter(label => !/^(node|zone)(=|
 
 function actions({name, state, draining}, refresh) {
   if (state === "failed" || state === "left") return forgetButton(name, refresh);
-  return draining ? undrainButton(name, refresh) : drainButton(name, refresh);
+  return [restartButton(name, refresh), draining ? undrainButton(name, refresh) : drainButton(name, refresh)];
+}
+
+const restartButton = (node, refresh) => actionButton("node.restart", "Restart …", async () => {
+  const text = "It checks its installed program and its configuration, and then runs them. Its jobs and services keep running.";
+  if (!await ask(`Restart ${node} in place?`, {text, action: "Restart"})) return;
+  let id;
+  const begun = report => {
+    id = report.id;
+    return `${node} is restarting.`;
+  };
+  if (!await perform("node.restart", {node}, begun)) return;
+  try {
+    const {version, jobs, copies} = await endOfRestart(node, id);
+    notify(`${node} restarted with version ${version}. It kept ${count(jobs, "job")} and ${copies} service ${copies === 1 ? "copy" : "copies"}.`);
+  } catch (error) {
+    notify(error.message, true);
+  }
+  refresh();
+}, {label: `Restart ${node}`});
+
+const sleep = milliseconds => new Promise(resolve => setTimeout(resolve, milliseconds));
+
+/** Returns a restart's report once it is done, or throws why it has failed. */
+async function endOfRestart(node, id) {
+  let isLate = false;
+  const deadline = sleep(RESTART_PATIENCE_MS).then(() => { isLate = true; });
+  while (!isLate) {
+    await sleep(250);
+    // Until the node is ready, calls fail or wait for a connection.
+    const status = await Promise.race([connection.call("node.status", {node}), deadline]).catch(error => {
+      if (error.code === UNAUTHORIZED) throw error;
+    });
+    if (!status) continue;
+    const report = status.restart;
+    if (!report) throw new Error(`${node} went down during its restart. See its log.`);
+    if (report.id !== id) throw new Error(`${node} was restarted again by another client.`);
+    if (report.state === "failed") throw new Error(`${node} continues with its former program: ${report.error}`);
+    if (report.state === "done") return report;
+  }
+  throw new Error(`${node} did not return from its restart. See its log.`);
 }
 
 const forgetButton = (node, refresh) => actionButton("cluster.forget", "Forget …", async () => {

@@ -453,3 +453,23 @@ def test_applied_definitions_name_their_file_and_nodes_their_resources(node, pag
     page.find("//progress[@aria-label='Reserved cpus of n1'][@value='0.5']")
     gates.open("sized")
     node.call("job.result", job_id="sized")
+
+
+def test_a_restart_shows_a_failed_check_and_outlasts_the_connection(page, node):
+    def restart(outcome):
+        page.enter("//button[@aria-label='Restart n1']")
+        page.confirm("Restart")
+        page.sees(outcome)
+
+    page.go("#/")
+    file = node.data / "node.json"
+    settings = file.read_text()
+    file.write_text(settings.replace("{", '{"misspelt": 1,', 1))
+    try:
+        restart("misspelt")
+    finally:
+        file.write_text(settings)
+    restart("n1 restarted with version")
+    assert node.call("node.status", node="n1")["restart"]["state"] == "done"
+    # The browser logs the connections that it could not make.
+    assert [entry for entry in page.browser.get_log("browser") if entry["source"] != "network"] == []

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import base64
+import time
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from datetime import datetime
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Optional, Union
 
-from .. import _files, _profiles, endpoints
-from ..errors import CannotConnect, ConnectionLost, HeroError, OwnerUnreachable, Unavailable, WrongState
+from .. import _files, _profiles, _rpc, endpoints
+from ..errors import CannotConnect, ConnectionLost, HeroError, OwnerUnreachable, TimedOut, Unavailable, WrongState
 from ..types import (
     ENDED,
     ClusterStatus,
@@ -785,6 +786,37 @@ class AsyncClient:
     async def node_status(self, node: str) -> dict[str, Any]:
         """Returns a node's state and the work that it holds. A drain is complete once `idle` is true."""
         return dict(await self.call("node.status", {"node": node}))
+
+    async def restart_node(self, node: str, *, wait_seconds: float = 60) -> dict[str, Any]:
+        """Makes a node run its installed program and configuration, while its jobs and services keep running.
+
+        Returns the node's `version`, and how many `jobs` and service `copies` it kept, once it is ready again.
+
+        :param wait_seconds: how long to wait after the node's check, before raising `TimedOut`.
+        :raise WrongState: when the program or the configuration fails the check, or the node is busy. Nothing changes.
+        :raise Conflict: when the change needs a full restart. Nothing changes.
+        :raise HeroError: when the restart fails after the check.
+        """
+        restart_id = (await self.call("node.restart", {"node": node}))["id"]
+        deadline = time.monotonic() + wait_seconds
+        while (rest := deadline - time.monotonic()) > 0:
+            await sleep(0.05)
+            try:
+                status = await self.call("node.status", {"node": node}, timeout=rest)
+            except HeroError as error:
+                if not _rpc.can_fail_over(error, True):
+                    raise
+                continue
+            report = status.get("restart")
+            if report is None:
+                raise HeroError(f"{node} went down during its restart; see its log")
+            if report["id"] != restart_id:
+                raise HeroError(f"{node} was restarted again by another client")
+            if report["state"] == "failed":
+                raise HeroError(f"{node} continues with its former program: {report['error']}")
+            if report["state"] == "done":
+                return dict(report)
+        raise TimedOut(f"{node} did not return from its restart within {wait_seconds} s")
 
     async def decommission_node(self, node: str) -> None:
         """Hands a node's work and data to its peers, and returns once it has left. Repeat it after an error."""

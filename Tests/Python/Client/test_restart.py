@@ -1,0 +1,53 @@
+"""`restart_node`, with a real node and with the failures that follow its check."""
+
+import unittest
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from unittest import mock
+
+from both import CLIENTS
+from cluster import Cluster, eventually
+from fake import FakeNode, Lost
+
+from hero_supervisor import ConnectionLost, HeroError, Job, TimedOut, Unauthorized
+
+PENDING = {"id": 7, "state": "pending", "version": "0.4.0"}
+
+
+class RestartTests(unittest.TestCase):
+    def test_a_job_continues_through_the_restart_of_the_called_node(self) -> None:
+        cluster = Cluster(1)
+        self.addCleanup(cluster.stop)
+        for name, make in CLIENTS.items():
+            with self.subTest(name), make(cluster.endpoints, cluster.key) as client, TemporaryDirectory() as home:
+                client.register_runner(name)
+                script = f"cd {home}; echo once >>starts; until [ -e gate ]; do sleep 0.1; done; cat starts"
+                job = client.submit(Job(name, script))
+                eventually(Path(home, "starts").exists, "the job starts")
+                report = client.restart_node("n1")
+                self.assertEqual((report["state"], report["jobs"], report["copies"]), ("done", 1, 0))
+                Path(home, "gate").touch()
+                self.assertEqual(client.result(job), "once\n")
+
+    def test_a_failure_after_the_check_is_raised(self) -> None:
+        endings = {
+            "went down": {},
+            "another client": {"restart": {**PENDING, "id": 8, "state": "done"}},
+            "former program: no such file": {"restart": {**PENDING, "state": "failed", "error": "no such file"}},
+            "unknown key": Unauthorized(-32001, "unknown key"),
+        }
+        for name, make in CLIENTS.items():
+            for message, ending in endings.items():
+                status = mock.Mock(side_effect=[{"restart": PENDING}, Lost, Lost, ending])
+                with self.subTest(name), FakeNode({"node.restart": lambda _: PENDING, "node.status": status}) as node:
+                    with make(node.endpoint, "", patience=60) as client, self.assertRaisesRegex(HeroError, message):
+                        client.restart_node("n1")
+
+    def test_the_wait_is_limited_and_a_lost_call_is_not_repeated(self) -> None:
+        for name, make in CLIENTS.items():
+            restart = mock.Mock(side_effect=[Lost, PENDING])
+            methods = {"node.restart": restart, "node.status": lambda _: {"restart": PENDING}}
+            with self.subTest(name), FakeNode(methods) as node, make(node.endpoint, "") as client:
+                self.assertRaises(ConnectionLost, client.restart_node, "n1")
+                self.assertEqual(node.count("node.restart"), 1)
+                self.assertRaises(TimedOut, client.restart_node, "n1", wait_seconds=0.2)
