@@ -32,6 +32,21 @@ def restart(scene):
     yield []
 
 
+def restart_in_place(scene):
+    def pids():
+        services = [scene.survivor.ask("service.get", name=name) for name in ("workers", "clock")]
+        return {copy.get("pid") for service in services for copy in service["copies"]}
+
+    scene.choose(to_stop=True)
+    scene.expect_recovery()
+    before = pids()
+    for machine in scene.mortals:
+        scene.random.choice(scene.site.machines).hero("cluster", "restart", machine.name)
+    yield []
+    scene.expect_recovery()
+    assert pids() == before, "a service has started again"
+
+
 def partition(scene, also=()):
     """Clients and the receiver still reach both sides."""
     machine = scene.choose()
@@ -105,7 +120,7 @@ def database_crash(scene):
 
 
 COMMON = [
-    kill, crash, restart, partition, unplugged, sick_node, full_disk, restart_on_full_disk, absent_worker,
-    absent_worker_in_partition,
+    kill, crash, restart, restart_in_place, partition, unplugged, sick_node, full_disk, restart_on_full_disk,
+    absent_worker, absent_worker_in_partition,
 ]
 FAULTS = {"sqlite": COMMON, "postgres": [*COMMON, database_crash]}

@@ -8,6 +8,7 @@ from http.client import HTTPException
 from database import outage
 from harness import Cluster, members, settled
 from live_nodes import KEY, PATIENCE, RPCError, job, wait_for
+from service_probes import wait_for_state
 from volumes import disk, low_disks
 
 from .scene import SHORT_LEASE
@@ -92,6 +93,16 @@ def restart(scene):
     scene.cluster.start(scene.owner)
 
 
+def restart_in_place(scene):
+    def pinned_pids():
+        return [copy["pid"] for copy in wait_for_state(scene.node, "pinned")["copies"]]
+
+    before = pinned_pids()
+    scene.node.cli("cluster", "restart", "--all")
+    scene.cluster.start()
+    assert pinned_pids() == before
+
+
 def rolling_restart(scene):
     for node in scene.cluster.nodes:
         scene.cluster.stop(node)
@@ -163,6 +174,7 @@ EVENTS = {
     "Drain": drain,
     "Decommission": decommission,
     "Restart": restart,
+    "Restart in place": restart_in_place,
     "Rolling restart": rolling_restart,
     "Full restart": full_restart,
     "Full disk": full_disk,
