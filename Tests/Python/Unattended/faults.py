@@ -1,5 +1,6 @@
 """Each fault begins, yields the problems that it must raise, and ends. The cluster gets no help with recovery."""
 
+import signal
 import time
 import uuid
 
@@ -47,10 +48,25 @@ def restart_in_place(scene):
     assert pids() == before, "a service has started again"
 
 
+def isolate(machine, also):
+    machine.site.episode.isolated.add(machine.name)
+    machine.cut_off([DATABASE, *also, *[peer.address for peer in machine.site.machines if peer is not machine]])
+
+
+def silent_host(scene):
+    """The node freezes and its network is dead, but its jobs continue."""
+    machine = scene.choose()
+    machine.process.send_signal(signal.SIGSTOP)
+    isolate(machine, also=[OFFICE])
+    yield [("node_down", machine.name)]
+    machine.reconnect()
+    machine.process.send_signal(signal.SIGCONT)
+
+
 def partition(scene, also=()):
     """Clients and the receiver still reach both sides."""
     machine = scene.choose()
-    machine.cut_off([DATABASE, *also, *[peer.address for peer in scene.site.machines if peer is not machine]])
+    isolate(machine, also)
     yield [("node_down", machine.name)]
     machine.reconnect()
 
@@ -85,14 +101,14 @@ def restart_on_full_disk(scene):
     machine = scene.choose(to_stop=True)
     problems = [("disk_low", machine.name)]
     with scene.filling(machine):
-        scene.expect_alerts(problems)
+        scene.expect_alerts([*problems, ("node_unhealthy", machine.name)])
         machine.stop()
         machine.start()
         yield problems
 
 
 def absent_worker(scene):
-    scene.workload.worker.kill()
+    scene.workload.kill_worker()
     yield [("queue_unserved", "mail")]
     scene.workload.start_worker()
 
@@ -101,7 +117,7 @@ def absent_worker_in_partition(scene):
     """With SQLite, both sides announce the same problem."""
     unserved = ("queue_unserved", "mail")
     for problems in partition(scene):
-        scene.workload.worker.kill()
+        scene.workload.kill_worker()
         scene.expect_alerts([*problems, unserved])
         for machine in scene.site.machines:
             machine.ask("jobs.submit", jobs=[job(uuid.uuid4().hex, "mail", SQUARE, executor="task")])
@@ -111,7 +127,29 @@ def absent_worker_in_partition(scene):
     scene.workload.start_worker()
 
 
+def receiver_unreachable(scene):
+    """The first node, which normally sends the alerts, has no route to the receiver."""
+    machine = scene.site.machines[0]
+    scene.site.episode.true_problems.add("webhook_failing")
+    machine.cut_off([OFFICE], port=scene.receiver.server_port)
+    yield from absent_worker(scene)
+    machine.reconnect()
+
+
+def database_outage(scene):
+    """The database is silent for longer than every lease."""
+    scene.site.episode.true_problems.add("lease_too_short")
+    for machine in scene.site.machines:
+        machine.cut_off([DATABASE])
+    scene.expect_alerts([("database_unavailable", "database")])
+    time.sleep(60)
+    for machine in scene.site.machines:
+        machine.reconnect()
+    yield []
+
+
 def database_crash(scene):
+    scene.site.episode.true_problems.add("lease_too_short")
     scene.site.database("kill")
     scene.expect_alerts([("database_unavailable", "database")])
     time.sleep(scene.random.uniform(0, 20))
@@ -121,6 +159,6 @@ def database_crash(scene):
 
 COMMON = [
     kill, crash, restart, restart_in_place, partition, unplugged, sick_node, full_disk, restart_on_full_disk,
-    absent_worker, absent_worker_in_partition,
+    absent_worker, absent_worker_in_partition, silent_host, receiver_unreachable,
 ]
-FAULTS = {"sqlite": COMMON, "postgres": [*COMMON, database_crash]}
+FAULTS = {"sqlite": COMMON, "postgres": [*COMMON, database_crash, database_outage]}

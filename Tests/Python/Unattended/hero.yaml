@@ -1,10 +1,10 @@
 # @APP@ stands for the application's directory, and @RECEIVER@ for the receiver's URL.
 name: shop
 runners:
-  - {name: orders, workers: remote, concurrency: 8, lease_seconds: 15, max_attempts: 10}
-  - {name: mail, workers: remote, concurrency: 8, lease_seconds: 15, max_attempts: 10}
-  - {name: tools, concurrency: 3, max_attempts: 10}
-  - {name: reports, workers: cluster, lease_seconds: 15, max_attempts: 10}
+  - {name: orders, workers: remote, concurrency: 8}
+  - {name: mail, workers: remote, concurrency: 8}
+  - {name: tools, concurrency: 3}
+  - {name: reports, workers: cluster}
 services:
   - name: workers
     runner: orders
@@ -24,15 +24,25 @@ templates:
     runner: reports
     params:
       COUNT: {pattern: "[0-9]+"}
+    strict: true
     steps:
-      # The disk may fill up after the step has started.
-      fetch: {payload: seq "$COUNT" >rows && sleep 1, artifacts: [rows], retry_on: [failed]}
-      count: {input_from: [fetch], payload: sleep 1; wc -l <fetch/artifacts/rows}
-      last: {input_from: [fetch], runner: tools, executor: tool, payload: tail -1 fetch/artifacts/rows}
-      merge: {input_from: [count, last], payload: grep -x 500 count/stdout && grep -x 500 last/stdout}
+      fetch:
+        payload: '@APP@/record start; seq "$COUNT" >rows; sleep 1; @APP@/record end'
+        artifacts: [rows]
+      count:
+        input_from: [fetch]
+        payload: "@APP@/record start; sleep 1; wc -l <fetch/artifacts/rows; @APP@/record end"
+      last:
+        input_from: [fetch]
+        runner: tools
+        executor: tool
+        strict: false
+        payload: "@APP@/record start && tail -1 fetch/artifacts/rows && @APP@/record end"
+      merge:
+        input_from: [count, last]
+        payload: "@APP@/record start; grep -x 500 count/stdout; grep -x 500 last/stdout; @APP@/record end"
 schedules:
-  # With SQLite, a run waits for a node that is down if it has a step's output. Later runs must not.
-  - {name: report, every_seconds: 10, catch_up: all, overlap: allow, template: report, params: {COUNT: "500"}}
+  - {name: report, every_seconds: 10, catch_up: all, template: report, params: {COUNT: "500"}}
 webhooks:
   - name: operator
     url: "@RECEIVER@"

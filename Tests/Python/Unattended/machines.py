@@ -5,7 +5,9 @@ import os
 import re
 import shutil
 import subprocess
+import time
 
+from episode import Episode
 from harness import merged
 from hero_supervisor import Client, HeroError
 from live_nodes import BINARY, ENVIRONMENT, PATIENCE, ROOT, wait_for
@@ -31,7 +33,7 @@ def ip(*lines, prefix=()):
 class Machine:
     def __init__(self, site, number):
         self.site, self.name, self.address = site, f"n{number}", f"198.18.0.{number}"
-        self.endpoint, self.process, self.is_cut_off = f"https://{self.address}:8082", None, False
+        self.endpoint, self.process = f"https://{self.address}:8082", None
         self.disk = Volume(site.sandbox, site.path / self.name, 64)
         shutil.chown(self.disk.path, "nobody", "nogroup")
         # Landlock would keep a deleted file right beside the data directory; see test_confinement.py.
@@ -67,11 +69,13 @@ class Machine:
         wait_for(f"{self.name} to respond", lambda: self.ask("cluster.members"))
 
     def stop(self):
+        self.site.episode.stopped.add(self.name)
         self.process.terminate()
         assert self.process.wait(PATIENCE) == 0, f"{self.name} stopped with status {self.process.returncode}"
 
     def kill(self):
         self.expect_alive()
+        self.site.episode.kills[self.name] = time.time()
         self.process.kill()
         self.process.wait()
 
@@ -87,40 +91,37 @@ class Machine:
         except HeroError:
             return None
 
-    def cut_off(self, addresses):
+    def cut_off(self, addresses, port=None):
         listed = ", ".join(addresses)
+        source, target = (f"tcp sport {port}", f"tcp dport {port}") if port else ("", "")
         rules = f"""table ip cut {{
-            chain in {{ type filter hook input priority 0; ip saddr {{ {listed} }} drop; }}
-            chain out {{ type filter hook output priority 0; ip daddr {{ {listed} }} drop; }}
+            chain in {{ type filter hook input priority 0; ip saddr {{ {listed} }} {source} drop; }}
+            chain out {{ type filter hook output priority 0; ip daddr {{ {listed} }} {target} drop; }}
         }}"""
         run(*self.inside, "nft", "-f", "-", input=rules)
-        self.is_cut_off = True
-
     def reconnect(self):
         run(*self.inside, "nft", "delete", "table", "ip", "cut")
-        self.is_cut_off = False
-
-
 class Site:
     def __init__(self, sandbox, store):
         assert run("ip", "-oneline", "link", "show", "up") == "", "run Tests/Python/Unattended/check"
         self.sandbox, self.path, self.store, self.app = sandbox, sandbox.path, store, sandbox.path / "app"
+        self.episode = Episode("set-up", store)
         self.install()
         ip("link set lo up", "link add switch address 02:00:00:00:00:01 type bridge", "link set switch up")
         ip(*[f"addr add {address}/24 dev switch" for address in (OFFICE, DATABASE)])
         first, *others = self.machines = [Machine(self, number) for number in (1, 2, 3)]
         self.endpoints = [machine.endpoint for machine in self.machines]
-        options = []
-        if store == "postgres":
-            sandbox.callback(self.database, "stop")
-            self.start_database()
-            options = ["--postgres", DATABASE_URL]
-        token = re.search(r"hero1-\S+", first.set_up("init", "--confine", *options))[0]
+        token = re.search(r"hero1-\S+", first.set_up("init", "--confine"))[0]
         self.access = {"key": (first.data / "admin.secret").read_text().strip(), "ca_file": str(first.data / "ca.pem")}
         first.start()
         for machine in others:
             machine.set_up("join", token)
             machine.start()
+
+    def move_to_postgres(self):
+        self.sandbox.callback(self.database, "stop")
+        self.start_database()
+        self.machines[0].hero("store", "move", "--postgres", DATABASE_URL, "--yes")
 
     def install(self):
         [tarball], [wheel] = [(ROOT / ".build/dist").glob(pattern) for pattern in ("*.tar.gz", "*.whl")]

@@ -11,6 +11,7 @@ import threading
 import time
 from pathlib import Path
 
+from episode import Episode
 from harness import sql
 from live_nodes import wait_for
 from machines import DATABASE_URL, Site
@@ -28,6 +29,7 @@ class Scene:
         self.false_alarms = []
         self.log = sandbox.enter_context((sandbox.path / "scene.log").open("w"))
         self.site = Site(sandbox, store)
+        self.episodes = [self.site.episode]
         self.receiver = Receiver(sandbox, self.note)
         self.workload = Workload(self.site, self.receiver)
         # One node is never restarted, so that its leaks add up.
@@ -40,6 +42,9 @@ class Scene:
 
     def play(self, faults, seconds):
         self.workload.expect_progress()
+        if self.store == "postgres":
+            self.site.move_to_postgres()
+            self.workload.expect_progress()
         self.expect_recovery()
         end, deck, played = time.monotonic() + seconds, [], 0
         while played < len(faults) or time.monotonic() < end:
@@ -53,6 +58,8 @@ class Scene:
 
     def endure(self, fault):
         self.note(fault.__name__)
+        episode = self.site.episode = Episode(fault.__name__, self.store)
+        self.episodes.append(episode)
         with contextlib.contextmanager(fault)(self) as problems:
             self.expect_alerts(problems)
             earlier = len(self.receiver.events("problem.resolved"))
@@ -60,9 +67,12 @@ class Scene:
             self.workload.expect_progress(but=[subject for _, subject in problems])
             resolved = {(each["kind"], each["subject"]) for each in self.receiver.events("problem.resolved")[earlier:]}
             assert resolved.isdisjoint(problems), "a problem was resolved while its cause lasted"
-            sides = 1 + sum(machine.is_cut_off for machine in self.site.machines)
+            sides = 1 + len(episode.isolated)
             assert all(self.receiver.open_problems().count(each) <= sides for each in problems), "an alert was repeated"
             self.note("  the fault ends")
+
+    def episode_at(self, moment):
+        return next(episode for episode in reversed(self.episodes) if episode.start <= moment)
 
     def choose(self, to_stop=False):
         """Gives the next victim something to lose. Otherwise all runners would end up on the survivor."""
@@ -77,6 +87,7 @@ class Scene:
     @contextlib.contextmanager
     def filling(self, machine):
         """Another program takes all space, also what the node frees."""
+        self.site.episode.full.add(machine.name)
         done = threading.Event()
 
         def fill():
@@ -93,6 +104,7 @@ class Scene:
         machine.disk.free()
 
     def expect_alerts(self, problems):
+        self.site.episode.true_problems.update(problems)
         wait_for(f"the alerts {problems}", lambda: set(problems) <= set(self.receiver.open_problems()))
 
     def expect_recovery(self):

@@ -5,6 +5,7 @@ import os
 import shutil
 from datetime import datetime
 
+import ledger
 import pytest
 from faults import FAULTS
 from live_nodes import ROOT, Sandbox, wait_for
@@ -19,7 +20,7 @@ KEPT = ROOT / ".build/unattended" / STORE
 def keep_logs(directory):
     shutil.rmtree(KEPT, ignore_errors=True)
     KEPT.mkdir(parents=True)
-    for pattern in ("*.log", "*.jsonl", "postgres/log"):
+    for pattern in ("*.log", "*.jsonl", "postgres/log", "app/ledger"):
         for file in directory.glob(pattern):
             shutil.copy(file, KEPT)
 
@@ -38,12 +39,36 @@ def scene():
 
 def test_every_acknowledged_job_has_its_result(scene):
     assert scene.workload.results == scene.workload.acknowledged
-    assert scene.receiver.events("job.failed", "job.timeout") == []
 
 
-def test_every_firing_ran_the_whole_pipeline(scene):
+def seconds(text):
+    return datetime.fromisoformat(text).timestamp()
+
+
+def test_only_a_step_that_wrote_to_a_full_disk_failed_its_run(scene):
+    failures = scene.receiver.events("job.failed", "job.timeout")
+    runs = {
+        event["job"].removesuffix(".fetch") for event in failures
+        if event["job"].endswith(".fetch") and scene.episode_at(seconds(event["at"])).full
+    }
+    assert [event for event in failures if event["job"].split(".")[0] not in runs] == []
+
+
+def test_finished_work_did_not_run_again(scene):
+    def is_explained(end, start):
+        return any(scene.episode_at(entry.time).explains_repeat(end) for entry in (end, start))
+
+    repeats = ledger.repeats(scene.site.app)
+    scene.note(f"{len(repeats)} finished jobs started again")
+    assert [(scene.episode_at(pair[0].time).name, pair) for pair in repeats if not is_explained(*pair)] == []
+
+
+def test_every_alert_was_true(scene):
+    opened = [(scene.episode_at(seconds(event["since"])), event) for event in scene.receiver.events("problem.opened")]
+    assert [(episode.name, event) for episode, event in opened if not episode.explains_problem(event)] == []
+def test_every_firing_ran_the_whole_pipeline_or_was_reported_as_failed(scene):
     def gaps():
-        times = map(datetime.fromisoformat, scene.workload.runs())
+        times = map(datetime.fromisoformat, scene.workload.runs(also=["job.failed"]))
         return [f"{a} and {b}" for a, b in itertools.pairwise(times) if (b - a).total_seconds() != 10]
 
     now = datetime.now().astimezone()

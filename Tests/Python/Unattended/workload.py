@@ -4,9 +4,11 @@ import itertools
 import shutil
 import sys
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import ledger
 import shop
 from hero_supervisor import (
     CannotConnect, Client, ConnectionLost, Job, NotFound, OwnerUnreachable, Unavailable,
@@ -17,12 +19,12 @@ RUNNERS = ("orders", "mail", "tools")
 TRANSIENT = (CannotConnect, ConnectionLost, OwnerUnreachable, Unavailable)
 
 
-def make_job(runner, number):
+def make_job(runner, number, app):
     job_id = f"{runner}-{number}"
     if runner != "tools":
         return shop.square.options(runner=runner, id=job_id).job(number)
     script = f"base64 /dev/urandom | head -c {shop.LOG_BYTES} >&2; sleep {number % 4}; printf $(({number} * {number}))"
-    return Job(runner, script, executor="tool", id=job_id)
+    return Job(runner, f"{app}/record start; {script}; {app}/record end", executor="tool", id=job_id)
 
 
 class Workload:
@@ -31,6 +33,7 @@ class Workload:
         # The expected and the actual results by job id, and why the others have none yet.
         self.acknowledged, self.results, self.obstacles = {}, {}, {}
         shutil.copy(shop.__file__, site.app)
+        ledger.install(site.app)
         (site.app / "ticks").touch()
         shutil.chown(site.app / "ticks", "nobody")
         text = Path(__file__).with_name("hero.yaml").read_text()
@@ -53,13 +56,17 @@ class Workload:
             HERO_SECRET=self.worker_key, HERO_CA_FILE=self.site.access["ca_file"],
         )
 
+    def kill_worker(self):
+        self.site.episode.kills["worker"] = time.time()
+        self.worker.kill()
+
     def submit(self, runner):
         first = RUNNERS.index(runner)
         with Client(self.site.endpoints[first:] + self.site.endpoints[:first], **self.site.access) as client:
             for number in itertools.count():
                 if self.closing.wait(2):
                     return
-                job = make_job(runner, number)
+                job = make_job(runner, number, self.site.app)
                 try:
                     client.submit(job)
                     self.acknowledged[job.id] = {"success": str(number * number)}
@@ -91,20 +98,16 @@ class Workload:
         counts = {runner: len(self.receiver.completed(f"{runner}-")) for runner in RUNNERS}
         return counts | {"pipeline": len(self.runs()), "service": (self.site.app / "ticks").stat().st_size}
 
-    def runs(self):
-        """Returns the firing times of the pipeline's completed runs."""
-        return sorted(name.split("@")[1] for name in self.receiver.completed("report@") if name.endswith("Z"))
+    def runs(self, also=()):
+        """Returns the firing times of the pipeline's runs that have completed, or have one of these events."""
+        names = {event["job"] for event in self.receiver.events("job.completed", *also)}
+        return sorted(name.split("@")[1] for name in names if name.startswith("report@") and name.endswith("Z"))
 
     def expect_progress(self, but=()):
         before = self.progress()
 
         def stalled():
-            excused = set(but)
-            # Each side of a partition has its own queue, and the only worker serves one. That must raise an alert.
-            is_split = self.site.store == "sqlite" and any(machine.is_cut_off for machine in self.site.machines)
-            if is_split and ("queue_unserved", "mail") in self.receiver.open_problems():
-                excused.add("mail")
-            return [name for name, count in self.progress().items() if count == before[name] and name not in excused]
+            return [name for name, count in self.progress().items() if count == before[name] and name not in but]
 
         wait_for(lambda: f"progress of {stalled()}", lambda: not stalled())
 
