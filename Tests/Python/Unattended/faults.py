@@ -63,17 +63,35 @@ def silent_host(scene):
     machine.process.send_signal(signal.SIGCONT)
 
 
-def partition(scene, also=()):
-    """Clients and the receiver still reach both sides."""
+def split(scene, also=()):
     machine = scene.choose()
     isolate(machine, also)
     yield [("node_down", machine.name)]
     machine.reconnect()
 
 
+def mail_at_each_node(scene):
+    ids = {uuid.uuid4().hex: machine for machine in scene.site.machines}
+    for job_id, machine in ids.items():
+        machine.ask("jobs.submit", jobs=[job(job_id, "mail", SQUARE, executor="task")])
+    return set(ids)
+
+
+def partition(scene):
+    """Clients and the receiver reach both sides. With SQLite, the only worker serves one, and the other says so."""
+    if scene.store == "postgres":
+        return (yield from split(scene))
+    for problems in split(scene):
+        scene.expect_alerts(problems)
+        ids = mail_at_each_node(scene)
+        wait_for("a job on the worker's side", lambda ids=ids: ids & scene.receiver.completed())
+        yield [*problems, ("queue_unserved", "mail")]
+    wait_for("the jobs of both sides", lambda: ids <= scene.receiver.completed())
+
+
 def unplugged(scene):
     earlier = len(scene.receiver.events("problem.opened"))
-    for problems in partition(scene, also=[OFFICE]):
+    for problems in split(scene, also=[OFFICE]):
         scene.expect_alerts(problems)
         # A request that has yet to time out would complete when the network returns.
         time.sleep(25)
@@ -116,11 +134,10 @@ def absent_worker(scene):
 def absent_worker_in_partition(scene):
     """With SQLite, both sides announce the same problem."""
     unserved = ("queue_unserved", "mail")
-    for problems in partition(scene):
+    for problems in split(scene):
         scene.workload.kill_worker()
         scene.expect_alerts([*problems, unserved])
-        for machine in scene.site.machines:
-            machine.ask("jobs.submit", jobs=[job(uuid.uuid4().hex, "mail", SQUARE, executor="task")])
+        mail_at_each_node(scene)
         if scene.store == "sqlite":
             wait_for("an alert from each side", lambda: scene.receiver.open_problems().count(unserved) == 2)
         yield [*problems, unserved]

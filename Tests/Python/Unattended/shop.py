@@ -4,7 +4,7 @@ import os
 import random
 import time
 from pathlib import Path
-from hero_supervisor import App, current_job
+from hero_supervisor import App, current_task
 
 LOG_BYTES = 24_000
 app = App("orders")
@@ -12,7 +12,7 @@ app = App("orders")
 
 def record(word):
     with Path(__file__).with_name("ledger").open("a") as ledger:
-        ledger.write(f"{word} {current_job().id} {os.environ.get('HERO_NODE', 'worker')} {time.time()}\n")
+        ledger.write(f"{word} {current_task().id} {os.environ.get('HERO_NODE', 'worker')} {time.time()}\n")
 
 
 @app.task
