@@ -45,10 +45,10 @@ struct JobShow: AsyncParsableCommand {
       return [("failed step", id + place)] + lines + [("step logs", "hero-supervisor job logs \(shellWord(id))")]
     }
     guard let error = job["result"]?["error"]?.stringValue else { return [] }
-    // The first of them is either in the row above, or one too many.
+    // The first of them is either in the summary, or one too many.
     var end = Array(ErrorSummary.lastLines(11, of: error, maximumBytes: maximumWidth).dropFirst())
     if end.isEmpty, error.count > maximumWidth { end = [String(error.suffix(maximumWidth))] }
-    return [("error", summary(error))] + rows("error ends", end)
+    return rows("error", [summary(error)] + Array(end.dropLast())) + rows("error ends", Array(end.suffix(1)))
   }
 
   private static func text(_ job: JSON, timeout: String) -> String {

@@ -90,15 +90,19 @@ class Output:
                     self._append(name, held)
 
     def with_counts(self, outcome: dict[str, Any]) -> dict[str, Any]:
-        """Adds to the parameters of `work.finish` how often secrets were replaced, and when output was written."""
+        """Adds to the parameters of `work.finish` how often secrets were replaced."""
         counts = {name: masked.count for name, masked in self._filters.items()}
         counts["result"] = self.mask.in_result if "success" in outcome else 0
         if self.is_empty:  # The node then serves the result as stdout.
             counts["stdout"] = counts["result"]
-            self._clock.note("stdout", len(outcome.get("success", "")))
-        if (marks := self._clock.marks()) is not None:
-            outcome = {**outcome, "output_times": marks}
         return {**outcome, "masked": counts} if any(counts.values()) else outcome
+
+    def with_times(self, outcome: dict[str, Any]) -> dict[str, Any]:
+        """Adds to the parameters of `work.finish` when the output, or the result that stands for it, was written."""
+        if self.is_empty:
+            self._clock.note("stdout", len(outcome.get("success", "")))
+        marks = self._clock.marks()
+        return outcome if marks is None else {**outcome, "output_times": marks}
 
     def next_chunk(self) -> Optional[dict[str, Any]]:
         """Returns the parameters of the next upload. They stay the same until `accepted` or `rejected` is called."""

@@ -432,6 +432,8 @@ class _Work:
             self._output.close()
             while await self._send_output():
                 pass
+            if outcome and self._node_counts_drops:  # Older nodes would certainly refuse them.
+                outcome = self._output.with_times(outcome)
             await self._report(outcome and self._output.with_counts(outcome))
         finally:
             timer.cancel()
