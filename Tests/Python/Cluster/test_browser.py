@@ -457,7 +457,7 @@ def test_applied_definitions_name_their_file_and_nodes_their_resources(node, pag
 
 def test_a_restart_shows_a_failed_check_and_outlasts_the_connection(page, node):
     def restart(outcome):
-        page.enter("//button[@aria-label='Restart n1']")
+        page.click("Restart …")
         page.confirm("Restart")
         page.sees(outcome)
 
@@ -473,3 +473,5 @@ def test_a_restart_shows_a_failed_check_and_outlasts_the_connection(page, node):
     assert node.call("node.status", node="n1")["restart"]["state"] == "done"
     # The browser logs the connections that it could not make.
     assert [entry for entry in page.browser.get_log("browser") if entry["source"] != "network"] == []
+    # The notice of the failure would cover other tests' buttons.
+    page.load()
