@@ -73,8 +73,9 @@ package actor DetourKeeper {
     guard case .finished(let outcome) = report.end, report.startFault == nil else { return }
     entries[key]?.detours.noteRun(at: place)
     guard runner.workers == .cluster else { return }
+    let isRepeat = patterns.isRepeatedFailure(of: record.job.id, isSuccess: outcome.isSuccess, now: .now)
     if outcome.isSuccess { return patterns.noteSuccess(at: place, after: earlier ?? []) }
-    patterns.noteFailure(at: place, now: .now)
+    if !isRepeat { patterns.noteFailure(at: place, now: .now) }
     if case .retryAfterBackoff(_, let due, let now) = step {
       noteRetry(of: record, on: runner, in: now.duration(to: due))
     }

@@ -11,8 +11,21 @@ struct FailurePatterns {
   }
 
   private var tallies: [WorkKind: [WorkSite: Tally]] = [:]
+  /// The scheduled jobs and steps whose latest attempt failed, by their id without the time.
+  private var failing: [String: ContinuousClock.Instant] = [:]
 
-  var isEmpty: Bool { tallies.isEmpty }
+  var isEmpty: Bool { tallies.isEmpty && failing.isEmpty }
+
+  /// Notes an outcome, and returns whether it only repeats a schedule's failure, which says nothing about a node.
+  mutating func isRepeatedFailure(of job: JobID, isSuccess: Bool, now: ContinuousClock.Instant) -> Bool {
+    for run in job.possibleRuns {
+      guard let (schedule, _) = Schedule.firing(of: run) else { continue }
+      let key = "\(schedule)@\(job.rawValue.dropFirst(run.rawValue.count))"
+      defer { failing[key] = isSuccess ? nil : now }
+      return !isSuccess && failing[key] != nil
+    }
+    return false
+  }
 
   mutating func noteFailure(at place: Detours.Place, now: ContinuousClock.Instant) {
     var sites = tallies[place.work] ?? [:]
@@ -45,6 +58,7 @@ struct FailurePatterns {
   }
 
   mutating func expire(now: ContinuousClock.Instant) {
+    failing = failing.filter { now < $1 + .seconds(3600) }
     tallies = tallies.mapValues { $0.filter { now < $1.failedAt + .seconds(3600) } }.filter { !$1.isEmpty }
   }
 

@@ -10,6 +10,16 @@ struct DetoursTests {
   private let work = WorkKind(runner: RunnerName(trusted: "r"), executor: .shell)
   private let sites: [WorkSite] = [.owner, .peer(NodeName(trusted: "n2")), .worker(WorkerName(trusted: "w"))]
 
+  @Test func `a scheduled step that keeps failing counts against a node only once`() {
+    var patterns = FailurePatterns()
+    let outcomes = [("a", false), ("b", true), ("a", false), ("a", true), ("a", false)]
+    let repeats = outcomes.enumerated().map { hour, outcome in
+      let job = JobID(trusted: "s@2027-01-01T0\(hour):00:00Z.\(outcome.0)")
+      return patterns.isRepeatedFailure(of: job, isSuccess: outcome.1, now: .now)
+    }
+    #expect(repeats == [false, false, true, false, false])
+  }
+
   @Test(arguments: UInt64(0)..<40)
   func `every job ends, in order, and fails only if no site can start it`(seed: UInt64) {
     var random = SeededGenerator(seed: seed)
