@@ -132,6 +132,13 @@ groups:
         annotations:
           summary: A scheduled run is lost or out of order, or a job waits for one that does not exist
           runbook: docs/operations/troubleshooting.md#a-schedule-does-not-run
+      - alert: HeroScheduledRunsInTrouble
+        expr: max by (job, kind, subject) (hero_problem{kind=~"schedule_slow|schedule_blocked|schedule_runs_failing"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A schedule's runs take too long, hold up later ones or keep failing
+          runbook: docs/operations/troubleshooting.md#a-schedule-does-not-run
       - alert: HeroServiceFailing
         expr: max by (job, kind, subject) (hero_problem{kind=~"service_access_lost|service_failing|service_halted|service_unplaced"})
         for: 2m

@@ -30,6 +30,8 @@ struct AlertDuty {
     var delay = 0
     /// The possible witnesses of a problem.
     var witnesses: [MemberName] = []
+    /// Whether it is not announced for now. It still keeps an earlier announcement open.
+    var isHeldBack = false
   }
 
   struct Stored {
@@ -42,6 +44,10 @@ struct AlertDuty {
     var absentee: MemberName?
     /// Whether the witness finds it only from the outcomes of later jobs, which may be rare.
     var needsJobs = false
+    /// The node that could not reach the absentee.
+    var accuser: MemberName?
+    /// For how many rounds, at least, a problem must be gone.
+    var quietRounds = 0
   }
 
   enum Standing: Equatable {
@@ -49,10 +55,13 @@ struct AlertDuty {
     case responding(run: UInt64)
     /// A live member that did not respond.
     case silent
-    /// Failed or stopped.
+    /// Failed, or beyond a partition.
     case down
+    case stopped
     /// Forgotten or replaced.
     case removed
+
+    var responds: Bool { if case .responding = self { true } else { false } }
   }
 
   private static let roundsPerRank = 3
@@ -81,8 +90,10 @@ struct AlertDuty {
 
   /// Returns the steps that are due in the next round. A step is repeated until it shows in `stored`.
   /// - Parameter standings: the members as they were when the problems in `current` were collected.
+  /// - Parameter cutOff: the nodes that are not present, but run and share the records through the database.
   mutating func steps(
-    current: [Key: Finding], stored: [Key: Stored], present: Set<MemberName>, standings: [MemberName: Standing] = [:]
+    current: [Key: Finding], stored: [Key: Stored], present: Set<MemberName>, standings: [MemberName: Standing] = [:],
+    cutOff: Set<MemberName> = []
   ) -> [Key: Step] {
     let (turn, before) = (present.count { $0 < node } * Self.roundsPerRank, waiting)
     var due: [Key: Step] = [:]
@@ -99,7 +110,7 @@ struct AlertDuty {
       } else if let known, known.sender == nil, known.occurrence == finding?.occurrence {
         settled[key] = known.occurrence
       }
-      guard let (step, delay) = next(key, finding, known, present, standings) else { continue }
+      guard let (step, delay) = next(key, finding, known, present, standings, cutOff) else { continue }
       var since = round
       if let last = before[key], last.step == step, step != .end || last.standing == standing { since = last.since }
       waiting[key] = (step, standing, since)
@@ -109,9 +120,10 @@ struct AlertDuty {
   }
 
   private func next(
-    _ key: Key, _ finding: Finding?, _ known: Stored?, _ present: Set<MemberName>, _ standings: [MemberName: Standing]
+    _ key: Key, _ finding: Finding?, _ known: Stored?, _ present: Set<MemberName>, _ standings: [MemberName: Standing],
+    _ cutOff: Set<MemberName>
   ) -> (Step, delay: Int)? {
-    if let finding, settled[key] == nil, finding.occurrence > known?.occurrence ?? .min {
+    if let finding, !finding.isHeldBack, settled[key] == nil, finding.occurrence > known?.occurrence ?? .min {
       return (.raise, finding.delay)
     }
     guard let known else { return nil }
@@ -120,19 +132,26 @@ struct AlertDuty {
       if sender == node || present.contains(sender) { return nil }
       // If it blames a member that is present, its sender may be about to return and drop it.
       let isDoubtful = known.absentee.map { present.contains($0) } ?? false
-      return (.adopt, isDoubtful ? DoubtfulAbsences.roundsToHeal : 0)
+      // A sender that is only cut off is probably delivering it.
+      return (.adopt, isDoubtful || cutOff.contains(sender) ? DoubtfulAbsences.roundsToHeal : 0)
     }
     guard let witness = known.witness else {
       // This includes a record that is ahead, from a wrong clock or a former cluster. It would hide new occurrences.
       return known.occurrence == finding?.occurrence ? nil : (.end, Self.roundsToEnd)
     }
     if let finding { return finding.witnesses.contains(witness) ? nil : (.follow, Self.roundsToEnd) }
-    if standings.values.contains(.silent) { return nil }
+    // The problem may continue on a running node that could not be asked.
+    if standings.values.contains(.silent) || !cutOff.isEmpty { return nil }
     guard let standing = standings[witness] else { return (.end, Self.roundsForUnknown) }
-    if standing == .down { return nil }
+    if standing == .down || standing == .stopped { return nil }
+    if let accuser = known.accuser, standing != .removed, standings[accuser] ?? .down == .down {
+      // A node that is cut off always reaches itself, so only the larger side speaks for an absent accuser.
+      let (reached, lost) = (standings.values.count(where: \.responds), standings.values.count { $0 == .down })
+      if reached <= max(lost, 1) { return standings[accuser] == nil ? (.end, Self.roundsForUnknown) : nil }
+    }
     let isCertain = standing == .removed || standing == confirmed[key] || known.absentee != nil
-    if isCertain { return (.end, Self.roundsToEnd) }
-    return (.end, known.needsJobs ? Self.roundsForJobs : Self.roundsAfterRestart)
+    let rounds = isCertain ? Self.roundsToEnd : known.needsJobs ? Self.roundsForJobs : Self.roundsAfterRestart
+    return (.end, standing == .removed ? rounds : max(rounds, known.quietRounds))
   }
 }
 
@@ -141,6 +160,7 @@ extension AlertDuty.Stored {
     self.init(
       witness: alert.notice?.witness, sender: alert.pending == nil ? nil : alert.record.author,
       absentee: alert.absentee, needsJobs: alert.notice?.kind == .nodeFailsJobs)
+    if absentee != nil { accuser = alert.notice?.reporter }
     if case .event(let number, _) = alert.content { occurrence = number }
   }
 }

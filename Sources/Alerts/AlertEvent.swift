@@ -39,18 +39,26 @@ struct AlertEvent: Sendable {
   }
 
   /// Returns the latest run without a job. Of consecutive skipped or refused runs, only the first counts.
-  /// - Parameter runs: newest first.
-  static func miss(of schedule: Schedule, in runs: [ScheduleRun]) -> AlertEvent? {
+  static func miss(of schedule: Schedule, in notes: ScheduleNotes) -> AlertEvent? {
+    let runs = notes.runs
     let outcomes = runs.map { FiringOutcome(exactly: $0.outcome) }
     for (index, run) in runs.enumerated() {
       guard let outcome = outcomes[index], let reason = reason(for: outcome) else { continue }
       let isRepeat = index + 1 < runs.count ? outcomes[index + 1] == outcome : runs.count == ScheduleRun.maximumKept
       if isRepeat, outcome != .missed { continue }
-      let fields: JSONObject = [
+      var fields: JSONObject = [
         "schedule": .string(schedule.name.rawValue), "runner": .string(schedule.job.runner.rawValue),
         "scheduled_at": .string("\(Timestamp(milliseconds: run.time * 1000))"), "outcome": .string(outcome.rawValue),
         "reason": .string(reason),
       ]
+      // A firing that is skipped while the schedule catches up must not hide the gap.
+      if let gap = notes.gap, outcome == .missed ? gap.last == run.time : gap.borders(run.time) {
+        fields["missed"] = [
+          "count": .int(Int64(gap.count)), "more": .bool(gap.hasMore),
+          "first": .string("\(Timestamp(milliseconds: gap.first * 1000))"),
+          "last": .string("\(Timestamp(milliseconds: gap.last * 1000))"),
+        ]
+      }
       return AlertEvent(
         kind: .scheduleMissed, subject: schedule.name.rawValue, occurrence: run.time, fields: fields,
         job: schedule.job, stamp: "\(run.time)")

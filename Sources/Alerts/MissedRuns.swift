@@ -9,7 +9,7 @@ struct MissedRuns {
     let (changed, count) = schedules.changeLog.changes(since: seen)
     seen = count
     for name in changed ?? Set(schedules.definitions.keys).union(misses.keys) {
-      misses[name] = schedules[name].flatMap { AlertEvent.miss(of: $0.schedule, in: schedules.notes(of: name).runs) }
+      misses[name] = schedules[name].flatMap { AlertEvent.miss(of: $0.schedule, in: schedules.notes(of: name)) }
     }
     return Array(misses.values)
   }

@@ -17,6 +17,8 @@ struct ProblemNotice: Sendable {
   /// The fields of the latest message. They only pass through, including those of a later version.
   private var data: JSONObject
 
+  var reporter: MemberName { MemberName(data["reported_by"]?.stringValue ?? "") }
+
   var alert: Alert { Alert(id: "problem_\(isResolved ? "resolved" : "opened"):\(id)", data: .object(data)) }
 
   init(witness: MemberName, isPending: Bool, data: JSONObject) {

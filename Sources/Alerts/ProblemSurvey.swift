@@ -5,15 +5,18 @@ import Registry
 struct ProblemSurvey: Sendable {
   let problems: [(open: OpenProblem, witnesses: [MemberName])]
   private(set) var standings: [MemberName: AlertDuty.Standing]
+}
 
+extension ProblemSurvey {
   /// Calls every member.
-  /// - Parameter witnesses: those of the stored notices, which may no longer be members.
+  /// - Parameter witnesses: the nodes that the stored notices name, which may no longer be members.
   init(by node: MemberName, of members: [Member], witnesses: [MemberName], _ registry: RunnerRegistry) async {
     let (open, silent) = await registry.problemChecks.problems()
     problems = open.map { ($0, registry.problemChecks.witnesses(of: $0)) }
     standings = [node: .responding(run: 0)]
     for member in members {
-      standings[member.name] = member.isPresent ? .responding(run: member.profile.startedAt) : .down
+      let absence: AlertDuty.Standing = member.state == .left ? .stopped : .down
+      standings[member.name] = member.isPresent ? .responding(run: member.profile.startedAt) : absence
     }
     for name in silent { standings[name.member] = .silent }
     for name in await registry.membership.replacedMembers() { standings[name] = .removed }

@@ -38,6 +38,7 @@ package struct ClusterFeature: Hashable, Sendable, CustomStringConvertible {
   package static let restartInPlace = Self(8, "a restart in place")
   package static let outputTimes = Self(8, "the times of a job's output")
   package static let runNotes = Self(8, "a note about a run")
+  package static let slowRuns = Self(8, "warn_after_seconds")
   package static let storeMove = Self(8, "a move of the store")
   package static let serviceControls = Self(8, "a service's node, stop_target or healthy_after")
   package static let webhookRelay = Self(8, "a webhook message for a peer")

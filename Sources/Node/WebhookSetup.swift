@@ -27,7 +27,7 @@ struct WebhookSetup: Sendable {
     for (hook, _) in vault.webhooks where names.contains(hook.name) {
       logger.warning("a configured webhook hides the stored one on this node", metadata: ["webhook": "\(hook.name)"])
     }
-    return {
+    return { [schedules = registry.schedules] in
       let stored = vault.webhooks.filter { !names.contains($0.hook.name) }.map {
         Webhook($0.hook, revision: $0.revision)
       }
@@ -37,6 +37,7 @@ struct WebhookSetup: Sendable {
         hook.isHeld = { overrides.isHeld }
         hook.dashboard = dashboard
         hook.findJob = { [jobs = registry.jobs] in try? await jobs.details($0, of: $1) }
+        if hook.isForPeople { hook.reminders = FailureReminders(schedules) }
         hook.userAgent += "/\(Program.version)"
         return hook
       }

@@ -6,10 +6,15 @@ package final class LeaseholderCache: Sendable {
 
   /// Returns `false` if the store is not shared or cannot be read.
   package func contains(_ node: NodeName, in store: any JobStore) async -> Bool {
-    guard case .shared(let shared) = store.kind else { return false }
-    if let known = latest.withLock({ $0 }), known.until > .now { return known.nodes.contains(node) }
+    await all(in: store).contains(node)
+  }
+
+  /// Returns none if the store is not shared or cannot be read.
+  package func all(in store: any JobStore) async -> Set<NodeName> {
+    guard case .shared(let shared) = store.kind else { return [] }
+    if let known = latest.withLock({ $0 }), known.until > .now { return known.nodes }
     let nodes = (try? await shared.leaseholders()) ?? []
     latest.withLock { $0 = (nodes, ContinuousClock.now + .milliseconds(400)) }
-    return nodes.contains(node)
+    return nodes
   }
 }

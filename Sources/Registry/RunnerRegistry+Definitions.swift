@@ -98,6 +98,7 @@ extension RunnerRegistry: CatalogHost {
     if schedule.template != nil { try await require(.templates) }
     for feature in schedule.job.clusterFeatures { try await require(feature) }
     if schedule.lateAfterSeconds != Schedule.defaultLateAfterSeconds { try await require(.lateRuns) }
+    if schedule.warnAfterSeconds != nil { try await require(.slowRuns) }
   }
 
   /// Returns the firing to record before a paused schedule is resumed, so that the runner's owner runs only what the

@@ -23,6 +23,9 @@ package struct Problem: Hashable, Sendable {
 
     package static let queueUnserved = Kind(rawValue: "queue_unserved")
     package static let scheduleFailing = Kind(rawValue: "schedule_failing")
+    package static let scheduleBlocked = Kind(rawValue: "schedule_blocked")
+    package static let scheduleRunsFailing = Kind(rawValue: "schedule_runs_failing")
+    package static let scheduleSlow = Kind(rawValue: "schedule_slow")
     package static let dependencyMissing = Kind(rawValue: "dependency_missing")
     package static let runLost = Kind(rawValue: "run_lost")
     package static let runOutOfOrder = Kind(rawValue: "run_out_of_order")

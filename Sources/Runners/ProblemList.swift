@@ -7,6 +7,10 @@ package struct OpenProblem: Hashable, Sendable {
   package let since: Timestamp
   package let reporters: [NodeName]
 
+  package init(problem: Problem, since: Timestamp, reporters: [NodeName]) {
+    (self.problem, self.since, self.reporters) = (problem, since, reporters)
+  }
+
   /// Lists each problem of several nodes once, oldest first.
   package static func merge(_ reports: some Sequence<OpenProblem>) -> [OpenProblem] {
     func isEarlier(_ a: OpenProblem, _ b: OpenProblem) -> Bool {

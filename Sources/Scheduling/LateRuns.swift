@@ -136,7 +136,7 @@ actor LateRuns {
     return watch.lateness.map { "a run has waited for over \(schedule.lateAfterSeconds) s: \($0)" }
   }
 
-  /// Whether the schedule's jobs wait because of a pause or for one of its runs.
+  /// Whether the schedule's jobs wait because of a pause or for one of its runs, which `OverdueRuns` reports.
   private func isExcused(_ schedule: Schedule, _ runner: Runner) async -> Bool {
     if schedule.isPaused || registry.overrides.isHeld || registry.overrides[runner.name].isPaused { return true }
     guard await runner.state == .running else { return true }

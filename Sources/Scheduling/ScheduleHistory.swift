@@ -3,14 +3,17 @@ import EventLoop
 import ExactText
 import Gossip
 
-/// Copies the outcomes of a schedule's jobs into a record, so that they outlive the jobs. The runner's owner does it.
+/// Copies the outcomes of a schedule's jobs into a record, so that they outlive the jobs. The runner's owner does it,
+/// and passes the same jobs to each schedule's `RunWatch`.
 struct ScheduleHistory: Sendable {
   let registry: RunnerRegistry
   let records: RecordKeeper
 
-  private static var interval: Duration { .seconds(5) }
-  /// How often settled schedules are read, which finds retried jobs and those of nodes that have returned.
+  private static let interval = Duration.seconds(TestDelays.capped(5))
+  /// How often settled schedules are read, which finds retried jobs.
   private static var roundsPerRefresh: Int { 120 }
+  /// The same for those that keep failing, which a retry can end.
+  private static var roundsPerFailingRefresh: Int { 6 }
   private static var refreshedAtOnce: Int { 500 }
 
   /// Runs until it is cancelled.
@@ -18,22 +21,35 @@ struct ScheduleHistory: Sendable {
     // The times of a schedule's latest jobs: in the previous round, or else when all had ended and were recorded.
     var (previous, settled): ([ScheduleName: [Int64]], [ScheduleName: [Int64]]) = ([:], [:])
     var (changes, round) = (ScheduleChanges(), 0)
+    var watches: [ScheduleName: RunWatch] = [:]
+    var absent: [NodeName] = []
     await registry.loop.repeating(every: Self.interval) {
       round += 1
-      while registry.schedules.definitions.isEmpty {
+      while watches.isEmpty, registry.schedules.definitions.isEmpty {
         guard await registry.view.change(within: .seconds(3600)) else { return }
       }
       var names = changes.take(from: registry) ?? Set(registry.schedules.definitions.keys).union(settled.keys)
+      // A node may return with unfinished runs.
+      if !absent.allSatisfy(registry.view.ownership.absent.contains) {
+        names.formUnion(settled.keys)
+        settled = [:]
+      }
+      absent = registry.view.ownership.absent
+      var refreshed: [ScheduleName] = []
       if round.isMultiple(of: Self.roundsPerRefresh) {
-        for name in changes.nextInTurn(Self.refreshedAtOnce, from: registry) {
-          previous[name] = settled.removeValue(forKey: name) ?? previous[name]
-          names.insert(name)
-        }
+        refreshed = changes.nextInTurn(Self.refreshedAtOnce, from: registry)
+      } else if round.isMultiple(of: Self.roundsPerFailingRefresh) {
+        refreshed = registry.schedules.streaks.all.filter(\.value.isProblem).map { .init(trusted: $0.key.rawValue) }
+      }
+      for name in refreshed {
+        previous[name] = settled.removeValue(forKey: name) ?? previous[name]
+        names.insert(name)
       }
       var (times, due): ([ScheduleName: [Int64]], [Schedule]) = ([:], [])
       for name in names.union(previous.keys) {
         guard let entry = registry.schedules[name], registry.isOwner(of: entry.schedule.job.runner) else {
-          settled[name] = nil
+          (settled[name], watches[name]) = (nil, nil)
+          registry.schedules.setOverdue(.init(), of: name)
           continue
         }
         let latest = latestTimes(of: entry)
@@ -41,10 +57,16 @@ struct ScheduleHistory: Sendable {
         times[name] = latest
         due.append(entry.schedule)
       }
-      for (name, runs) in await registry.runs(of: due, limit: ScheduleRun.maximumKept).runs where !Task.isCancelled {
+      let jobs = await registry.latestJobs(of: due, limit: ScheduleRun.maximumKept).jobs
+      let found = registry.runs(of: due, with: jobs, limit: ScheduleRun.maximumKept)
+      for schedule in due where !Task.isCancelled {
+        let (name, runs) = (schedule.name, found[schedule.name] ?? [])
         let isRecorded = await record(runs.filter { $0.hasJob && $0.isFinal }, of: name)
+        var watch = watches[name] ?? RunWatch(registry, records)
+        let isQuiet = await watch.check(schedule, latest: (jobs[name] ?? []).sorted { $0.id > $1.id })
+        watches[name] = watch
         // A trigger is noted before its job exists, so new times are read in two rounds.
-        guard isRecorded, runs.allSatisfy(\.isFinal), previous[name] == times[name] else { continue }
+        guard isRecorded, isQuiet, runs.allSatisfy(\.isFinal), previous[name] == times[name] else { continue }
         settled[name] = times.removeValue(forKey: name)
       }
       previous = times
@@ -53,6 +75,19 @@ struct ScheduleHistory: Sendable {
 
   private func latestTimes(of entry: ScheduleDirectory.Entry) -> [Int64] {
     [entry.last?.jobTime ?? Firing.noJob] + registry.schedules.notes(of: entry.schedule.name).triggers
+  }
+
+  /// Records the firings after `former`, up to `last`, as missed.
+  func recordGap(of schedule: Schedule, after former: Firing?, through last: Int64) async {
+    let (name, directory) = (schedule.name, registry.schedules)
+    let gap = FiringGap(of: schedule, after: former, through: last, extending: directory.notes(of: name).gap)
+    // The count goes first, because the outcomes raise the alert. The keeper logs a failed write.
+    let subject = Record.Subject(kind: .firingGap, name: ExactText(name.rawValue))
+    _ = try? await records.change(subject) { (_, _) throws(Never) in
+      directory[name] == nil ? nil : .set(body: gap.wireBytes)
+    }
+    let runs = gap.latestTimes(of: schedule).map { ScheduleRun(time: $0, outcome: FiringOutcome.missed.rawValue) }
+    await record(runs, of: name)
   }
 
   /// Adds runs to a schedule's record. Returns `false` if that fails, which the keeper logs.
@@ -75,6 +110,14 @@ extension RunnerRegistry {
   package func runs(of wanted: [Schedule], limit: Int) async -> (
     runs: [ScheduleName: [ScheduleRun]], unreachable: [NodeName]
   ) {
+    let (jobs, unreachable) = await latestJobs(of: wanted, limit: limit)
+    return (runs(of: wanted, with: jobs, limit: limit), unreachable)
+  }
+
+  /// Returns up to `limit` jobs of each schedule from each store.
+  fileprivate func latestJobs(of wanted: [Schedule], limit: Int) async -> (
+    jobs: [ScheduleName: [JobSummary]], unreachable: [NodeName]
+  ) {
     guard !wanted.isEmpty else { return ([:], []) }
     let runners = Dictionary(wanted.map { ($0.name, $0.job.runner) }, uniquingKeysWith: { $1 })
     // Batches keep each message and each read small.
@@ -84,13 +127,24 @@ extension RunnerRegistry {
       (try? await self.lists.askStores { try await $0.call(Calls.scheduledJobs, (of: names, limit: limit)) })
         ?? Router.Answers<[JobSummary]>(unreachable: [self.node])
     }
-    var runs = Dictionary(uniqueKeysWithValues: runners.keys.map { ($0, schedules.notes(of: $0).runs) })
+    var jobs: [ScheduleName: [JobSummary]] = [:]
+    for job in answers.flatMap(\.values).joined() {
+      // A job of another runner may be hidden from the keys that can read the schedule.
+      guard let (name, _) = Schedule.firing(of: job.id), runners[name] == job.runner else { continue }
+      jobs[name, default: []].append(job)
+    }
+    return (jobs, answers.flatMap(\.unreachable))
+  }
+
+  fileprivate nonisolated func runs(of wanted: [Schedule], with jobs: [ScheduleName: [JobSummary]], limit: Int)
+    -> [ScheduleName: [ScheduleRun]]
+  {
+    var runs = Dictionary(wanted.map { ($0.name, schedules.notes(of: $0.name).runs) }, uniquingKeysWith: { $1 })
     for note in schedules.runNotes.all where note.state == .lost || note.state == .stopped {
       if let (name, time) = Schedule.firing(of: note.run) { runs[name]?.insert(.lost(at: time), at: 0) }
     }
-    for job in answers.flatMap(\.values).joined() {
-      // A job of another runner may be hidden from the keys that can read the schedule.
-      guard let (name, time) = Schedule.firing(of: job.id), runners[name] == job.runner else { continue }
+    for job in jobs.values.joined() {
+      guard let (name, time) = Schedule.firing(of: job.id) else { continue }
       let isClosing = job.startedAt == nil && schedules[name]?.schedule.template?.hasSteps == true
       let isWithheld = schedules.runNotes[job.id]?.withholdsJobs == true && job.status == .queued
       let status = isClosing && !isWithheld ? job.status.ofRun : job.status
@@ -101,6 +155,6 @@ extension RunnerRegistry {
       runs[name]?.append(run)
     }
     let now = scheduleTime
-    return (runs.mapValues { ScheduleRun.latest($0, limit: limit, at: now) }, answers.flatMap(\.unreachable))
+    return runs.mapValues { ScheduleRun.latest($0, limit: limit, at: now) }
   }
 }

@@ -136,7 +136,7 @@ public actor Scheduler {
 
   /// Starts a task that fires a schedule for each of these times in order, and stops at the first failure.
   /// - Parameter makesJobs: if `false`, only marks the firings as done.
-  /// - Parameter dropped: the latest firing that the catch-up policy drops, which is recorded as missed.
+  /// - Parameter dropped: the latest firing that the catch-up policy drops. Those up to it are recorded as missed.
   private func fire(_ firings: [Int64], _ entry: ScheduleDirectory.Entry, makesJobs: Bool, dropped: Int64? = nil) {
     let schedule = entry.schedule
     firingTasks[schedule.name] = Task(executorPreference: registry.loop) {
@@ -205,7 +205,10 @@ public actor Scheduler {
         let firing = Firing(time: time, isDone: !makesJob, formerJobTime: formerTime)
         guard try await publish(.begin(firing, after: before), schedule.name) else { return nil }
         // Only now is it certain that no other node has run it.
-        if let dropped, dropped != time { await record(.missed, at: dropped, of: schedule.name) }
+        if let dropped {
+          await history.recordGap(of: schedule, after: before, through: dropped)
+          if dropped != time { registry.measurements.firings.add(.missed) }
+        }
       }
       var outcome = makesJob ? FiringOutcome.skipped : .missed
       if makesJob, try await !skips(overlap, at: time, schedule, after: formerTime) {

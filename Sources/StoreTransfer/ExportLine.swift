@@ -40,7 +40,7 @@ struct ExportHeader: Hashable {
   /// Version 2 adds records, webhook messages, histories and the output of earlier attempts.
   /// Version 3 adds templates and their runs, services, stored webhooks, resources, `late_after_seconds`, the times and
   /// links of files, and patterns of artifacts.
-  /// Version 4 adds a service's `worker_runners`, `node`, `stop_target` and `healthy_after`.
+  /// Version 4 adds a service's `worker_runners`, `node`, `stop_target` and `healthy_after`, and `warn_after_seconds`.
   static let version: Int64 = 4
   /// The version of an export that has none of the later additions.
   static let baseVersion: Int64 = 2
@@ -125,6 +125,9 @@ extension ExportHeader {
 
   private static func needsVersion4(_ record: Record) -> Bool {
     if record.kind == .runnerDefaults { return !record.isRemoved }
+    if record.kind == .schedule, !record.isRemoved {
+      return Schedule(name: ScheduleName(trusted: record.name.rawValue), body: record.body)?.warnAfterSeconds != nil
+    }
     guard record.kind == .service else { return record.subject == .protocolFloor(ClusterFeature.workerRunners.version) }
     return Service(record)?.features.isEmpty == false
   }

@@ -28,7 +28,7 @@ struct MessageWording {
 
   var headline: String {
     switch kind {
-    case .scheduleMissed: "Schedule \(field("schedule")) missed its run at \(field("scheduled_at"))"
+    case .scheduleMissed: "Schedule \(field("schedule")) missed \(missedRuns)"
     case .scheduleFailing: "Schedule \(field("schedule")) is failing"
     case .nodeFailed: "Node \(field("node")) failed (reported by \(field("reported_by")))"
     case .problemOpened: "Problem with \(field("subject")) (\(problem), reported by \(field("reported_by")))"
@@ -42,6 +42,15 @@ struct MessageWording {
 
   /// The step at which a run failed. The message of a job that was not run does not repeat that step's error.
   private var failedStep: JSON? { data["not_run"] == true ? Optional.none : data["failed_step"] }
+
+  private var missedRuns: String {
+    let (own, isInGap) = ("its run at \(field("scheduled_at"))", field("outcome") == FiringOutcome.missed.rawValue)
+    guard let gap = data["missed"], let count = gap["count"]?.integerValue else { return own }
+    let (first, last) = (gap["first"]?.stringValue ?? "", gap["last"]?.stringValue ?? "")
+    let over = gap["more"] == true ? "over " : ""
+    let runs = count == 1 ? "its run at \(first)" : "\(over)\(count) runs from \(first) to \(last)"
+    return isInGap ? runs : "\(runs), and then \(own)"
+  }
 
   private var ending: String {
     if let id = failedStep?["id"]?.stringValue { return "failed at step \(id.trimmingPrefix(field("job") + "."))" }

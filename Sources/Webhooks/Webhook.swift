@@ -28,6 +28,8 @@ public struct Webhook: Sendable {
   package var dashboard: @Sendable () async -> String? = { nil }
   /// Looks for a job on all nodes.
   package var findJob: @Sendable (JobID, JobScope) async -> JobDetails? = { _, _ in nil }
+  /// Only for chat and mail.
+  package var reminders: FailureReminders?
 
   /// The kinds of `filter` that are delivered only for the jobs of schedules.
   var scheduledOnly: Set<JobEvent.Kind> = []
@@ -44,6 +46,7 @@ public struct Webhook: Sendable {
 
   /// How often people are told about a continuing flood of jobs; `nil` if every event is delivered by itself.
   var summaryInterval: Duration? { mail != nil ? .seconds(60) : format == .slack ? .seconds(10) : nil }
+  package var isForPeople: Bool { summaryInterval != nil }
 
   /// Creates a webhook with the default options. The caller has validated `name` and `url`.
   public init(name: String, url: String) {
@@ -63,6 +66,7 @@ public struct Webhook: Sendable {
 
   func wants(_ logged: LoggedEvent) -> Bool {
     filter.matches(logged) && (!scheduledOnly.contains(logged.event.kind) || Schedule.firing(of: logged.job) != nil)
+      && reminders?.mutes(logged.job, logged.event.kind) != true
   }
 
   func isSameRevision(as other: Webhook) -> Bool {

@@ -23,6 +23,8 @@ extension RecordKind {
   package static let runnerOwner = RecordKind(rawValue: 31)
   package static let scheduleOwner = RecordKind(rawValue: 32)
   package static let scheduleRuns = RecordKind(rawValue: 33)
+  package static let failureStreak = RecordKind(rawValue: 82)
+  package static let firingGap = RecordKind(rawValue: 83)
   package static let alert = RecordKind(rawValue: 34)
   package static let login = RecordKind(rawValue: 35)
   package static let health = RecordKind(rawValue: 40)
@@ -72,6 +74,8 @@ extension RecordKind {
     .login: (.store, nil),
     .serviceSite: (.store, .standard),
     .scheduleProblem: (.store, .standard),
+    .failureStreak: (.store, .standard),
+    .firingGap: (.store, .standard),
     .problemNotice: (.store, .standard),
     .runnerRemoval: (.store, .standard),
     .restoreHold: (.store, RecordRule()),

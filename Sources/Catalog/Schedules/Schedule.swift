@@ -62,6 +62,8 @@ public struct Schedule: Hashable, Sendable {
   public var catchUp = CatchUp.one
   /// How long a run may wait for its start before the schedule counts as failing.
   package var lateAfterSeconds = Schedule.defaultLateAfterSeconds
+  /// How long a run may take before it is reported.
+  package var warnAfterSeconds: Int64?
   /// Whether firing is suspended.
   public var isPaused = false
   /// The creation time, in seconds since 1970 UTC.
@@ -194,10 +196,11 @@ extension Schedule {
     // Version 0.1.0 says "queue" for `allow`, and ignores what follows the job: here, whether the jobs wait. Its default
     // stays without that byte.
     let isFormerDefault = hasDefaultOverlap && overlap == .allow
-    if lateAfterSeconds != Self.defaultLateAfterSeconds {
+    if lateAfterSeconds != Self.defaultLateAfterSeconds || warnAfterSeconds != nil {
       writer.add(overlap == .queue)
       writer.add(isFormerDefault)
       writer.addInteger(lateAfterSeconds)
+      if let warnAfterSeconds { writer.addInteger(warnAfterSeconds) }
     } else if overlap == .queue || overlap == .allow, !isFormerDefault {
       writer.add(overlap == .queue)
     }
@@ -236,7 +239,10 @@ extension Schedule {
       if reader.remaining > MemoryLayout<Int64>.size {
         hasDefaultOverlap = try reader.value()
         lateAfterSeconds = try reader.integer()
-        guard Self.intervals.contains(lateAfterSeconds) else { return nil }
+        if reader.remaining >= MemoryLayout<Int64>.size { warnAfterSeconds = try reader.integer(Int64.self) }
+        guard Self.intervals.contains(lateAfterSeconds), Self.intervals.contains(warnAfterSeconds ?? 1) else {
+          return nil
+        }
       }
       self.name = name
     } catch {
@@ -360,7 +366,7 @@ extension Schedule {
 
   /// Returns the firing times from `first` to `now`. If more than `maximumCaughtUp` are missed, the earliest may be left
   /// out: the search goes back from `now`, because the range may span years.
-  private func times(from first: Int64, to now: Int64) -> [Int64] {
+  func times(from first: Int64, to now: Int64) -> [Int64] {
     // Seconds to look back: at first a little more than a firing may be late, then further until enough are found.
     var span = Self.misfireSeconds + 4
     while true {

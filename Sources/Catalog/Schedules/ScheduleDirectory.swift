@@ -14,10 +14,19 @@ public final class ScheduleDirectory: Sendable {
     package let author: MemberName?
   }
 
+  /// The causes of a schedule's problems with unfinished runs.
+  package struct Overdue: Equatable, Sendable {
+    package var slow: String?
+    package var blocked: String?
+
+    package init() {}
+  }
+
   private struct State {
     var schedules: [ScheduleName: Schedule] = [:]
     var firingErrors: [ScheduleName: String] = [:]
     var lateness: [ScheduleName: String] = [:]
+    var overdue: [ScheduleName: Overdue] = [:]
     var problems: [ScheduleName: String] = [:]
     var observer: (@Sendable (ScheduleName) -> Void)?
     var bindings: [TemplateName: ScheduledTemplate.Binding] = [:]
@@ -34,6 +43,7 @@ public final class ScheduleDirectory: Sendable {
     notes?.learn(record)
   }
 
+  package let streaks = RecordCache<FailureStreak>(.failureStreak) { try? FailureStreak(wireBytes: $0.body) }
   package let runNotes = RunNotes()
   package let recentFirings = RecentFirings()
   package let changeLog = ScheduleChangeLog()
@@ -71,6 +81,22 @@ public final class ScheduleDirectory: Sendable {
 
   package func setLateness(_ reason: String?, of name: ScheduleName) { state.withLock { $0.lateness[name] = reason } }
 
+  /// Covers the schedules whose runner this node owns.
+  package var overdue: [ScheduleName: Overdue] { state.withLock { $0.overdue } }
+
+  package func setOverdue(_ found: Overdue, of name: ScheduleName) {
+    state.withLock { $0.overdue[name] = found == Overdue() ? nil : found }
+  }
+
+  /// Returns the failures of an active schedule, if they are a problem.
+  package func lastingFailure(of name: ScheduleName) -> FailureStreak? {
+    guard let streak = streaks[name.rawValue], streak.isProblem, self[name]?.schedule.isPaused == false else {
+      return nil
+    }
+    // An owner of version 0.3.0 records the outcomes, but does not end the streak.
+    return notes(of: name).lastSuccess ?? 0 < streak.times[0] ? streak : nil
+  }
+
   private func entry(_ schedule: Schedule) -> Entry {
     let last = firings[schedule.name.rawValue]
     return Entry(schedule: schedule, last: last?.firing, author: last?.author)
@@ -104,6 +130,7 @@ public final class ScheduleDirectory: Sendable {
 
   /// Applies a schedule, firing or note record. Ignores records of other kinds.
   public func learn(_ record: Record) {
+    streaks.learn(record)
     let isCached = firings.learn(record) || notesByName.learn(record)
     guard isCached || record.kind == Schedule.kind, let name = try? ScheduleName(record.name.rawValue) else { return }
     guard [Schedule.kind, .scheduleProblem, .scheduleTriggers].contains(record.kind) else { return changeLog.add(name) }

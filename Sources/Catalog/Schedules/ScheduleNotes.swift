@@ -14,7 +14,7 @@ package struct ScheduleNotes: Sendable {
   }
 
   /// The record kinds of all notes.
-  static let kinds: [RecordKind] = [.scheduleProblem, .scheduleSource, .scheduleTriggers, .scheduleRuns]
+  static let kinds: [RecordKind] = [.scheduleProblem, .scheduleSource, .scheduleTriggers, .scheduleRuns, .firingGap]
 
   /// Why the runner's owner cannot create the schedule's jobs.
   package private(set) var problem: (reason: String, author: MemberName)?
@@ -25,6 +25,11 @@ package struct ScheduleNotes: Sendable {
   package private(set) var triggers: [Int64] = []
   /// The latest runs that have ended, newest first (`ScheduleHistory`).
   package private(set) var runs: [ScheduleRun] = []
+  /// The latest firings that were missed.
+  package private(set) var gap: FiringGap?
+
+  /// The time of the latest of `runs` that has completed.
+  package var lastSuccess: Int64? { runs.first { JobStatus(exactly: $0.outcome) == .completed }?.time }
 
   package static func runs(in record: Record) -> [ScheduleRun] {
     record.isRemoved ? [] : (try? [ScheduleRun](wireBytes: record.body)) ?? []
@@ -34,6 +39,7 @@ package struct ScheduleNotes: Sendable {
     let text = record.isRemoved ? nil : String(decoding: record.body, as: UTF8.self)
     switch record.kind {
     case .scheduleRuns: runs = Self.runs(in: record)
+    case .firingGap: gap = record.isRemoved ? nil : try? FiringGap(wireBytes: record.body)
     case .scheduleProblem: problem = text.map { ($0, record.author) }
     case .scheduleSource: (source, sourceNode) = (text.flatMap { Source(exactly: $0) } ?? .api, record.author)
     default: triggers = (text ?? "").fields(separatedBy: " ").compactMap { Int64($0) }.filter(Schedule.dates.contains)

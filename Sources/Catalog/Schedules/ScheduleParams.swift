@@ -18,8 +18,8 @@ extension Schedule {
 
   /// The fields that a call may set besides `name` and `job`.
   package static let fields = [
-    "cron", "every_seconds", "time_zone", "jitter_seconds", "overlap", "catch_up", "late_after_seconds", "template",
-    "params",
+    "cron", "every_seconds", "time_zone", "jitter_seconds", "overlap", "catch_up", "late_after_seconds",
+    "warn_after_seconds", "template", "params",
   ]
 
   /// - Throws: -32602 (invalid params) if the schedule and its job do not fit in a record.
@@ -68,6 +68,8 @@ extension Params {
     schedule.catchUp = try choice("catch_up") ?? present?.catchUp ?? .one
     schedule.lateAfterSeconds =
       try duration("late_after_seconds", in: Schedule.intervals) ?? (present ?? schedule).lateAfterSeconds
+    let warnAfter = try duration("warn_after_seconds", in: 0...Schedule.intervals.upperBound)
+    schedule.warnAfterSeconds = warnAfter == 0 ? nil : warnAfter ?? present?.warnAfterSeconds
     return schedule
   }
 
@@ -168,6 +170,7 @@ extension Schedule: Definition {
     object["overlap"] = .string(overlap.rawValue)
     object["catch_up"] = .string(catchUp.rawValue)
     if lateAfterSeconds != Self.defaultLateAfterSeconds { object["late_after_seconds"] = .int(lateAfterSeconds) }
+    if let warnAfterSeconds { object["warn_after_seconds"] = .int(warnAfterSeconds) }
     return object
   }
 

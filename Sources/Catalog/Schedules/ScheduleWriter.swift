@@ -107,7 +107,8 @@ package struct ScheduleWriter: Sendable {
   package func delete(_ schedules: [Schedule]) async throws(JSONRPCError) {
     // The owner goes later, so that an interruption leaves nothing that cannot be pruned.
     try await records.remove([.schedule], each: schedules.map(\.key))
-    try await records.remove([.lastFiring, .scheduleOwner] + ScheduleNotes.kinds, each: schedules.map(\.key))
+    let rest: [RecordKind] = [.lastFiring, .scheduleOwner, .failureStreak] + ScheduleNotes.kinds
+    try await records.remove(rest, each: schedules.map(\.key))
   }
 
   /// Throws if a schedule could not fire once a template is replaced or, for `nil`, deleted.

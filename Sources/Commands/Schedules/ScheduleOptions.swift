@@ -13,8 +13,11 @@ struct ScheduleOptions: ParsableArguments {
     String?
   @Option(help: "How many missed firings to run: none, one, all. (default: one)") var catchUp: String?
   @Option(
-    help: ArgumentHelp("Report the schedule as failing if a run waits this long. (default: 15m)", valueName: "time"))
+    help: ArgumentHelp("Report a problem if a run waits this long. (default: 15m)", valueName: "time"))
   var lateAfter: TimeSpan?
+  @Option(
+    help: ArgumentHelp("Report a run that takes this long, without stopping it; 0 turns this off.", valueName: "time"))
+  var warnAfter: TimeSpan?
   @Option(help: ArgumentHelp("Run this template instead of a payload.", valueName: "name"), completion: .templateName)
   var template: String?
   @Option(help: ArgumentHelp("Set a parameter of the template; may be repeated.", valueName: "name=value"))
@@ -43,7 +46,8 @@ struct ScheduleOptions: ParsableArguments {
   }
 
   func validate() throws {
-    for (flag, span) in [("--every", every), ("--jitter", jitter), ("--late-after", lateAfter)] {
+    let spans = [("--every", every), ("--jitter", jitter), ("--late-after", lateAfter), ("--warn-after", warnAfter)]
+    for (flag, span) in spans {
       // Allows for binary rounding, as in 1.1h.
       guard let seconds = span?.seconds, abs(seconds - seconds.rounded()) > 1e-6 else { continue }
       throw ValidationError("\(flag): must be a whole number of seconds, got \(seconds) s")
@@ -65,6 +69,7 @@ struct ScheduleOptions: ParsableArguments {
     if let timeZone { params["time_zone"] = .string(timeZone) }
     if let jitter { params["jitter_seconds"] = .int(Int64(jitter.seconds.rounded())) }
     if let lateAfter { params["late_after_seconds"] = .int(Int64(lateAfter.seconds.rounded())) }
+    if let warnAfter { params["warn_after_seconds"] = .int(Int64(warnAfter.seconds.rounded())) }
     if let overlap { params["overlap"] = .string(overlap) }
     if let catchUp { params["catch_up"] = .string(catchUp) }
     let schedule = try await client.call(method, .object(params))

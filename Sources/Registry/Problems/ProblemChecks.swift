@@ -58,7 +58,7 @@ package actor ProblemChecks: NodeActor {
     var findings = await others + unservedQueues() + common
     findings += await services.serviceKeeper.problems()
     findings += await databaseProblems() + local.leaseLosses.withLock { $0.problems(at: .now) }
-    findings += await localJobs.missingDependencies() + runProblems
+    findings += await localJobs.missingDependencies() + runProblems + schedules.problemsOfRuns
     local.problemList.withLock { $0.update(findings, of: node, at: .now) }
   }
 

@@ -15,6 +15,38 @@ struct ScheduleTests {
         executor: .shell))
   }
 
+  @Test(arguments: Schedule.Overlap.allCases)
+  func `warn_after is stored with any overlap policy`(overlap: Schedule.Overlap) {
+    var schedule = schedule(.every(seconds: 60))
+    (schedule.overlap, schedule.warnAfterSeconds) = (overlap, 30)
+    #expect(Schedule(name: schedule.name, body: schedule.body) == schedule)
+  }
+
+  @Test func `a gap counts every missed firing`() throws {
+    let cron = schedule(.cron(try CronExpression("*/10 * * * * *"), zone: "UTC"))
+    for schedule in [schedule(.every(seconds: 10)), cron] {
+      let gap = FiringGap(of: schedule, after: Firing(time: 1100, isDone: true), through: 1160, extending: nil)
+      #expect(gap.count == 6 && gap.latestTimes(of: schedule) == [1110, 1120, 1130, 1140, 1150, 1160])
+      let longer = FiringGap(of: schedule, after: Firing(time: 1160, isDone: true), through: 2100, extending: gap)
+      #expect(longer.count == 100 && !longer.hasMore && longer.latestTimes(of: schedule).count == 20)
+      #expect(
+        FiringGap(of: schedule, after: Firing(time: 1170, isDone: true), through: 1180, extending: gap).count == 1)
+    }
+    #expect(FiringGap(of: cron, after: nil, through: 315_360_000, extending: nil).hasMore)
+  }
+
+  @Test func `three failures are a problem with hourly reminders, until a success`() {
+    var (streak, told) = (FailureStreak(), [Int64]())
+    for time in stride(from: Int64(600), through: 10_000, by: 600) {
+      if !streak.isContinued(at: time) || streak.isReminder(at: time) { told.append(time) }
+      streak.update(failures: [time], lastSuccess: nil)
+      #expect(streak.isProblem == (time >= 1800))
+    }
+    #expect(told == [600, 1200, 1800, 5400, 9000])
+    streak.update(failures: [9600, 10_800], lastSuccess: 10_200)
+    #expect(streak.times == [10_800] && !streak.isContinued(at: 11_400))
+  }
+
   @Test func `a schedule comes back from its record`() throws {
     var schedule = schedule(.cron(try CronExpression("@daily"), zone: "Europe/Berlin"))
     (schedule.jitterSeconds, schedule.overlap, schedule.catchUp) = (7, .replace, .all)

@@ -98,6 +98,11 @@ class FailureTests(Cases, TaskCase):
             return app.get(eventually(lambda: self.client.trigger_schedule("customer-7"), "it fires")).result(60)
 
         app.set_schedule("customer-7", attempt, ["succeed", 1], cron="0 0 1 1 *", time_zone="Asia/Tokyo", jitter=0)
+        app.set_schedule("warned", attempt, ["succeed", 1], every="24h", warn_after="10m")
+        self.assertEqual(self.client.schedule("warned")["warn_after_seconds"], 600)
+        app.set_schedule("warned", attempt, ["succeed", 1], every="24h")
+        self.assertNotIn("warn_after_seconds", self.client.schedule("warned"))
+        app.delete_schedule("warned")
         self.assertEqual(run(), 1)
         self.client.update_schedule("customer-7", overlap="skip")
         app.set_schedule("customer-7", attempt.options(priority=5), ["succeed"], {"note": 2}, cron="0 0 2 1 *")

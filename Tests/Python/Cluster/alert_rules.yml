@@ -232,6 +232,19 @@ tests:
               runbook: docs/operations/troubleshooting.md#a-job-does-not-start
   - interval: 1m
     input_series:
+      - series: hero_problem{job="hero-supervisor",instance="n1",kind="schedule_slow",subject="nightly"}
+        values: _x10 1x30
+    alert_rule_test:
+      - {alertname: HeroScheduledRunsInTrouble, eval_time: 10m, exp_alerts: []}
+      - alertname: HeroScheduledRunsInTrouble
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: hero-supervisor, kind: schedule_slow, subject: nightly, severity: warning}
+            exp_annotations:
+              summary: A schedule's runs take too long, hold up later ones or keep failing
+              runbook: docs/operations/troubleshooting.md#a-schedule-does-not-run
+  - interval: 1m
+    input_series:
       - series: hero_problem{job="hero-supervisor",instance="n1",kind="dependency_missing",subject="default"}
         values: _x10 1x30
     alert_rule_test:

@@ -218,3 +218,5 @@ def test_the_format_version_rises_only_with_new_content(sandbox, new_store):
     (sandbox.path / "marked").write_text(text)
     copy = restored(sandbox, new_store("sqlite"), "copy", "marked")
     assert copy.call("job.get", job_id="run")["run"] == {"template": "t", "id": "run", "role": "job"}
+    node.call("schedule.create", name="w", cron="@yearly", warn_after_seconds=7, job={"runner": "r", "payload": "true"})
+    assert version() == 4

@@ -44,15 +44,16 @@ def test_a_problem_opens_once_across_a_restart_and_resolves_once(sandbox, new_st
     n1.cli("schedule", "update", "late", "--late-after", "1s")
     assert error_code(n1, "schedule.update", name="late", late_after_seconds=0) == -32602
     failing = ["absent", "replacing", "late"]
-    found = expect(n1, ("queue_unserved", "far"), *[("schedule_failing", name) for name in failing])
+    others = [("queue_unserved", "far"), ("schedule_blocked", "serial")]
+    found = expect(n1, *others, *[("schedule_failing", name) for name in failing])
     assert found["schedule_failing", "absent"]["cause"] == "a run cannot start: no worker is connected to runner far"
     assert re.match("a run has waited for over 1 s: .*queue busy", found["schedule_failing", "late"]["cause"])
     assert n1.call("schedule.get", name="absent")["state"] == "failing"
     plain, both = inbox.accepted.values()
-    wait_for("the alerts", lambda: len(plain) == len(both) == 4)
+    wait_for("the alerts", lambda: len(plain) == len(both) == 5)
 
     n1.call("schedule.delete", name="replacing")
-    wait_for("the resolution", lambda: len(plain) == len(both) == 5)
+    wait_for("the resolution", lambda: len(plain) == len(both) == 6)
     opened, resolved = [each["data"] for each in plain if each["data"]["subject"] == "replacing"]
     assert opened["problem"] == resolved["problem"] and opened["remedy"] and opened["reported_by"] == "n1"
 

@@ -117,9 +117,10 @@ import Testing
   }
 
   @Test(arguments: [
-    ("none", 3, ["missed"]), ("one", 3, ["job", "missed"]), ("one", 1, ["job"]), ("all", 2, ["job", "job"]),
+    ("none", 3, ["missed", "missed", "missed"]), ("one", 3, ["job", "missed", "missed"]), ("one", 1, ["job"]),
+    ("all", 2, ["job", "job"]),
   ])
-  func `firings that are dropped after an outage are one missed run`(policy: String, hours: Int, expected: [String])
+  func `firings that are dropped after an outage are missed runs`(policy: String, hours: Int, expected: [String])
     async throws
   {
     try await TestNode.run(options) { node async throws in

@@ -17,9 +17,15 @@ from .types import SINGLE_JOB_FIELDS, Job
 #: The job's variable with the seconds after which a call expires. A schedule's job cannot have `start_before`.
 EXPIRY_VARIABLE = "HERO_START_WITHIN"
 
-_API_NAMES = {"every": "every_seconds", "jitter": "jitter_seconds", "late_after": "late_after_seconds"}
+_API_NAMES = {name: f"{name}_seconds" for name in ("every", "jitter", "late_after", "warn_after")}
 #: What a node assumes for a new schedule. An update would keep the present values instead.
-_DEFAULTS = {"jitter_seconds": 0, "overlap": "queue", "catch_up": "one", "late_after_seconds": 900}
+_DEFAULTS = {
+    "jitter_seconds": 0,
+    "overlap": "queue",
+    "catch_up": "one",
+    "late_after_seconds": 900,
+    "warn_after_seconds": 0,
+}
 
 
 def lacks_zone(timing: Mapping[str, Any]) -> bool:

@@ -73,6 +73,7 @@ class TimingOptions(TypedDict, total=False):
     overlap: str
     catch_up: str
     late_after: Duration
+    warn_after: Duration
 
 
 class DefinitionOptions(TaskOptions, TimingOptions, total=False):
@@ -255,6 +256,7 @@ TIMING: dict[str, _Check] = {
     "overlap": _choice("queue", "skip", "replace", "allow"),
     "catch_up": _choice("none", "one", "all"),
     "late_after": _whole_seconds(1, YEAR),
+    "warn_after": _whole_seconds(0, YEAR),
 }
 
 #: Each returns the options in their normal form, or raises `TypeError` or `ValueError`.

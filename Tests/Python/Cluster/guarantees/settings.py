@@ -93,14 +93,15 @@ class Defaults(Feature):
 
 
 class Schedules(Feature):
-    title = "Schedules"
+    title = "Schedules and their warning times"
     payload = "echo large #".ljust(15_000, "x")
 
     def arrange(self):
         job = {"runner": self.runner, "payload": self.payload, "caller_id": self.runner}
-        self.scene.owner.call("schedule.create", name=self.runner, every_seconds=86400, job=job)
+        self.scene.owner.call("schedule.create", name=self.runner, every_seconds=86400, warn_after_seconds=720, job=job)
 
     def check(self):
+        assert self.call("schedule.get", name=self.runner)["warn_after_seconds"] == 720
         assert self.call("schedule.get", name=self.runner)["job"]["payload"] == self.payload
         job_id = self.call("schedule.trigger", name=self.runner)
         assert self.call("job.result", job_id=job_id) == {"success": "large\n"}

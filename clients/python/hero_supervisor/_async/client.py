@@ -545,7 +545,7 @@ class AsyncClient:
 
         :param job: a `Job`, or `runner`, `payload` and any other job fields except the ID and times.
         :param timing: `cron` with a `time_zone`, or `every_seconds`; `jitter_seconds`, `overlap`, `catch_up`,
-            `late_after_seconds`.
+            `late_after_seconds`, `warn_after_seconds`.
         """
         fields = scheduled(job)
         await self._submissions.confirm(self.call, fields)

@@ -1,0 +1,34 @@
+import ExactText
+
+extension ScheduleDirectory {
+  /// The schedules whose runs keep failing, take too long or hold up later ones.
+  var problemsOfRuns: [Problem] {
+    let failing = streaks.all.keys.compactMap { key -> Problem? in
+      let name = ScheduleName(trusted: key.rawValue)
+      guard let time = lastingFailure(of: name)?.times.last else { return nil }
+      let run = Schedule.id(of: name, at: time)
+      return problem(
+        .scheduleRunsFailing, of: name, "its last \(FailureStreak.threshold) runs have failed, most recently \(run)",
+        "see why with `job show \(run)`; then correct the job, or pause the schedule")
+    }
+    let late = overdue.flatMap { name, found in
+      [
+        found.slow.flatMap {
+          problem(.scheduleSlow, of: name, $0, "check the run with `job logs`; stop it, or raise --warn-after")
+        },
+        found.blocked.flatMap {
+          problem(
+            .scheduleBlocked, of: name, $0,
+            "stop that run if it hangs; otherwise run the schedule less often, or raise --late-after")
+        },
+      ]
+    }
+    return failing + late.compactMap(\.self)
+  }
+
+  private func problem(_ kind: Problem.Kind, of name: ScheduleName, _ cause: String, _ remedy: String) -> Problem? {
+    self[name].map {
+      Problem(kind, subject: name.rawValue, runner: $0.schedule.job.runner, cause: cause, remedy: remedy)
+    }
+  }
+}
