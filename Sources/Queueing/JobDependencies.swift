@@ -104,6 +104,7 @@ package actor JobDependencies {
   private var missingSince: [JobID: ContinuousClock.Instant] = [:]
   private let foundMissing: ChangeSignal
   package nonisolated let lookups: JobLookups
+  package nonisolated let runOutcomes: RunOutcomeRequests
   /// The handlers of `observeEnds`, by group.
   private var endObservers: [ObjectIdentifier: @Sendable (JobID, Bool) -> Void] = [:]
 
@@ -119,6 +120,7 @@ package actor JobDependencies {
     self.loop = loop
     foundMissing = ChangeSignal(on: loop)
     lookups = JobLookups(loop: loop)
+    runOutcomes = RunOutcomeRequests(loop: loop)
   }
 
   /// Returns a job's unmet dependencies, sorted.

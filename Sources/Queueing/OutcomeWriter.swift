@@ -77,7 +77,11 @@ actor OutcomeWriter {
   /// Stores what became of dependencies, and then admits the jobs that wait for none any more.
   private func storeOutcomes() async {
     while !outcomes.isEmpty, !live.isClosed {
-      let batch = outcomes.take(Self.outcomesPerBatch)
+      var batch = outcomes.take(Self.outcomesPerBatch)
+      for (index, (place, outcome)) in batch.enumerated() {
+        guard case .met = outcome, dependent(at: place)?.timing.value?.runsLast == true else { continue }
+        batch[index].outcome = await confirmMet(at: place)
+      }
       let isAlone = batch.count == 1
       let stored = await batch.concurrentMap(on: live.loop) {
         await self.write($0.outcome, at: $0.place, isAlone: isAlone)
@@ -89,6 +93,21 @@ actor OutcomeWriter {
       live.changed()
     }
     outcomeWriting = nil
+  }
+
+  /// Makes an `always` job wait again for the dependencies that were retried after it saw them end.
+  private func confirmMet(at place: DependencyOutcomes.Place) async -> JobDependencies.Outcome {
+    let found = await live.loop.withTimeout(.seconds(2)) { [dependencies, store] () async -> [JobID: JobStatus] in
+      let ids = try? await store.record(place.id).job.options?.after
+      return await dependencies.statuses(of: ids ?? [])
+    }
+    let unfinished = (found ?? [:]).filter { !$0.value.isFinal }.keys.sorted()
+    guard !unfinished.isEmpty, var ticket = dependent(at: place), !live.isClosed else { return .met(place.id) }
+    var timing = ticket.timing.value
+    timing?.after = unfinished
+    ticket.timing = Rare(timing)
+    watch(ticket)
+    return .narrowed(place.id, to: unfinished)
   }
 
   /// Fails a job, or records which dependencies it still waits for. Waits while the store is unavailable.

@@ -61,13 +61,15 @@ package actor JobControl: NodeActor {
   }
 
   /// Ends an unfinished job as `failed`, and returns once that is on disk.
-  package func stop(_ id: JobID, of scope: JobScope = .all) async throws(SupervisorError) {
+  /// - Parameter force: whether a run's `always` steps are stopped too.
+  package func stop(_ id: JobID, of scope: JobScope = .all, force: Bool = false) async throws(SupervisorError) {
     let target = try await ChangeTarget { () async throws(SupervisorError) in
       do throws(SupervisorError) { try await routing.stop(id, of: scope) } catch {
+        if force { throw error }
         try await runControl.stop(unreachable: id, of: scope, after: error)
       }
     }
-    if target == .run { try await runControl.stop(id, of: scope) }
+    if target == .run { try await runControl.stop(id, of: scope, force: force) }
   }
 
   /// Deletes a job that is not running, even if its runner no longer exists.

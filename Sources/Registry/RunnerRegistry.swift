@@ -163,6 +163,8 @@ public actor RunnerRegistry {
       return if case .success = try await self.result(id) { .completed } else { .failed }
     }
     context.tasks.start { [events = context.dependencies.lookups.events] in await responder.answer(events) }
+    let outcomes = RunOutcomes(routing: routing, loop: context.loop)
+    context.tasks.start { [requests = context.dependencies.runOutcomes.requests] in await outcomes.answer(requests) }
     await context.execution.work.execution.provideFiles { [weak files] in files?.attempt(of: $0, by: $1, number: $2) }
     context.tasks.start { [localJobs] in await localJobs.files.sweepPeriodically() }
     context.tasks.start { [healthRouting] in await healthRouting.run() }

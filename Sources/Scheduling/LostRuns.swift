@@ -39,7 +39,7 @@ struct LostRuns: Sendable {
     let schedule = Schedule.firing(of: note.run).flatMap { registry.schedules[$0.0]?.schedule }
     let age = registry.scheduleTime - note.since
     if note.state == .stopped {
-      if isBack(note) || isForgotten(note) { try await finishStop(note) }
+      if isBack(note) || isForgotten(note) { try await finishStop(note, schedule) }
       return
     }
     guard let schedule, age < (note.state == .outOfOrder ? RunNote.reportedSeconds : Self.keptSeconds) else {
@@ -94,7 +94,18 @@ struct LostRuns: Sendable {
       guard try await end(overtaken: root, note) else { return }
     }
     if hasSteps { try await registry.runControl.stopCompletely(job.id) }
-    try await notes.replace(note, with: nil)
+    try await release(stopped: note, schedule)
+  }
+
+  /// Drops the note of a stopped run. Its `always` steps wait for their turn, or they would clean up under a later run.
+  private func release(stopped note: RunNote, _ schedule: Schedule?) async throws(SupervisorError) {
+    var next: RunNote?
+    if let schedule, schedule.overlap != .allow,
+      try await registry.runControl.steps(of: note.run, in: [.queued]).contains(where: \.outlivesStop)
+    {
+      next = RunNote(.waiting, run: note.run, runner: note.runner, at: registry.scheduleTime)
+    }
+    try await notes.replace(note, with: next)
   }
 
   /// - Returns: `false` if the job is still on its way to this node.
@@ -126,15 +137,17 @@ struct LostRuns: Sendable {
       return try await notes.replace(note, with: nil)
     }
     guard note.state == .lost, await history.record([.lost(at: time)], of: schedule.name) else { return }
-    if note.isOvertaken { try await registry.runControl.stopSteps(of: note.run) }
+    // The note would withhold an `always` step for weeks.
+    if note.isOvertaken { try await registry.runControl.stopSteps(of: note.run, force: true) }
     try await notes.replace(note, with: note.entering(.forgotten, at: registry.scheduleTime))
   }
 
   /// Stops the jobs that a client's stop could not reach.
-  private func finishStop(_ note: RunNote) async throws(SupervisorError) {
+  private func finishStop(_ note: RunNote, _ schedule: Schedule?) async throws(SupervisorError) {
     var isComplete = true
     for id in note.steps.isEmpty ? [note.run] : note.steps {
       do throws(SupervisorError) {
+        if id != note.run, try await registry.details(id).record.outlivesStop { continue }
         let target = try await ChangeTarget { () async throws(SupervisorError) in
           try await registry.routing.stop(id, of: .all)
         }
@@ -151,7 +164,7 @@ struct LostRuns: Sendable {
         }
       }
     }
-    if isComplete { try await notes.replace(note, with: nil) }
+    if isComplete { try await release(stopped: note, schedule) }
   }
 }
 

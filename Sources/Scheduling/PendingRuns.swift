@@ -142,7 +142,7 @@ actor PendingRuns {
         if let time = closing.options?.runAt, time > registry.store.time.now { continue }
         name = RunControl.schedule(of: closing)
         if name == nil, age(of: run.id) <= Self.callTime { continue }
-        isSerial = name.flatMap { registry.schedules[$0] }?.schedule.isSerial != false
+        isSerial = name.flatMap { registry.schedules[$0] }?.schedule.takesTurns != false
       case .withheld: name = Schedule.firing(of: run.id)?.0
       }
       if let name, isSerial {

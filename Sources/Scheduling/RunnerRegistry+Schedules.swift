@@ -103,6 +103,7 @@ extension RunnerRegistry {
     }
     let now = store.time.now.milliseconds
     let freed = records.filter { record in
+      if record.outlivesStop { return false }
       guard let key = record.job.options?.unique else { return true }
       return !key.states.contains(.failed) && Double(now - record.createdAt.milliseconds) >= key.seconds * 1000
     }

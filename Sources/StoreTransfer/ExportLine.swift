@@ -128,6 +128,7 @@ extension ExportHeader {
     if record.kind == .schedule, !record.isRemoved {
       return Schedule(name: ScheduleName(trusted: record.name.rawValue), body: record.body)?.warnAfterSeconds != nil
     }
+    if record.kind == .template { return Template(record)?.jobFeatures.contains(.stepRules) == true }
     guard record.kind == .service else { return record.subject == .protocolFloor(ClusterFeature.workerRunners.version) }
     return Service(record)?.features.isEmpty == false
   }

@@ -8,6 +8,8 @@ extension SupervisorClient {
   static let featuresByField = [
     "args": "args", "stdin": "files", "inputs": "files", "artifacts": "files", "input_from": "files",
     "secret_env": "secrets",
+    // These came in one release.
+    "strict": "strict", "always": "strict", "allow_failure": "strict",
   ]
 
   /// Throws unless the cluster supports all fields of a retry, or of the jobs that a call creates.
@@ -18,7 +20,7 @@ extension SupervisorClient {
     guard method == "jobs.create" || method == "job.run" || method == "jobs.submit" else { return }
     let fields = params.callFields
     for job in fields["jobs"]?.arrayValue ?? [fields["job"] ?? .null] {
-      for (field, feature) in Self.featuresByField where job[field]?.isNull == false {
+      for (field, feature) in Self.featuresByField where job[field]?.isNull == false && job[field] != .bool(false) {
         _ = try await require(feature, for: field, secret: fields["secret"])
       }
     }
@@ -65,8 +67,9 @@ extension SupervisorClient {
     if isSupported() { return support }
     try await fetchSupport(secret: secret)
     if isSupported() { return support }
+    let release = ["args", "files", "secrets"].contains(feature) ? "0.2.0" : "0.4.0"
     throw .rpc(
       code: ErrorCode.wrongState,
-      message: "A node is too old for jobs with \(field); upgrade every member to 0.2.0 or later", data: .none)
+      message: "A node is too old for jobs with \(field); upgrade every member to \(release) or later", data: .none)
   }
 }

@@ -75,9 +75,17 @@ extension SupervisorClient {
   public func runTemplate(_ name: String, parameters: [String: String] = [:], id: String? = nil)
     async throws(ClientError) -> StartedRun
   {
+    try await runTemplate(name, parameters: parameters, id: id, options: [:])
+  }
+
+  /// Starts a run with further fields of `template.run`, such as `priority`, `run_at` and `after`.
+  public func runTemplate(_ name: String, parameters: [String: String] = [:], id: String? = nil, options: JSONObject)
+    async throws(ClientError) -> StartedRun
+  {
     var values = JSONObject()
     for (key, value) in parameters { values[key] = .string(value) }
-    var fields: JSONObject = ["name": .string(name), "params": .object(values)]
+    var fields = options
+    (fields["name"], fields["params"]) = (.string(name), .object(values))
     if let id { fields["id"] = .string(id) }
     let result = try await call("template.run", .object(fields))
     return StartedRun(

@@ -40,6 +40,7 @@ struct CatalogTableTests {
       {"priority": 3, "run_at": "2030-01-01T00:00:00.000Z", "start_before": "2031-01-01T00:00:00.000Z",
        "after": ["a"], "on_failure": "\(DependencyPolicy.allCases.last!.rawValue)", "limit": {"key": "k", "concurrency": 2},
        "unique": {"key": "k", "while": ["created", "queued", "running"], "for": 1.5}, "max_attempts": 2,
+       "strict": true, "always": true, "allow_failure": true,
        "traceparent": "00-\(upload.prefix(32))-\(upload.prefix(16))-01", "retry_on": ["failed", 3],
        "backoff": {"kind": "linear", "seconds": 1.5, "factor": 2.5, "max_seconds": 9.5, "jitter": 0.5},
        "stdin": "\(upload)", "inputs": "\(upload)", "args": ["x"], "artifacts": ["out"], "input_from": {"in": "a"},
@@ -52,7 +53,8 @@ struct CatalogTableTests {
       let options = try #require(job.options, "\(field.name) needs a sample")
       #expect(JSONObject(members: options.members)[field.name] == samples[field.name])
       #expect(job.clusterFeatures.first == field.feature)
-      #expect(SupervisorClient.featuresByField[field.name] == job.features.names.first)
+      let needed = field.feature == .stepRules ? JobFeatures.strict : job.features
+      #expect(SupervisorClient.featuresByField[field.name] == needed.names.first)
     }
   }
 

@@ -77,6 +77,7 @@ package struct ApplyPlan: Sendable {
       !$0.isEmpty
     }
     var features = batches.map(\.kind.feature)
+    features += Set(changes.compactMap { ($0.value as? Template)?.jobFeatures }.joined())
     if hasSizes { features.append(.resources) }
     features += Set(changes.flatMap { ($0.value as? Service)?.features ?? [] })
     return features

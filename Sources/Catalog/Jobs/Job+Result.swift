@@ -21,6 +21,8 @@ extension Job {
       ("caller_id", !a.callerID.isExactly(b.callerID)), ("after", a.options?.after != b.options?.after),
       ("args", differ { $0.arguments = $1.arguments }), ("stdin", differ { $0.stdin = $1.stdin }),
       ("inputs", differ { $0.inputs = $1.inputs }), ("artifacts", differ { $0.artifacts = $1.artifacts }),
+      ("strict", a.rules.isStrict != b.rules.isStrict), ("always", a.rules.always != b.rules.always),
+      ("allow_failure", a.rules.allowsFailure != b.rules.allowsFailure),
       ("input_from", x.inputFrom != y.inputFrom), ("secret_env", x.secretEnvironment != y.secretEnvironment),
     ]
     let names = fields.filter(\.differs).map(\.name)

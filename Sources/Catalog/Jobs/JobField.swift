@@ -9,7 +9,7 @@ package struct JobField: Sendable {
 
   /// What a value in a YAML file becomes.
   package enum Form: Sendable {
-    case text, number
+    case text, number, flag
     /// A mapping whose keys the user chooses. A step's entries add to those of its pipeline.
     case names
   }
@@ -49,6 +49,9 @@ package struct JobField: Sendable {
     JobField(name: "on_failure", contexts: [.step]).option(\.onFailure, Params.dependencyPolicy) {
       .string($0.rawValue)
     },
+    JobField(name: "strict").rule(\.rules.isStrict),
+    JobField(name: "always", contexts: [.step]).rule(\.rules.always),
+    JobField(name: "allow_failure", contexts: [.step]).rule(\.rules.allowsFailure),
     JobField(name: "limit").option(\.limit, Params.concurrencyLimit) { $0?.json },
     JobField(name: "unique").option(\.unique, Params.uniqueKey) { $0?.json },
     JobField(name: "traceparent", contexts: []).option(\.trace, Params.traceContext) { $0.map { .string($0.text) } },
@@ -82,6 +85,13 @@ package struct JobField: Sendable {
     let initial = JobOptions.plain[keyPath: property]
     field.parse = { (job, name, options) throws(JSONRPCError) in options[keyPath: property] = try parser(job)(name) }
     field.show = { $0[keyPath: property] == initial ? Optional.none : printer($0[keyPath: property]) }
+    return field
+  }
+
+  /// Like `option`, for one of the `StepRules`.
+  private func rule(_ property: any WritableKeyPath<JobOptions, Bool> & Sendable) -> JobField {
+    var field = option(property, Params.stepRule) { .bool($0) }
+    (field.form, field.feature) = (.flag, .stepRules)
     return field
   }
 

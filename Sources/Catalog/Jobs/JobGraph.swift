@@ -85,6 +85,7 @@ package enum JobGraph: Sendable {
       // This throws, before further arrays are expanded.
       if jobs > PipelineLinks.maximumJobs { try PipelineLinks(steps).check() }
     }
+    try PipelineStep.orderAlwaysLast(&steps)
     let order = DependencyOrder(steps.map { ($0.name, $0.dependencies) })
     guard order.blocked.isEmpty else {
       let names = order.blocked.map { steps[$0].name }.joined(separator: ", ")

@@ -25,6 +25,7 @@ extension Params {
   package func jobOptions() throws(JSONRPCError) -> JobOptions {
     var options = JobOptions()
     for field in JobField.options where optional(field.name) != nil { try field.parse?(self, field.name, &options) }
+    try checkRules(of: &options)
     if let runAt = options.runAt, let deadline = options.startBefore, deadline <= runAt {
       throw invalid("start_before", expected: "a time after run_at (\(runAt)), or the job can never start")
     }

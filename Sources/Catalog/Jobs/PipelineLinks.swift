@@ -9,7 +9,7 @@ struct PipelineLinks {
 
   // Arrays multiply a short definition, and the result is submitted in one call.
   static let maximumJobs = 2000
-  private static let maximumLinks = 25_000
+  static let maximumLinks = 25_000
   private static let maximumBytes = 8 << 20
 
   init(_ steps: [PipelineStep]) {
@@ -28,9 +28,9 @@ struct PipelineLinks {
     }
   }
 
-  /// Refuses array steps that make the pipeline too large or its names ambiguous.
+  /// Refuses array and `always` steps that make the pipeline too large or its names ambiguous.
   func check() throws(InvalidDefinition) {
-    guard steps.contains(where: { $0.items != nil }) else { return }
+    guard steps.contains(where: { $0.items != nil || $0.isAlways }) else { return }
     var owners: [String: String] = [:]
     var (links, bytes) = (0, 0)
     for step in steps {
@@ -45,7 +45,10 @@ struct PipelineLinks {
       if step.items != nil { bytes += jobs.count * JSON.object(step.fields).text.utf8.count }
       let limits: [(count: Int, maximum: Int, subject: String)] = [
         (owners.count, Self.maximumJobs, "jobs in a pipeline"),
-        (dependencies, JobGraph.maximumDependencies, "dependencies of a job"),
+        (
+          dependencies, JobGraph.maximumDependencies,
+          "dependencies of a job" + (step.isAlways ? "; always waits for all others" : "")
+        ),
         (links, Self.maximumLinks, "dependencies in a pipeline; put a single step between two arrays"),
         (bytes, Self.maximumBytes, "bytes in the jobs of array steps"),
       ]

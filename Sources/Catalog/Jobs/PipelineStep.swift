@@ -14,7 +14,7 @@ package struct PipelineStep: Sendable {
   package let exclude: [String]
   /// Set if the step is an array.
   let items: [JobGraph.Item]?
-  let after: [String]
+  private(set) var after: [String]
   let sources: [(directory: String, step: String)]
 
   /// These do not pass into the job. Where a job names uploads and jobs, they name local files and steps.
@@ -22,6 +22,7 @@ package struct PipelineStep: Sendable {
   private static let jobKeys = JobField.names(in: .step).filter { !ownKeys.contains($0) }
 
   var dependencies: [String] { after + sources.map(\.step) }
+  var isAlways: Bool { fields["always"] == .bool(true) }
   var jobCount: Int { items?.count ?? 1 }
   /// The step's jobs; at least one.
   package var members: [GraphPosition] {
@@ -89,9 +90,29 @@ package struct PipelineStep: Sendable {
     return texts.enumerated().map { ($0.offset + 1, $0.element) }
   }
 
+  /// Makes each `always` step wait for all steps without that field.
+  static func orderAlwaysLast(_ steps: inout [PipelineStep]) throws(InvalidDefinition) {
+    let last = Set(steps.filter(\.isAlways).map(\.name))
+    if last.isEmpty { return }
+    let others = steps.map(\.name).filter { !last.contains($0) }
+    for (index, step) in steps.enumerated() {
+      if step.isAlways {
+        steps[index].after = others + step.after.filter(last.contains)
+      } else if let name = step.dependencies.first(where: last.contains) {
+        throw InvalidDefinition(
+          "steps.\(step.name)", "depends on \"\(name)\", which has always and so runs last; set always here too")
+      }
+    }
+  }
+
   /// Returns the step's job. Its dependencies add to those of the defaults.
   func job(over defaults: JSONObject, in run: JobGraph.Run, _ links: PipelineLinks) -> JSONObject {
-    var job = defaults.overridden(by: fields)
+    var inherited = defaults
+    if isAlways, !after.isEmpty {
+      // These decide when the run begins, and must neither delay nor cancel its clean-up.
+      for key in ["after", "on_failure", "run_at", "start_before"] { inherited[key] = nil }
+    }
+    var job = inherited.overridden(by: fields)
     let ids = links.after(self).map { JSON.string(run.id(of: $0.text)) }
     if !ids.isEmpty { job["after"] = .array((job["after"]?.arrayValue ?? []) + ids) }
     var results = JSONObject()

@@ -49,6 +49,8 @@ package struct ResumePlan: Sendable {
   package private(set) var doubtful: [JobID] = []
   /// The completed jobs among `submitted` and `removed`.
   package private(set) var discarded: [(id: JobID, reason: Reason)] = []
+  /// The `always` steps that have run, and may have undone a kept step which others need.
+  package private(set) var cleanUps: [JobID] = []
   /// The stored jobs that the definition no longer has.
   package let removed: [JobID]
   /// The jobs to delete first, in stages. Dependents lead, so that an interruption leaves no outdated result behind.
@@ -99,6 +101,11 @@ package struct ResumePlan: Sendable {
       ($0.job.id, false, $0.job.options?.after ?? [])
     }
     deletions = JobOrder.dependentsFirst.stages(of: outdated).filter { !$0.isEmpty }
+    if wanted.contains(where: {
+      repeated.contains($0.id) && !$0.rules.always && !staying.isDisjoint(with: $0.options?.after ?? [])
+    }) {
+      cleanUps = stored.filter { $0.job.rules.always && $0.status == .completed }.map(\.job.id)
+    }
     discarded += removed.filter { byID[$0]?.status == .completed }.map { (id: $0, reason: Reason.removed) }
   }
 }

@@ -51,7 +51,7 @@ extension Params {
     } else if let present, optional("job") == nil {
       job = present.job
     } else {
-      job = try params("job").scheduledJob(name)
+      job = try params("job").scheduledJob(name, runner: present?.template == nil ? present?.job.runner : nil)
     }
     let timing = try timing(over: present?.timing)
     var schedule = Schedule(
@@ -135,9 +135,11 @@ extension Params {
   }
 
   /// Parses a job template, which has no id or times. `caller_id` defaults to `schedule:NAME`.
-  private func scheduledJob(_ name: ScheduleName) throws(JSONRPCError) -> Job {
+  /// - Parameter runner: that of the job which this one replaces.
+  private func scheduledJob(_ name: ScheduleName, runner: RunnerName?) throws(JSONRPCError) -> Job {
     try refuseOthers(than: JobField.names(in: .schedule))
     var job = object.withJobDefaults(caller: Schedule.caller(of: name))
+    if optional("runner") == nil { job["runner"] = .string((runner ?? .fallback).rawValue) }
     job["id"] = .string(name.rawValue)
     return try Params(job, path: path).asJob()
   }

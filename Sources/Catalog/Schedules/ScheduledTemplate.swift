@@ -10,8 +10,12 @@ package struct ScheduledTemplate: Hashable, Sendable {
     let runner: RunnerName
     let runners: [RunnerName]
     let hasSteps: Bool
+    let hasAlwaysStep: Bool
 
-    init(_ template: Template) { (runner, runners, hasSteps) = (template.runner, template.runners, template.hasSteps) }
+    init(_ template: Template) {
+      (runner, runners, hasSteps) = (template.runner, template.runners, template.hasSteps)
+      hasAlwaysStep = template.hasAlwaysStep
+    }
   }
 
   package let name: TemplateName
@@ -63,8 +67,11 @@ extension Schedule {
   /// The default `caller_id` of a schedule's jobs.
   package static func caller(of name: ScheduleName) -> String { "schedule:\(name)" }
 
+  /// Whether a run with steps waits for the earlier ones. A replaced run lasts until its `always` steps have ended.
+  package var takesTurns: Bool { isSerial || overlap == .replace && template?.binding?.hasAlwaysStep == true }
+
   /// Whether a run with steps needs to wait neither for a time nor for other runs.
-  package var startsImmediately: Bool { !isSerial && jitterSeconds == 0 }
+  package var startsImmediately: Bool { !takesTurns && jitterSeconds == 0 }
 
   /// The runners to which a key needs access.
   package var runners: [RunnerName] { template?.binding?.runners ?? [job.runner] }

@@ -23,6 +23,7 @@ extension Service: Definition {
     }
     var merged = present?.members ?? JSONObject()
     for member in changes.object.members { merged[member.key] = member.value }
+    if !merged.keys.contains("runner") { merged["runner"] = .string(RunnerName.fallback.rawValue) }
     let params = Params(merged, path: changes.path)
     let program = try ServiceProgram(params, name: name)
     try program.validate(params)

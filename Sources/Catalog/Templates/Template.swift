@@ -1,5 +1,6 @@
 import Cluster
 import ExactText
+import Gossip
 import JSONRPC
 import JobModel
 
@@ -19,7 +20,7 @@ package struct Template: Sendable {
   }
 
   /// Those besides `name`.
-  package static let fields = ["description", "runner", "params", "job", "steps"]
+  package static let fields = ["description", "runner", "strict", "params", "job", "steps"]
   /// For all values of one run. Every job has a copy.
   private static let maximumValueBytes = 32_768
 
@@ -37,9 +38,25 @@ package struct Template: Sendable {
   var generation: Int64 = 0
   /// One job of each step, with default or empty values. Only `validated` sets them.
   var samples: [Job] = []
+  /// The fields that name a variable in vain. Only `validated` sets them.
+  var literalVariables: [String] = []
 
   /// What its author should know, although the template is valid.
-  package var warnings: [String] { parameters.compactMap(\.warning).map { "template \(name): \($0)" } }
+  package var warnings: [String] {
+    (parameters.compactMap(\.warning) + literalVariables).map { "template \(name): \($0)" }
+  }
+
+  /// What all members must support. An older one cannot read a step with an unknown field, whatever its value.
+  package var jobFeatures: Set<ClusterFeature> {
+    let written: Set<String> =
+      switch work {
+      case .job(let fields): Set(fields.keys)
+      case .steps(let steps): Set(steps.flatMap { $0.fields.keys })
+      }
+    return Set(JobField.options.filter { written.contains($0.name) }.compactMap(\.feature))
+  }
+
+  var hasAlwaysStep: Bool { if case .steps(let steps) = work { steps.contains(where: \.isAlways) } else { false } }
 
   package var graph: JobGraph {
     switch work {
@@ -51,7 +68,7 @@ package struct Template: Sendable {
   /// What `template.list` shows: everything but the job or the steps.
   package var outline: JSONObject {
     var object: JSONObject = ["name": .string(name.rawValue)]
-    for field in ["description", "runner", "params"] { object[field] = members[field] }
+    for field in ["description", "runner", "strict", "params"] { object[field] = members[field] }
     object["runners"] = JSON(strings: runners.map(\.rawValue))
     object["step_count"] = .int(Int64(members["steps"]?.objectValue?.count ?? 0))
     return object

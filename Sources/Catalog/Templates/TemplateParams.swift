@@ -28,6 +28,7 @@ extension Template {
     var members = JSONObject()
     if let text = try params.optionalString("description") { members["description"] = .string(text) }
     members["runner"] = .string(runner.rawValue)
+    if try params.stepRule("strict") { members["strict"] = true }
     members["params"] = .object(declared.object)
     for field in ["job", "steps"] { members[field] = params.optional(field) }
     return Template(
@@ -51,7 +52,6 @@ extension Template {
   }
 
   private typealias ParsedWork = (work: Work, runner: RunnerName, others: [RunnerName])
-  private static let defaultRunner = RunnerName(trusted: "default")
 
   private static func parseJob(_ params: Params, runner given: RunnerName?) throws(JSONRPCError) -> ParsedWork {
     let job = try params.params("job")
@@ -59,9 +59,10 @@ extension Template {
     if let own, let given, own != given {
       throw .invalidField(job.field("runner"), "differs from the template's runner; set only one of them")
     }
-    let runner = own ?? given ?? defaultRunner
+    let runner = own ?? given ?? RunnerName.fallback
     var fields = job.object
     fields["runner"] = .string(runner.rawValue)
+    if try params.stepRule("strict") { fields.inheritStrict() }
     if let path = fields["artifacts"]?.stringValue { fields["artifacts"] = JSON(strings: [path]) }
     return (.job(fields), runner, [])
   }
@@ -73,13 +74,14 @@ extension Template {
     }
     var named: [RunnerName] = []
     for index in steps.indices {
+      if try params.stepRule("strict") { steps[index].fields.inheritStrict() }
       let step = Params(steps[index].fields, path: params.field("steps.\(steps[index].name)"))
       if let own: RunnerName = try step.optionalName("runner") {
         named.append(own)
       } else {
-        steps[index].fields["runner"] = .string((given ?? defaultRunner).rawValue)
+        steps[index].fields["runner"] = .string((given ?? RunnerName.fallback).rawValue)
       }
     }
-    return (.steps(steps), given ?? (named.count == steps.count ? named[0] : defaultRunner), named)
+    return (.steps(steps), given ?? (named.count == steps.count ? named[0] : RunnerName.fallback), named)
   }
 }

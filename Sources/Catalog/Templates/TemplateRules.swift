@@ -65,6 +65,7 @@ extension Template {
     let runBytes = template.size.bytes(with: defaults, id: name.rawValue, caller: "")
     try require(runBytes, atMost: RunSize.maximumBytes, "bytes in the jobs of one run", at: place)
     template.samples = try template.firstJobs(with: defaults, at: given.path)
+    template.literalVariables = LiteralVariables(template.parameters.map(\.name)).warnings(about: template.graph)
     return template
   }
 

@@ -30,27 +30,32 @@ extension Template {
   }
 
   /// Like `run`, but expands a large run off the loop.
-  package func expand(_ id: JobID, given: Params, caller: String, trace: TraceContext? = nil)
+  package func expand(
+    _ id: JobID, given: Params, caller: String, trace: TraceContext? = nil, options: RunOptions = RunOptions()
+  )
     async throws(JSONRPCError) -> TemplateRun
   {
     let values = try variables(for: given)
-    if size.jobs <= 16, size.bytes(with: values, id: id.rawValue, caller: caller) <= 16_384 {
-      return try run(id, variables: values, caller: caller, trace: trace)
+    if size.jobs <= 16, options.after.count <= 16, size.bytes(with: values, id: id.rawValue, caller: caller) <= 16_384 {
+      return try run(id, variables: values, caller: caller, trace: trace, options: options)
     }
     return try await SideThreads.requests.run { () throws(JSONRPCError) in
-      try run(id, variables: values, caller: caller, trace: trace)
+      try run(id, variables: values, caller: caller, trace: trace, options: options)
     }
   }
 
-  private func run(_ id: JobID, variables: JSONObject, caller: String, trace: TraceContext?) throws(JSONRPCError)
+  private func run(
+    _ id: JobID, variables: JSONObject, caller: String, trace: TraceContext?, options: RunOptions = RunOptions()
+  ) throws(JSONRPCError)
     -> TemplateRun
   {
     try size.check(with: variables, caller: caller, field: "params.caller_id")
     try size.check(with: variables, id: id.rawValue, caller: caller, field: "params.id")
     let shared: JSONObject = ["env_vars": .object(variables)]
     let (defaults, context) = (shared.withJobDefaults(caller: caller), TemplateRun.context(of: name))
-    let members = graph.expanded(
+    var members = graph.expanded(
       as: JobGraph.Run(prefix: id.rawValue, context: hasSteps ? nil : context), over: defaults)
+    try options.apply(to: &members, of: id)
     let mark = RunMark(template: key, run: id, role: hasSteps ? .step : .job, generation: generation)
     let readable = Set(runners)
     var (jobs, digests): ([Job], [UInt8]) = ([], [])

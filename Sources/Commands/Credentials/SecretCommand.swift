@@ -3,6 +3,7 @@ import Configuration
 import ExactText
 import Glibc
 import JSONRPC
+import Supervisor
 import SupervisorAPI
 import Terminal
 
@@ -37,7 +38,8 @@ struct SecretSet: AsyncParsableCommand {
 
   @OptionGroup var client: ClientOptions
   @Argument(help: "The secret's name.") var name: String
-  @Option(name: .shortAndLong, help: "The runner whose jobs may use it.", completion: .runnerName) var runner: String
+  @Option(name: .shortAndLong, help: "The runner whose jobs may use it.", completion: .runnerName) var runner =
+    RunnerName.fallback.rawValue
   @Flag(help: "Keep the final line ending of a file or pipe.") var keepNewline = false
 
   func run() async throws {
@@ -112,7 +114,8 @@ struct SecretDelete: AsyncParsableCommand {
 
   @OptionGroup var client: ClientOptions
   @Argument(help: "The secret's name.") var name: String
-  @Option(name: .shortAndLong, help: "The secret's runner.", completion: .runnerName) var runner: String
+  @Option(name: .shortAndLong, help: "The secret's runner.", completion: .runnerName) var runner = RunnerName.fallback
+    .rawValue
 
   func run() async throws {
     try await client.perform(

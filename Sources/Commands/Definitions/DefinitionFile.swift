@@ -14,7 +14,7 @@ struct DefinitionFile {
   private static let numbers = JobField.names(of: .number).union([
     "concurrency", "starts", "factor", "jitter", "for", "count",
   ])
-  private static let switches = ["allow_private", "worker"]
+  private static let switches = JobField.names(of: .flag).union(["allow_private", "worker"])
   private static let booleans = ["true": true, "yes": true, "on": true, "false": false, "no": false, "off": false]
   /// The fields whose keys are the user's names.
   private static let namings = JobField.names(of: .names).union(["steps", "params"])

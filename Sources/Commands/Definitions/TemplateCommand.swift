@@ -61,7 +61,7 @@ struct TemplateShowCommand: AsyncParsableCommand {
   func run() async throws {
     let template = try await client.call("template.get", ["name": .string(name)])
     if client.json { return StandardStreams.out(json: template) }
-    Self.show(["name", "description", "runner", "owner"], of: template)
+    Self.show(["name", "description", "runner", "strict", "owner"], of: template)
     for (key, declaration) in template["params"]?.objectValue?.members ?? [] {
       StandardStreams.out("\nparameter \(key)\(declaration["default"]?.stringValue == nil ? " (required)" : "")\n")
       Self.show(["description", "default", "choices", "pattern"], of: declaration)

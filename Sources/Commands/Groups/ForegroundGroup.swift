@@ -10,14 +10,15 @@ final class ForegroundGroup: Sendable {
   private let group: JobGroup
   private let printsJSON: Bool
   private let stopsOnInterrupt: Bool
-  private let destination: DownloadOptions
+  /// `nil` leaves the artifacts where they are.
+  private let destination: DownloadOptions?
   private let console = JobConsole()
   private let isInterrupted = Atomic(false)
 
   /// How many members' outputs are fetched and held at a time.
   private static let maximumConcurrent = 16
 
-  init(_ group: JobGroup, printsJSON: Bool, stopsOnInterrupt: Bool, destination: DownloadOptions) {
+  init(_ group: JobGroup, printsJSON: Bool, stopsOnInterrupt: Bool, destination: DownloadOptions?) {
     (self.group, self.printsJSON, self.stopsOnInterrupt) = (group, printsJSON, stopsOnInterrupt)
     self.destination = destination
   }
@@ -39,7 +40,8 @@ final class ForegroundGroup: Sendable {
     "`hero-supervisor job \(verb) \(group.run.context == group.run.prefix ? "" : "--context ")\(shellWord(group.run.context))`"
   }
 
-  private func follow() async throws(CommandFailure) {
+  /// Waits for jobs that are already submitted.
+  func follow() async throws(CommandFailure) {
     defer { console.clearProgress() }
     let start = ContinuousClock.now
     var watch = ContextWatch(group.members.map(\.id), context: group.run.context, on: group.node)
@@ -59,6 +61,7 @@ final class ForegroundGroup: Sendable {
           let id = group.members[end.index].id
           let isTask = group.members[end.index].template["executor"] == .string(ExecutorName.task.rawValue)
           var output = MemberOutput(id: id, status: end.status, isTask: isTask)
+          output.mayHideFailure = group.members[end.index].template["allow_failure"] == .bool(true)
           await output.fetch(result: results[id], withLogs: !printsJSON, from: group.node)
           return output
         }
@@ -68,7 +71,7 @@ final class ForegroundGroup: Sendable {
           if output.isNotRun { notRunCount += 1 }
           if !report(member, output) { incomplete.insert(member.id) }
           guard member.template["artifacts"]?.elements.isEmpty == false, output.status != "deleted" else { continue }
-          if destination.flatten {
+          if destination?.flatten == true {
             unsaved.append(member)
           } else if await !saveArtifacts(of: member) {
             incomplete.insert(member.id)
@@ -83,13 +86,15 @@ final class ForegroundGroup: Sendable {
       // The closing job ends just after the steps, and the next command may ask about it.
       _ = try? await group.node.call("job.result", ["job_id": .string(group.run.prefix)], timeout: .seconds(10))
     }
-    try await destination.refuseClashes(among: unsaved.map(\.id), on: group.node)
+    try await destination?.refuseClashes(among: unsaved.map(\.id), on: group.node)
     for member in unsaved where await !saveArtifacts(of: member) { incomplete.insert(member.id) }
     let total = counted(group.members.count, "job")
     if watch.failedCount > 0 {
       var hints = ["retry them with \(command("retry"))"]
       if group.source != .array {
-        hints.append("or fix the steps and repeat the command with --resume \(shellWord(group.run.prefix))")
+        hints.append(
+          "or fix the steps and repeat \(destination == nil ? "`job run`" : "the command") with --resume \(shellWord(group.run.prefix))"
+        )
       }
       let rest = notRunCount > 0 ? ", \(notRunCount) not run" : ""
       throw .failed("\(watch.failedCount - notRunCount) of \(total) failed\(rest)", hints: hints)
@@ -136,7 +141,8 @@ final class ForegroundGroup: Sendable {
     console.clearProgress()
     let declared = member.template["artifacts"]?.elements.map(\.cell)
     do throws(CommandFailure) {
-      try await destination.save(member.id, declared: declared, inside: member.name, from: group.node, console: console)
+      try await destination?.save(
+        member.id, declared: declared, inside: member.name, from: group.node, console: console)
       return true
     } catch {
       console.notice(error.rendered)

@@ -100,6 +100,7 @@ struct GroupOptions: ParsableArguments {
     let choices = Resumption.Choices(isConfirmed: yes, isDryRun: dryRun, printsJSON: client.json, from: from)
     if let name = self.template {
       var call = try TemplateCall(name, parameters: param, id: runID(fields), callerID: fields.flags.callerID, client)
+      try await call.setOptions(fields, resumes: resume)
       if resume { try await call.prepareToResume(choices) }
       return dryRun ? nil : try await call.start()
     }

@@ -8,6 +8,9 @@ struct MemberOutput: Sendable {
   let status: String
   /// Why the output is incomplete.
   private(set) var problem: CommandFailure?
+  /// Whether the job may have `allow_failure`, which takes a further call to find out.
+  var mayHideFailure = false
+  private var allowedFailure: String?
   private var stdout: [UInt8] = []
   private var stderr: [UInt8] = []
   private var error: String?
@@ -61,7 +64,10 @@ struct MemberOutput: Sendable {
     let console = JobConsole()
     var (output, errors) = (LiveCopy("stdout", of: id, to: console), LiveCopy("stderr", of: id, to: console))
     var missing: Int64 = 0
-    if error == nil {
+    if mayHideFailure, result?["success"]?.stringValue == "" {
+      allowedFailure = try await node.details(ofJob: id)["allowed_failure"]?.stringValue
+    }
+    if error == nil, allowedFailure == nil {
       let exact = try await ExactResult.restore(result?["success"]?.stringValue, &output, from: node)
       (stdout, missing) = (exact.bytes, exact.missing)
       masked = await exact.replacements(after: output, from: node)
@@ -82,6 +88,9 @@ struct MemberOutput: Sendable {
     let output = isTask && error == nil ? stdout + [UInt8(ascii: "\n")] : stdout
     console.write(output, of: JobLogStream(job: id, name: "stdout"))
     console.write(stderr, of: JobLogStream(job: id, name: "stderr"))
+    if let allowedFailure {
+      console.notice("warning: job \(id) failed, which is allowed: \(allowedFailure)".printableBelow + "\n")
+    }
     if masked > 0 { console.notice(maskWarning(job: id, count: masked)) }
     guard let error else { return }
     console.notice(
@@ -98,6 +107,7 @@ struct MemberOutput: Sendable {
     } else if problem == nil || isTruncated {
       object["success"] = .string(String(decoding: stdout, as: UTF8.self))
       if String(validating: stdout, as: UTF8.self) == nil { object["base64"] = .string(Base64.encode(stdout)) }
+      if let allowedFailure { object["allowed_failure"] = .string(allowedFailure) }
       if isTruncated { object["truncated"] = true }
       if masked > 0 { object["masked"] = .int(masked) }
     }

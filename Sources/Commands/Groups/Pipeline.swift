@@ -10,7 +10,10 @@ struct Pipeline {
   private let steps: [PipelineStep]
 
   init(_ path: String) throws(CommandFailure) {
-    file = try DefinitionFile(path, keys: ["runner", "steps"])
+    file = try DefinitionFile(path, keys: ["runner", "strict", "steps"])
+    if let strict = file.fields["strict"], strict.boolValue == nil {
+      throw file.problem("strict", "expected true or false, got \(quoted(strict.cell))")
+    }
     directory = path.lastIndex(of: "/").map { String(path[...$0]) } ?? "./"
     do throws(InvalidDefinition) { steps = try JobGraph.steps(file.fields["steps"]) } catch {
       throw file.problem(error.path, error.message)
@@ -19,7 +22,8 @@ struct Pipeline {
 
   /// Returns the name of a member that takes these fields from the command's options.
   func firstStep(without fields: [String]) -> String? {
-    steps.first { step in fields.allSatisfy { step.fields[$0] == nil } }?.members.first?.text
+    steps.first { step in step.fields["always"] != .bool(true) && fields.allSatisfy { step.fields[$0] == nil } }?
+      .members.first?.text
   }
 
   /// Gives each step its runner, reads its script and uploads its files.
@@ -32,7 +36,13 @@ struct Pipeline {
     var complete: [PipelineStep] = []
     var common = template.fields["runner"] ?? file.fields["runner"]
     if common == nil, steps.contains(where: { $0.fields["runner"] == nil }) { common = try await node.defaultRunner() }
+    let variables = LiteralVariables(template.fields["env_vars"]?.objectValue?.keys ?? [])
+    for warning in variables.warnings(about: .pipeline(steps)) {
+      StandardStreams.error("warning: \(file.name): \(warning)\n")
+    }
+    let isStrict = options.flags.strict ?? file.fields["strict"]?.boolValue ?? false
     for var step in steps {
+      if isStrict { step.fields.inheritStrict(executor: options.flags.executor) }
       guard let runner = step.fields["runner"] ?? common else {
         var failure = file.problem("steps.\(step.name)", "no runner; set runner in the file, or pass --runner")
         failure.hints.append(CommandFailure.createDefaultRunner)

@@ -18,6 +18,12 @@ struct ResumeReport {
     }
     return lists.map { "\($0.0): \(run.names($0.1))\n" }.joined()
       + reasons.map { "discard: \(run.names(steps[$0] ?? [])) (completed, but \(describe($0)))\n" }.joined()
+      + cleanUpNote
+  }
+
+  private var cleanUpNote: String {
+    if plan.cleanUps.isEmpty { return "" }
+    return "note: \(run.names(plan.cleanUps)) has run; if that undid a kept step, repeat the step with --from\n"
   }
 
   /// The steps that may be repeated needlessly. Even a script must confirm them.

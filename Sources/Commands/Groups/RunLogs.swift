@@ -1,9 +1,11 @@
 import JSONRPC
 import Terminal
 
-/// The output of a template's run, which is that of its steps, one after another.
+/// The output of a run or an array, which is that of its jobs, one after another.
 struct RunLogs {
   private let steps: [String]
+
+  init(_ group: JobGroup) { steps = group.members.map(\.id) }
 
   /// Returns `nil` unless `job`, a result of `job.get`, is a run's closing job.
   init?(job: JSON?) {
@@ -24,6 +26,9 @@ struct RunLogs {
       do {
         let step = try await copy.node.details(ofJob: id)
         Self.announce(step)
+        if let reason = step["allowed_failure"]?.stringValue {
+          StandardStreams.error("  allowed failure: \(reason.printable())\n")
+        }
         guard copy.follows || step["attempt"] != .int(0) else { continue }
         let missing = try await copy.run(id, tail: tail).missing
         if missing > 0 { failures.append(.truncated(id, missing: missing)) }

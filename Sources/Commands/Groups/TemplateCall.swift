@@ -5,7 +5,7 @@ import Supervisor
 import SupervisorClient
 import Terminal
 
-/// Starts a stored template. Unless it resumes, it calls only `template.run`, so a trigger-only key is enough.
+/// Starts a stored template. With only parameters and an id, it calls only `template.run`, so a trigger-only key is enough.
 struct TemplateCall {
   let node: NodeConnection
   let run: JobGraph.Run
@@ -32,6 +32,21 @@ struct TemplateCall {
     self.name = name
     request = ["name": .string(name), "params": .object(values), "id": .string(id)]
     if let callerID { request["caller_id"] = .string(callerID) }
+  }
+
+  /// Adds `--priority`, `--run-at` and `--after`. A resumed run keeps its dependencies, unless they were given.
+  mutating func setOptions(_ given: JobFields, resumes: Bool) async throws(CommandFailure) {
+    var job = NewJob(id: run.prefix, fields: [:])
+    try given.timing.add(to: &job)
+    try await NamedDependencies(given, on: node).expand(in: &job)
+    if let priority = given.flags.priority { job.fields["priority"] = .int(Int64(priority)) }
+    if resumes || given.id != nil && !job.offsets.isEmpty, let root = try? await node.details(ofJob: run.prefix) {
+      // The first step waits for no other, so it has the run's conditions.
+      let first = root["run"]?["role"] == "closing" ? root["after"]?.strings?.first ?? run.prefix : run.prefix
+      if !resumes, let notice = await job.adoptTimes(of: first, on: node) { StandardStreams.error(notice) }
+      if resumes, given.timing.after.isEmpty { job.fields["after"] = try await node.existingJob(first)?["after"] }
+    }
+    for field in RunOptions.fields { request[field] = job.fields[field] }
   }
 
   /// - Returns: the jobs of the run, without its closing job.
@@ -116,6 +131,8 @@ struct TemplateCall {
     let field = path.trimmingPrefix("params.")
     if field.hasPrefix("params.") {
       failure.message = "--param \(field.trimmingPrefix("params."))\(remark)"
+    } else if RunOptions.fields.contains(String(field)) {
+      failure.message = "--\(String(field).replacing("_", with: "-"))\(remark)"
     } else if field == "name" {
       failure.message = "--template\(remark)"
     } else if field != "id", field != "caller_id" {

@@ -19,10 +19,12 @@ struct ForegroundJob {
   func run(_ method: String, _ params: JSON) async throws {
     let interrupt = Interrupt(self)
     await interrupt.install()
-    defer { interrupt.isWaiting.store(false, ordering: .relaxed) }
     let (output, errors) = (startCopy("stdout"), startCopy("stderr"))
     let progress = Task { if StandardStreams.errorIsTerminal { await showProgress() } else { await watchStart() } }
     let outcome = await Result.of { () async throws(CommandFailure) in try await node.call(method, params) }
+    // An unknown id may name an array or a pipeline, for which the caller continues to wait.
+    let isUnknown = if case .failure(let error) = outcome { error.code == ErrorCode.notFound } else { false }
+    defer { interrupt.isWaiting.store(isUnknown, ordering: .relaxed) }
     progress.cancel()
     output.cancel()
     errors.cancel()

@@ -41,9 +41,11 @@ struct JobCalls {
   /// Applies `action` to each job and prints the outcomes. Continues after a refusal, and throws at the end.
   /// - Parameter isFromFilter: whether a filter selected the jobs; if so, one that has changed since is not an error.
   func apply(_ action: JobAction, to ids: [String], isFromFilter: Bool = false) async throws(CommandFailure) {
-    var tally = JobTally(total: ids.count)
+    let ordered = try await stages(of: ids, action.order, sparing: isFromFilter && spares(action))
+    var tally = JobTally(total: ordered.joined().count)
+    if tally.total == 0, !ids.isEmpty { return }
     var (lastRefusal, connectionFailure): (CommandFailure?, CommandFailure?)
-    for stage in try await stages(of: ids, action.order) where connectionFailure == nil {
+    for stage in ordered where connectionFailure == nil {
       await forEach(stage, action.method, fields) { id, answer in
         switch answer {
         case .success(let result):
@@ -65,15 +67,30 @@ struct JobCalls {
     if let failure = tally.failure(action, last: lastRefusal) { throw failure }
   }
 
+  /// Returns those of a filter's jobs that `apply` would change.
+  func affected(among jobs: [JSON], by action: JobAction) async throws(CommandFailure) -> [JSON] {
+    guard spares(action) else { return jobs }
+    let ids = Set(try await stages(of: jobs.map { $0[cell: "id"] }, .any, sparing: true).joined())
+    return jobs.filter { ids.contains($0[cell: "id"]) }
+  }
+
+  private func spares(_ action: JobAction) -> Bool {
+    action.method == JobAction.stop.method && fields["force"] != .bool(true)
+  }
+
   /// Groups jobs into stages, each of which must be complete before the next begins.
-  private func stages(of ids: [String], _ order: JobOrder) async throws(CommandFailure) -> [[String]] {
-    guard order != .any, ids.count > 1 else { return [ids] }
+  /// - Parameter sparing: whether to leave out the `always` steps, with a notice.
+  private func stages(of ids: [String], _ order: JobOrder, sparing: Bool) async throws(CommandFailure) -> [[String]] {
+    guard sparing || order != .any && ids.count > 1 else { return [ids] }
     var entries: [JobOrder.Entry] = []
     var connectionFailure: CommandFailure?
     await forEach(ids, "job.get") { id, answer in
       // A job that the node will not return stays in the list, so that the action reports why.
       if case .failure(let failure) = answer, failure.status != .refused { connectionFailure = failure }
       let job = (try? answer.get()) ?? JSON.null
+      if sparing, job["always"] == .bool(true), job["status"] == "queued" || job["status"] == "running" {
+        return StandardStreams.error("note: \(id) has always, so it still runs; `job stop --force` stops it\n")
+      }
       entries.append(
         (JobID(trusted: id), job["status"] == "running", (job["after"]?.elements ?? []).map { JobID(trusted: $0.cell) })
       )

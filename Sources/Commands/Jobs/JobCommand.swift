@@ -77,6 +77,8 @@ struct JobStop: AsyncParsableCommand {
       Filters select queued and running jobs. Without --all, the command asks for
       confirmation, and fails if there is no terminal.
 
+      A step with `always` still runs, unless you pass its own id or --force.
+
       EXAMPLES
         hero-supervisor job stop backup-1
         hero-supervisor job stop --runner nightly --dry-run
@@ -85,8 +87,9 @@ struct JobStop: AsyncParsableCommand {
 
   @OptionGroup var client: ClientOptions
   @OptionGroup var jobs: JobSelection
+  @Flag(help: "Also stop the steps with `always`, and so skip a run's clean-up.") var force = false
 
-  func run() async throws { try await jobs.act(.stop, client) }
+  func run() async throws { try await jobs.act(.stop, client, fields: force ? ["force": true] : [:]) }
 }
 
 struct JobDelete: AsyncParsableCommand {

@@ -48,11 +48,11 @@ struct JobFields {
     let (retry, attached) = (flags.retry, flags.attachments)
     let values: KeyValuePairs<String, String?> = [
       "--runner": basics.runner, "--executor": flags.executor, "--timeout": flags.timeout, "--env": flags.env.first,
-      "--context-id": flags.contextID, "--file": flags.file, "--priority": flags.priority?.description,
+      "--context-id": flags.contextID, "--file": flags.file, "--strict": flags.strict?.description,
       "--limit": flags.limit, "--unique": flags.unique, "--max-attempts": retry.maxAttempts?.description,
       "--retry-on": retry.retryOn, "--backoff": retry.backoff, "--arg": attached.arg.first,
-      "--artifact": attached.artifact.first, "--secret-env": attached.secretEnv.first, "--run-at": timing.runAt,
-      "--start-before": timing.startBefore, "--after": timing.after.first, "--on-failure": timing.onFailure,
+      "--artifact": attached.artifact.first, "--secret-env": attached.secretEnv.first,
+      "--start-before": timing.startBefore, "--on-failure": timing.onFailure,
       "--input": files.input.first, "--exclude": files.exclude.first, "--stdin": files.stdin,
       "--input-from": files.inputFrom.first,
     ]

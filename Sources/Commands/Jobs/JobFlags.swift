@@ -29,6 +29,9 @@ struct JobFlags: ParsableArguments {
       valueName: "file"), completion: .file())
   var file: String?
 
+  @Flag(inversion: .prefixedNo, help: "Fail a shell script at its first failed command, also in a pipe. Needs bash.")
+  var strict: Bool?
+
   @Option(parsing: .unconditional, help: "Jobs with a higher priority start first: -100 to 100. (default: 0)")
   var priority: Int?
 
@@ -51,7 +54,7 @@ struct JobFlags: ParsableArguments {
 
   /// Whether no option was given.
   var isEmpty: Bool {
-    let texts = [executor, timeout, callerID, contextID, file, limit, unique]
+    let texts = [executor, timeout, callerID, contextID, file, limit, unique, strict?.description]
     return env.isEmpty && priority == nil && retry.isEmpty && attachments.isEmpty && texts.allSatisfy { $0 == nil }
   }
 
@@ -79,6 +82,7 @@ struct JobFlags: ParsableArguments {
       job["timeout"] = Int64(exactly: seconds).map(JSON.int) ?? .double(seconds)
     }
     if !env.isEmpty { job["env_vars"] = .object(try Self.variables(env, over: job["env_vars"]?.objectValue ?? [:])) }
+    if let strict { job["strict"] = strict ? JSON.bool(true) : Optional.none }
     if let priority { job["priority"] = .int(Int64(priority)) }
     if let limit { job["limit"] = try FlagValue.limit(limit) }
     if let unique {

@@ -159,11 +159,14 @@ struct JobResultCommand: AsyncParsableCommand {
       """)
 
   @OptionGroup var client: ClientOptions
-  @Argument(help: "The job id.", completion: .jobID) var id: String
+  @Argument(help: "The id of a job, array or pipeline.", completion: .jobID) var id: String
 
   func run() async throws {
     let foreground = ForegroundJob(
       node: try NodeConnection.open(client), id: id, printsJSON: client.json, stopsOnInterrupt: false)
-    try await foreground.node.expectingJob(id) { try await foreground.run("job.result", ["job_id": .string(id)]) }
+    do { try await foreground.run("job.result", ["job_id": .string(id)]) } catch let failure as CommandFailure {
+      let group = try await JobGroup.stored(id, after: failure, on: foreground.node)
+      try await ForegroundGroup(group, printsJSON: client.json, stopsOnInterrupt: false, destination: nil).follow()
+    }
   }
 }

@@ -39,7 +39,9 @@ struct JobSelection: ParsableArguments {
       do throws(CommandFailure) {
         if dryRun { return show(try await calls.lookUp(ids), client) }
         try await calls.apply(action, to: ids)
-        return stale.report(afterRetryOf: stale.failedSteps(ofRun: ids[0]))
+        // The node has retried the `always` steps of a run.
+        _ = await stale.report(afterRetryOf: stale.failedSteps(ofRun: ids[0]))
+        return
       } catch {
         guard await calls.node.isGroup(ids, after: error) else { throw error }
         filter.contextID = ids[0]
@@ -48,7 +50,7 @@ struct JobSelection: ParsableArguments {
     let (jobs, missing) = try await calls.matching(filter, in: states)
     missing.warn(one: "its jobs were skipped", several: "their jobs were skipped")
     if dryRun {
-      show(jobs, client)
+      show(try await calls.affected(among: jobs, by: action), client)
     } else {
       if !isConfirmed, !jobs.isEmpty {
         StandardStreams.error(table(Array(jobs.prefix(10))))
@@ -59,8 +61,10 @@ struct JobSelection: ParsableArguments {
       }
       // Queries return the newest job first, but retries should keep the order of submission.
       let ordered = action.order == .dependenciesFirst ? Array(jobs.reversed()) : jobs
-      try await calls.apply(action, to: ordered.map { $0[cell: "id"] }, isFromFilter: true)
-      stale.report(afterRetryOf: ordered.map { $0[cell: "id"] })
+      let selected = ordered.map { $0[cell: "id"] }
+      try await stale.refuseDuringCleanUp(after: selected)
+      let cleanUps = await stale.report(afterRetryOf: selected)
+      try await calls.apply(action, to: selected + cleanUps, isFromFilter: true)
     }
     // Fail if a member was unreachable, because its matching jobs were left out.
     if !missing.isEmpty { throw ExitCode(ExitStatus.failed.rawValue) }

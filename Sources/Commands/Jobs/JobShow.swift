@@ -70,6 +70,9 @@ struct JobShow: AsyncParsableCommand {
     for name in ["args", "artifacts", "input_from", "secret_env"] {
       if let value = job[name] { rows.append((name.replacing("_", with: " "), summary(value.text))) }
     }
+    let rules = ["strict", "always", "allow_failure"].filter { job[$0] == .bool(true) }
+    if !rules.isEmpty { rows.append(("options", rules.joined(separator: ", "))) }
+    if let reason = job["allowed_failure"]?.stringValue { rows.append(("allowed failure", summary(reason))) }
     if let output = job["result"]?["success"]?.stringValue { rows.append(("output", summary(output))) }
     let omitted = job["omitted"]?.elements.map(\.cell) ?? []
     if !omitted.isEmpty { rows.append(("omitted", "\(omitted.joined(separator: ", ")) (too large to show)")) }

@@ -27,7 +27,7 @@ struct JobLogs: AsyncParsableCommand {
       """)
 
   @OptionGroup var client: ClientOptions
-  @Argument(help: "The job id.", completion: .jobID) var id: String?
+  @Argument(help: "The id of a job, array or pipeline.", completion: .jobID) var id: String?
   @Option(
     name: .shortAndLong,
     help: "Print the latest lines of this runner's jobs. With --follow, include jobs that start later.",
@@ -92,6 +92,12 @@ struct JobLogs: AsyncParsableCommand {
       let job = try? await node.silent.call("job.get", ["job_id": .string(id)], timeout: .seconds(1))
       if let run = RunLogs(job: job) { return try await run.print(by: copy, tail: tail) }
     }
+    do { try await printJob(id, by: copy, on: node) } catch let failure as CommandFailure where attempt == nil {
+      try await RunLogs(JobGroup.stored(id, after: failure, on: node)).print(by: copy, tail: tail)
+    }
+  }
+
+  private func printJob(_ id: String, by copy: JobLogCopy, on node: NodeConnection) async throws {
     let (last, missing) = try await node.expectingJob(id) { try await copy.run(id, tail: tail, attempt: attempt) }
     if last == 0, let run = RunLogs(job: try? await node.details(ofJob: id)) {
       return try await run.print(by: copy, tail: tail)

@@ -99,9 +99,11 @@ extension Job {
     for (name, value) in json["env_vars"]?.objectValue?.members ?? [] {
       environment[VariableName(trusted: name)] = value.stringValue
     }
+    var options = JobOptions(text: nil, attachments: JobAttachments { json[$0] }) ?? .plain
+    options.rules.isStrict = json["strict"] == .bool(true)
     self.init(
       id: JobID(trusted: id), callerID: caller, contextID: context, payload: payload,
       runner: RunnerName(trusted: runner), executor: ExecutorName(trusted: executor), timeoutSeconds: timeout,
-      environment: environment, options: JobOptions(text: nil, attachments: JobAttachments { json[$0] }))
+      environment: environment, options: options)
   }
 }

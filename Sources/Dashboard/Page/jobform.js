@@ -6,7 +6,9 @@ import {h} from "./dom.js";
 import {jobFields, keptNote, onSubmit, readJob} from "./jobfields.js";
 import {timeFields} from "./options.js";
 
-const INHERITED = ["backoff", "args", "stdin", "inputs", "artifacts", "input_from", "secret_env"];
+const INHERITED = [
+  "backoff", "args", "stdin", "inputs", "artifacts", "input_from", "secret_env", "strict", "allow_failure",
+];
 const inherited = job => Object.fromEntries(Object.entries(job).filter(([name]) => INHERITED.includes(name)));
 
 export async function show(main, {query}, signal, report) {

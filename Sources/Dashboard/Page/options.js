@@ -63,6 +63,8 @@ export const describeOptions = job => [
   ["Priority", job.priority],
   ["Not before", job.run_at && new Date(job.run_at).toLocaleString()],
   ["Start deadline", job.start_before && new Date(job.start_before).toLocaleString()],
+  ["Rules", ["strict", "always", "allow_failure"].filter(name => job[name]).join(", ")],
+  ["Allowed failure", job.allowed_failure],
   ["Unique key", job.unique?.key],
   ["Limit", job.limit && describeLimit(job.limit)],
   ["Max attempts", job.max_attempts],

@@ -102,6 +102,10 @@ public struct ProcessExecutor: Sendable {
 
   /// Program and arguments for one job.
   func command(for job: Job, payloadFile: String?) -> [String] {
+    if job.rules.isStrict {
+      return StrictShell(script: job.payload, configuration).command(file: payloadFile ?? "")
+        + job.attachments.arguments
+    }
     if let payloadFile, configuration.honoursShebang, let shebang = Shebang(script: job.payload) {
       return shebang.command(file: payloadFile) + job.attachments.arguments
     }

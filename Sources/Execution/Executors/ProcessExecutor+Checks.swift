@@ -8,6 +8,9 @@ extension ProcessExecutor {
   /// - Throws: `SupervisorError.invalidJob` with the field and what it must be.
   package func check(_ job: Job, _ variables: [VariableName: String]) throws(SupervisorError) {
     if let reason = refusalOfStdin(of: job) { throw .invalidJob(field: "stdin", reason: reason) }
+    if job.rules.isStrict, let reason = StrictShell(script: job.payload, configuration).refusal {
+      throw .invalidJob(field: "strict", reason: reason)
+    }
     if configuration.payload == .argument { try Self.check("payload", job.payload, passedAs: "an argument") }
     try Self.check("caller_id", job.callerID, passedAs: "an environment variable", named: Job.callerVariable)
     try Self.check("context_id", job.contextID, passedAs: "an environment variable", named: Job.contextVariable)

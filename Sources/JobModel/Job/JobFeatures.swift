@@ -10,10 +10,11 @@ package struct JobFeatures: OptionSet, Hashable, Sendable {
   /// Standard input, inputs, artifacts and the results of other jobs.
   package static let files = JobFeatures(rawValue: 2)
   package static let secrets = JobFeatures(rawValue: 4)
-  package static let all: JobFeatures = [.arguments, .files, .secrets]
+  package static let strict = JobFeatures(rawValue: 32)
+  package static let all: JobFeatures = [.arguments, .files, .secrets, .strict]
 
   private static let named: [(name: String, feature: JobFeatures)] = [
-    ("args", .arguments), ("files", .files), ("secrets", .secrets),
+    ("args", .arguments), ("files", .files), ("secrets", .secrets), ("strict", .strict),
   ]
 
   /// Ignores the names that only a newer version knows.
@@ -29,8 +30,9 @@ extension Job {
 
 extension JobOptions {
   package var features: JobFeatures {
-    guard let given = rareAttachments.value else { return [] }
-    var features: JobFeatures = given.arguments.isEmpty ? [] : .arguments
+    var features: JobFeatures = rules.isStrict ? .strict : []
+    guard let given = rareAttachments.value else { return features }
+    if !given.arguments.isEmpty { features.insert(.arguments) }
     if given.hasInputs || !given.artifacts.isEmpty { features.insert(.files) }
     if !given.secretEnvironment.isEmpty { features.insert(.secrets) }
     return features

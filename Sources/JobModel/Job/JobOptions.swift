@@ -30,6 +30,7 @@ public struct JobOptions: Hashable, Sendable {
   public var after: [JobID] = []
   /// What happens if a job in `after` does not succeed.
   public var onFailure = DependencyPolicy.fail
+  package var rules = StepRules()
   /// The concurrency and rate limit shared by the queue's jobs with the same key.
   public var limit: ConcurrencyLimit?
   /// The deduplication key: the job is not created while another job holds it.
@@ -177,6 +178,7 @@ extension JobOptions {
     if let startBefore { words.append("start_before=\(startBefore.milliseconds)") }
     if !after.isEmpty { words.append("after=\(after.text)") }
     if onFailure != .fail { words.append("on_failure=\(onFailure.rawValue)") }
+    if rules != StepRules() { words.append("rules=\(rules.text)") }
     if let limit { words.append("limit=\(limit.concurrency),\(Self.encoded(limit.key.rawValue))") }
     if let rate = limit?.rate { words.append("limit_rate=\(rate.text)") }
     if let trace { words.append("trace=\(trace.text)") }
@@ -232,6 +234,7 @@ extension JobOptions {
       case "start_before": startBefore = time
       case "after": after = [JobID](text: value)
       case "on_failure": onFailure = DependencyPolicy(exactly: value) ?? .fail
+      case "rules": rules = StepRules(text: value)
       case "limit":
         let words = value.utf8.split(separator: UInt8(ascii: ","), maxSplits: 1, omittingEmptySubsequences: false)
         guard words.count == 2, let number = Int(String(Substring(words[0]))) else { break }
@@ -341,6 +344,8 @@ public struct JobTiming: Hashable, Sendable {
   package let features: JobFeatures
   /// Whether it is a closing job, which ends with its dependencies and never starts.
   package let closesRun: Bool
+  /// `StepRules.always`.
+  package let runsLast: Bool
 
   /// Extracts a job's scheduling constraints; `nil` if only its position matters.
   /// - Parameter unmet: `JobRecord.unmetDependencies`.
@@ -352,6 +357,7 @@ public struct JobTiming: Hashable, Sendable {
     guard options != nil || notBefore != nil || !features.isEmpty else { return nil }
     self.features = features
     closesRun = options?.runMark?.role == .closing
+    runsLast = options?.rules.always ?? false
     priority = options?.priority ?? 0
     self.notBefore = notBefore
     startBefore = options?.startBefore

@@ -16,7 +16,7 @@ package enum AttemptStop: Sendable {
 /// What becomes of a job after an attempt.
 package struct AttemptVerdict: Hashable, Sendable {
   package let step: JobTransition
-  /// `nil` if the job completed or was given back.
+  /// `nil` if the attempt succeeded or was given back.
   package let cause: EndCause?
   /// For the history, if `step` cannot carry it.
   package var reason: String?
@@ -43,6 +43,10 @@ extension AttemptReport {
       AttemptVerdict(
         step: .finish(cause == .timeout ? .timeout : .failed, .error(reason), output, at: now), cause: cause)
     }
+    func failUnlessAllowed(_ reason: String, _ cause: EndCause) -> AttemptVerdict {
+      guard record.job.rules.allowsFailure else { return fail(reason, cause) }
+      return AttemptVerdict(step: .finish(.completed, .success(""), output, at: now), cause: cause, reason: reason)
+    }
     func lose(_ known: String?) -> AttemptVerdict {
       let loss =
         known ?? record.lease.map { "its \($0.role) \($0.worker) was lost while it ran" }
@@ -62,12 +66,12 @@ extension AttemptReport {
       let cause = outcome.condition.cause
       let next = settings.nextAttempt(
         of: record, after: outcome.condition, advice: advice, fraction: fraction(), at: now)
-      guard let next else { return fail(text, cause) }
+      guard let next else { return failUnlessAllowed(text, cause) }
       if case .requested(let reason, let cause, _)? = stop { return fail(reason, cause) }
       return AttemptVerdict(step: .retryAfterBackoff(text, notBefore: next, at: now), cause: cause)
     case (_, .requested(let reason, let cause, _)?): return fail(reason, cause)
     case (.released, _): return AttemptVerdict(step: .putBack(at: now), cause: nil)
-    case (.aborted(let error), _): return fail(error, .error)
+    case (.aborted(let error), _): return failUnlessAllowed(error, .error)
     case (.expired, _): return lose(doubt)
     case (.fenced, _):
       guard settings.allowsRestart(of: record.job), record.interruptions < AttemptVerdict.freeInterruptions else {

@@ -17,6 +17,11 @@ package struct RunControl: Sendable {
     /// Why a step could not be looked up.
     var failures: [JobID: SupervisorError] = [:]
 
+    /// The `failures` of the steps that are not known to have completed.
+    var unreachableSteps: [JobID: SupervisorError] {
+      failures.filter { closing.unmetDependencies?.contains($0.key) != false }
+    }
+
     /// Throws unless all steps were found.
     func requireAll() throws(SupervisorError) {
       if let failure = failures.values.first { throw failure }
@@ -42,7 +47,7 @@ package struct RunControl: Sendable {
       do throws(SupervisorError) {
         if let scope { try await submission.reopen(of: scope) }
         // A schedule starts only the runs that need not wait, so any other is a client's.
-        let isSerial = Self.schedule(of: run.root).flatMap { schedules[$0]?.schedule.isSerial } == true
+        let isSerial = Self.schedule(of: run.root).flatMap { schedules[$0]?.schedule.takesTurns } == true
         if scope != nil || starts && isSerial { try await awaitTurn(for: run.root) }
         try await submission.write(starts: starts)
       } catch { return error }
@@ -94,13 +99,25 @@ package struct RunControl: Sendable {
     try await start(run, of: scope)
   }
 
-  package func stop(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
+  /// - Parameter force: also stops the `always` steps. Otherwise the run ends after them.
+  package func stop(_ id: JobID, of scope: JobScope, force: Bool = false) async throws(SupervisorError) {
     let run = try await snapshot(id, of: scope)
     try await unlessDone { () async throws(SupervisorError) in try await change(run.closing.job, .expectStop) }
     let unfinished = run.steps.filter { !$0.status.isFinal }
     if run.closing.status.isFinal, unfinished.isEmpty { throw .store(.wrongState(id, run.closing.status)) }
-    try await stop(steps: unfinished, of: scope)
-    try await deferStop(ofUnreachableSteps: run, of: scope)
+    var spared = force ? [] : unfinished.filter(\.job.rules.always)
+    try await stop(steps: unfinished.filter { force || !$0.job.rules.always }, of: scope)
+    // A run that was waiting for its turn has nothing to clean up, unless it has begun during this call.
+    if spared.contains(where: { $0.status == .created }),
+      try await snapshot(id, of: scope).steps.allSatisfy({ $0.attempt == 0 })
+    {
+      try await stop(steps: spared, of: scope)
+      spared = []
+    }
+    // A note cannot say that the stop was forced.
+    if force, let failure = run.unreachableSteps.values.first { throw failure }
+    try await deferStop(ofUnreachableSteps: run, withholding: spared.map(\.job.id), of: scope)
+    guard spared.isEmpty else { return }
     try await unlessDone { () async throws(SupervisorError) in try await change(run.closing.job, .stop) }
   }
 
@@ -110,12 +127,17 @@ package struct RunControl: Sendable {
     }
   }
 
-  /// Retries the steps that did not complete, or all steps of a completed run.
+  /// Retries the steps that did not complete and the `always` steps after them, or all steps of a completed run.
   func retry(_ id: JobID, of scope: JobScope, timeout: Double? = nil) async throws(SupervisorError) {
     let run = try await snapshot(id, of: scope)
     let status = run.closing.status
-    let steps = run.steps.filter { $0.status.isFinal && ($0.status != .completed || status == .completed) }
+    var steps = run.steps.filter { $0.status.isFinal && ($0.status != .completed || status == .completed) }
     guard status.isFinal || !steps.isEmpty else { throw .store(.wrongState(id, status)) }
+    var repeated = Set(steps.map(\.job.id))
+    for step in run.steps where step.job.rules.always && !repeated.isDisjoint(with: step.job.options?.after ?? []) {
+      if step.status == .running { throw .store(.wrongState(step.job.id, .running)) }
+      if step.status.isFinal, repeated.insert(step.job.id).inserted { steps.append(step) }
+    }
     try run.requireAll()
     try await awaitTurn(for: run.closing.job)
     try await forEach(steps, .dependenciesFirst) { (step) async throws(SupervisorError) in

@@ -27,7 +27,7 @@ extension Runner {
       running[ticket.id]?.phase = .running(record)
       // A transfer of this runner's backlog may be waiting for this start to be stored.
       observer?()
-      return record
+      return record.job.rules.always ? await dependencies.runOutcomes.informing(record) : record
     } catch {
       running[ticket.id]?.phase = .notExecuted(error)
       // The queue must hear of the refusal immediately. Only a shutdown waits for the workspace to be removed.

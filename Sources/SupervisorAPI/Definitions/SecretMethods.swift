@@ -9,7 +9,9 @@ extension SupervisorAPI {
       "secret.set": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.admit(params, call, fields: ["secret", "runner", "name", "value"])
         try await mapCatalogErrors {
-          try await catalog.secrets.set(of: params.name("runner"), named: params.secretName(), to: params.secretValue())
+          try await catalog.secrets.set(
+            of: params.optionalName("runner") ?? RunnerName.fallback, named: params.secretName(),
+            to: params.secretValue())
         }
         return .null
       },
@@ -22,7 +24,8 @@ extension SupervisorAPI {
       },
       "secret.delete": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.admit(params, call, fields: ["secret", "runner", "name"])
-        try await catalog.secrets.delete(of: params.name("runner"), named: params.secretName())
+        try await catalog.secrets.delete(
+          of: params.optionalName("runner") ?? RunnerName.fallback, named: params.secretName())
         return .null
       },
     ]

@@ -18,7 +18,7 @@ extension SupervisorAPI {
 
   private func runTemplate(_ params: Params, _ call: APICall) async throws(JSONRPCError) -> JSON {
     let fields = ["secret", "name", "params", "id", "caller_id", "traceparent", "dry_run", "without", "resume"]
-    let key = try authenticator.admit(params, call, fields: fields)
+    let key = try authenticator.admit(params, call, fields: fields + RunOptions.fields)
     let name: TemplateName = try params.name("name")
     let grant = try key.starting(name, params)
     let (isDryRun, resumes) = (try params.bool("dry_run", default: false), try params.bool("resume", default: false))
@@ -42,6 +42,7 @@ extension SupervisorAPI {
         "runner": .string(job.runner.rawValue), "executor": .string(job.executor.rawValue),
       ]
       entry["artifacts"] = member.template["artifacts"]
+      if job.rules.allowsFailure { entry["allow_failure"] = true }
       if isDryRun { entry["job"] = .object(member.job) }
       return .object(entry)
     }
@@ -86,6 +87,7 @@ extension Params {
       throw invalid("caller_id", expected: "at most 1024 bytes without NUL")
     }
     let values = try optional("params") == nil ? Params(JSONObject(), path: field("params")) : params("params")
-    return try await template.expand(id, given: values, caller: caller, trace: jobOptions().trace ?? header)
+    return try await template.expand(
+      id, given: values, caller: caller, trace: jobOptions().trace ?? header, options: RunOptions(self))
   }
 }

@@ -143,6 +143,11 @@ extension JSON {
     if details.record.status.isFinal, let cause = details.history.last(where: { $0.kind.status != nil })?.cause {
       members.append((key: "cause", value: .string(cause.rawValue)))
     }
+    if details.record.status == .completed, let end = details.history.last(where: { $0.kind == .completed }),
+      end.cause != nil
+    {
+      members.append((key: "allowed_failure", value: .string(end.reason)))
+    }
     if let waiting = details.waiting { members.append((key: "waiting", value: .string(waiting))) }
     if !dependents.isEmpty {
       members.append((key: "dependents", value: .array(dependents.map { .string($0.rawValue) })))

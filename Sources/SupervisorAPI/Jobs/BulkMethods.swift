@@ -87,19 +87,20 @@ extension SupervisorAPI {
         return .array(zip(ids, errors).map { .outcome($0, $1) })
       },
       "jobs.stop": filterMethod(
-        defaultStatuses: [.queued, .running], allowed: [.created, .queued, .running], order: .dependentsFirst
+        .stop, defaultStatuses: [.queued, .running], allowed: [.created, .queued, .running], order: .dependentsFirst
       ) {
-        (id, scope, _) async throws(SupervisorError) in try await registry.stop(id, of: scope)
+        (id, scope, change) async throws(SupervisorError) in
+        try await registry.jobs.stop(id, of: scope, force: change.force)
       },
       "jobs.retry": filterMethod(
-        defaultStatuses: [.failed, .timeout], allowed: [.completed, .failed, .timeout], order: .dependenciesFirst,
-        retries: true
+        .retry, defaultStatuses: [.failed, .timeout], allowed: [.completed, .failed, .timeout],
+        order: .dependenciesFirst
       ) {
-        (id, scope, timeout) async throws(SupervisorError) in
-        try await registry.jobs.retry(id, of: scope, timeout: timeout)
+        (id, scope, change) async throws(SupervisorError) in
+        try await registry.jobs.retry(id, of: scope, timeout: change.timeout)
       },
       "jobs.delete": filterMethod(
-        defaultStatuses: [.completed, .failed, .timeout], allowed: [.created, .completed, .failed, .timeout]
+        .delete, defaultStatuses: [.completed, .failed, .timeout], allowed: [.created, .completed, .failed, .timeout]
       ) { (id, scope, _) async throws(SupervisorError) in
         // The job may have been retried since it was selected.
         let status = try await registry.summary(id).status
@@ -129,25 +130,23 @@ extension SupervisorAPI {
 
   /// Builds a method that applies `act` to all jobs that match a filter.
   /// - Parameters:
+  ///   - kind: for a retry, a key bound to a `caller_id` selects only that caller's jobs.
   ///   - defaultStatuses: the states to select if the filter names none.
   ///   - possible: the states that a filter may name.
-  ///   - retries: whether `act` retries jobs. It then takes a timeout, and a key bound to a `caller_id` selects only
-  ///     that caller's jobs.
   private func filterMethod(
-    defaultStatuses: [JobStatus], allowed possible: [JobStatus], order: JobOrder = .any,
-    retries: Bool = false,
-    _ act: @escaping @Sendable (JobID, JobScope, _ timeout: Double?) async throws(SupervisorError) -> Void
+    _ kind: ChangeRequest.Kind, defaultStatuses: [JobStatus], allowed possible: [JobStatus], order: JobOrder = .any,
+    _ act: @escaping @Sendable (JobID, JobScope, ChangeRequest) async throws(SupervisorError) -> Void
   ) -> Method<APICall> {
     Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-      let fields = ["secret", "filter", "dry_run"] + (retries ? ["timeout"] : [])
+      let fields = ["secret", "filter", "dry_run"] + ChangeRequest.fields(of: kind)
       let grant = try authenticator.admit(params, call, fields: fields)
       try grant.refuseWorkerService()
-      let timeout = try params.retryTimeout()
+      let change = try ChangeRequest(kind, params)
       let isDryRun = try params.bool("dry_run", default: false)
       let filter = try params.params("filter")
       try filter.refuseOthers(than: Params.jobFilters)
       var query = try filter.jobFilter(grant)
-      if retries, let caller = grant.caller {
+      if kind == .retry, let caller = grant.caller {
         if let requested = query.callerID { try grant.require(callerID: requested) }
         query.callerID = caller.rawValue
       }
@@ -165,17 +164,18 @@ extension SupervisorAPI {
         repeat {
           let page = try await mapErrors { () async throws(SupervisorError) in try await registry.query(query) }
           unreachable.formUnion(page.unreachable)
-          selection.add(page.jobs)
+          selection.add(kind == .stop && !change.force ? page.jobs.filter { !$0.outlivesStop } : page.jobs)
           query.cursor = page.next
         } while query.cursor != nil && selection.count < searchLimit
         if query.cursor != nil || selection.count > Self.maximumJobs { isComplete = false }
       }
+      if kind == .retry, isComplete { selection.addDependents(among: try await completedCleanUps(beside: query)) }
       let stages = selection.stages(order, limit: Self.maximumJobs)
       var refused: [JSON] = []
       for stage in stages where !isDryRun {
         let errors = await attributed(to: grant) {
           await registry.forEachJob(stage) { (id) async throws(SupervisorError) in
-            try await act(id, grant.jobs, timeout)
+            try await act(id, grant.jobs, change)
           }
         }
         for case (let id, let error?) in zip(stage, errors) { refused.append(.outcome(id, JSONRPCError(error))) }

@@ -51,13 +51,13 @@ extension SupervisorAPI {
         }
         return .null
       },
-      "job.stop": authenticatedJobMethod { (id, scope, _) throws(SupervisorError) in
-        try await registry.stop(id, of: scope)
+      "job.stop": authenticatedJobMethod(.stop) { (id, scope, change) throws(SupervisorError) in
+        try await registry.jobs.stop(id, of: scope, force: change.force)
       },
-      "job.retry": authenticatedJobMethod(retries: true) { (id, scope, timeout) throws(SupervisorError) in
-        try await registry.jobs.retry(id, of: scope, timeout: timeout)
+      "job.retry": authenticatedJobMethod(.retry) { (id, scope, change) throws(SupervisorError) in
+        try await registry.jobs.retry(id, of: scope, timeout: change.timeout)
       },
-      "job.delete": authenticatedJobMethod { (id, scope, _) throws(SupervisorError) in
+      "job.delete": authenticatedJobMethod(.delete) { (id, scope, _) throws(SupervisorError) in
         try await registry.delete(id, of: scope)
       },
       "job.status": Method<APICall>(
@@ -134,11 +134,10 @@ extension SupervisorAPI {
   }
 
   /// Builds a method that requires a key, applies `body` to the job `params.job_id`, and returns null.
-  /// - Parameter retries: whether `body` retries the job. It then takes a timeout, and a key that is bound to a
-  ///   `caller_id` may retry only jobs with that `caller_id`.
+  /// A key that is bound to a `caller_id` may retry only jobs with that `caller_id`.
   private func authenticatedJobMethod(
-    retries: Bool = false,
-    _ body: @escaping @Sendable (JobID, JobScope, _ timeout: Double?) async throws(SupervisorError) -> Void
+    _ kind: ChangeRequest.Kind,
+    _ body: @escaping @Sendable (JobID, JobScope, ChangeRequest) async throws(SupervisorError) -> Void
   ) -> Method<APICall> {
     Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
       let grant = try authenticator.admit(params, call)
@@ -147,10 +146,11 @@ extension SupervisorAPI {
       if params.optional("dry_run") == .bool(true) {
         throw .invalidField(params.field("dry_run"), "is supported only by jobs.stop, jobs.retry and jobs.delete")
       }
-      let timeout = retries ? try params.retryTimeout() : nil
-      reportIgnoredFields(params, except: retries ? ["secret", "job_id", "timeout"] : ["secret", "job_id"], call)
-      if retries, grant.caller != nil { try await requireCaller(of: id, grant) }
-      try await changing(by: grant) { () async throws(SupervisorError) in try await body(id, grant.jobs, timeout) }
+      let change = try ChangeRequest(kind, params)
+      reportIgnoredFields(params, except: ["secret", "job_id"] + ChangeRequest.fields(of: kind), call)
+      if kind == .stop, grant.templates != nil { try await checkTriggerStop(of: id, change, grant) }
+      if kind == .retry, grant.caller != nil { try await requireCaller(of: id, grant) }
+      try await changing(by: grant) { () async throws(SupervisorError) in try await body(id, grant.jobs, change) }
       return .null
     }
   }

@@ -171,7 +171,8 @@ extension JSON {
   /// The contract's `Job`, with its attachments.
   fileprivate static func leased(_ record: JobRecord) -> JSON {
     let plain = job(record)
-    guard !record.job.features.isEmpty, let object = plain.objectValue else { return plain }
+    guard !record.job.features.isEmpty, var object = plain.objectValue else { return plain }
+    if record.job.rules.isStrict { object["strict"] = true }
     return .object(JSONObject(members: object.members + record.job.attachments.members))
   }
 }

@@ -111,9 +111,10 @@ struct EverydayCommandTests {
       iconv -f UTF-8 -t UTF-16LE script | hero job run -r r -
       printf '\357\273\277print(2)\r\n' | hero job run -r r -e python -
       hero job run -r r -e echo --file script | cmp - script
-      printf 'cat <<E\nGET\r\nE\n' | hero job run -r r -
+      printf 'cat <<E\nGET\r\nE\n' | hero job run -r r - 2>errors
+      grep -c 'line 2 has a carriage return' errors
       """#)
-    #expect(output == "[1]\n[1]\n2\nGET\r\n")
+    #expect(output == "[1]\n[1]\n2\nGET\r\n1\n")
   }
 
   @Test func `lists and logs leave nothing out without notice`() async throws {

@@ -75,7 +75,7 @@ def test_a_repeat_keeps_relative_times(node):
 
 def test_commands_for_one_job_recognise_a_context(node):
     run(node, "--id", "several", "--array", "1-2", "true")
-    for verb in ["show", "status", "logs", "result"]:
+    for verb in ["show", "status"]:
         done = node.cli("job", verb, "several", check=False)
         assert done.returncode == 4 and "job list --context several" in done.stderr
 

@@ -21,7 +21,9 @@ LocalPath = Union[str, os.PathLike[str]]
 #: The states of jobs that have ended.
 ENDED = ("completed", "failed", "timeout")
 #: The fields of `Job` that only make sense for a single job, and not for a schedule's.
-SINGLE_JOB_FIELDS = frozenset("id run_at start_before after on_failure traceparent stdin inputs input_from".split())
+SINGLE_JOB_FIELDS = frozenset(
+    "id run_at start_before after on_failure traceparent stdin inputs input_from always allow_failure".split()
+)
 
 
 def _read_time(text: Optional[str]) -> Optional[datetime]:
@@ -119,11 +121,17 @@ class Job(_JobBase):
     input_from: Optional[Mapping[str, str]] = None
     #: `{VARIABLE: SECRET}` sets a variable to one of the runner's secrets.
     secret_env: Optional[Mapping[str, str]] = None
+    #: Fails a shell script at its first failed command, also in a pipe.
+    strict: Optional[bool] = None
+    #: Runs however the jobs in `after` end, with `HERO_RUN_STATUS` and `HERO_FAILED_STEPS`. `stop_matching` spares it.
+    always: Optional[bool] = None
+    #: Completes with an empty result if its last attempt fails.
+    allow_failure: Optional[bool] = None
 
     def to_json(self) -> dict[str, Any]:
         """Returns the ten required fields, plus the optional ones that are set."""
         given = {name: _plain(value) for name in _readers(Job) if (value := getattr(self, name)) is not None}
-        for name in "args", "inputs", "artifacts", "input_from", "secret_env":
+        for name in "args", "inputs", "artifacts", "input_from", "secret_env", "strict", "always", "allow_failure":
             if not given.get(name):
                 given.pop(name, None)  # An empty field needs no support from the node.
         return {**given, "env_vars": dict(self.env_vars), "created_at": "", "updated_at": ""}
@@ -219,6 +227,8 @@ class JobDetails(Record):
     not_run: Optional[bool] = None
     #: Set only by `Client.get`: the `id`, `node` and `error_lines` of the step or dependency that failed by itself.
     failed_step: Optional[Mapping[str, Any]] = None
+    #: Set only by `Client.get`: why the last attempt failed, if the job completed only by `allow_failure`.
+    allowed_failure: Optional[str] = None
 
 
 @dataclass(frozen=True)

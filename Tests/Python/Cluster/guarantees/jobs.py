@@ -261,6 +261,24 @@ class Files(Feature):
         assert self.get("second")["result"] == {"success": "input\tinput\toutput\tartifact\n"}
 
 
+class Rules(Feature):
+    title = "Steps with strict, always and allow_failure"
+
+    def arrange(self):
+        later = {"run_at": "2100-01-01T00:00:00Z"}
+        self.submit("check", payload="false | true", strict=True, allow_failure=True, **later)
+        self.submit("work", **later)
+        self.submit("last", payload="echo $HERO_RUN_STATUS", always=True, after=[self.id("check"), self.id("work")])
+
+    def check(self):
+        self.call("job.start", job_id=self.id("check"), now=True)
+        self.wait("check")
+        assert self.get("check")["allowed_failure"] == "exit status 1"
+        self.call("job.stop", job_id=self.id("work"))
+        self.wait("last")
+        assert self.get("last")["result"] == {"success": "stopped\n"}
+
+
 class Runs(Feature):
     title = "Runs of templates"
 

@@ -153,13 +153,15 @@ class AsyncClient:
         """Enqueues jobs that were created. The result is like that of `submit_many`."""
         return list(await self.call("jobs.start", {"ids": _names(job_ids)}))
 
-    async def stop_matching(self, filters: Mapping[str, Any], *, dry_run: bool = False) -> dict[str, Any]:
+    async def stop_matching(
+        self, filters: Mapping[str, Any], *, dry_run: bool = False, force: bool = False
+    ) -> dict[str, Any]:
         """Stops the jobs that match the filters (see `jobs`). Without a `status` filter, matches unfinished jobs.
 
         Returns their `ids`, the `refused` ones with each `error`, and whether there are `more` than the 10,000 that one
-        call handles. `dry_run` lists the jobs without stopping them.
+        call handles. `dry_run` lists the jobs without stopping them. Jobs with `always` match only with `force`.
         """
-        return await self._act("jobs.stop", filters, dry_run)
+        return await self._act("jobs.stop", filters, dry_run, **({"force": True} if force else {}))
 
     async def retry_matching(
         self, filters: Mapping[str, Any], *, dry_run: bool = False, timeout: Optional[float] = None
@@ -190,9 +192,12 @@ class AsyncClient:
         """Enqueues a created job. Does nothing if it is already queued or running."""
         await self.call("job.start", {"job_id": job_id})
 
-    async def stop(self, job_id: str) -> None:
-        """Ends a job, which fails with `stopped`, and returns when it has ended."""
-        await self.call("job.stop", {"job_id": job_id})
+    async def stop(self, job_id: str, *, force: bool = False) -> None:
+        """Ends a job, which fails with `stopped`, and returns when it has ended.
+
+        A run's steps with `always` continue after that, unless `force` is set.
+        """
+        await self.call("job.stop", {"job_id": job_id, **({"force": True} if force else {})})
 
     async def retry(self, job_id: str, *, timeout: Optional[float] = None) -> None:
         """Queues a job that has ended for another attempt. `timeout` replaces its own, unless that is longer."""
@@ -384,7 +389,9 @@ class AsyncClient:
                 part = _log_part(await self.call("job.logs", _given(params)))
             tail = None
             if part.attempt != last and offset > 0:
-                log.warning("job %s restarted (attempt %d); reading its output from the beginning", job_id, part.attempt)
+                log.warning(
+                    "job %s restarted (attempt %d); reading its output from the beginning", job_id, part.attempt
+                )
                 offset, last = 0, part.attempt
                 continue
             offset, last = part.offset, part.attempt
@@ -414,7 +421,14 @@ class AsyncClient:
 
         :param times: also return when it was written, once the attempt has ended.
         """
-        params = {"job_id": job_id, "stream": stream, "offset": offset, "limit": limit, "tail": tail, "attempt": attempt}
+        params = {
+            "job_id": job_id,
+            "stream": stream,
+            "offset": offset,
+            "limit": limit,
+            "tail": tail,
+            "attempt": attempt,
+        }
         params["times"] = times or None
         return _log_part(await self.call("job.logs", _given({**params, "wait_seconds": wait_seconds})))
 
@@ -627,11 +641,12 @@ class AsyncClient:
         params: Optional[Mapping[str, Mapping[str, Any]]] = None,
         runner: Optional[str] = None,
         description: Optional[str] = None,
+        strict: bool = False,
     ) -> dict[str, Any]:
         """Creates or replaces a template, which has either a `job` or `steps`."""
         fields = {"job": job, "steps": steps, "params": params, "runner": runner, "description": description}
         given = {key: value for key, value in fields.items() if value is not None}
-        return dict(await self.call("template.set", {"name": name, **given}))
+        return dict(await self.call("template.set", {"name": name, **given, **({"strict": True} if strict else {})}))
 
     async def template(self, name: str) -> dict[str, Any]:
         """Returns a template with its `job` or `steps`."""
@@ -649,9 +664,14 @@ class AsyncClient:
         *,
         id: Optional[str] = None,
         caller_id: Optional[str] = None,
+        priority: Optional[int] = None,
+        run_at: Union[datetime, str, None] = None,
+        after: Sequence[str] = (),
     ) -> str:
         """Starts a run and returns its ID, which `result`, `stop` and `retry` take. Calls with one `id` run once."""
-        fields = {"name": name, "params": dict(params or {}), "id": id, "caller_id": caller_id}
+        fields: dict[str, Any] = {"name": name, "params": dict(params or {}), "id": id, "caller_id": caller_id}
+        ids = [after] if isinstance(after, str) else list(after)
+        fields.update(priority=priority, run_at=write_time(run_at), after=ids or None)
         run = await self.call("template.run", {key: value for key, value in fields.items() if value is not None})
         return str(run["id"])
 

@@ -20,6 +20,7 @@ _FEATURES = {
     "args": "args",
     "secret_env": "secrets",
     **dict.fromkeys(["stdin", "inputs", "artifacts", "input_from"], "files"),
+    **dict.fromkeys(["strict", "always", "allow_failure"], "strict"),
 }
 #: Chunks can be missing again if the runner moves during an upload.
 _UPLOAD_ROUNDS = 5
@@ -83,7 +84,8 @@ class Submissions:
             except MethodNotFound:
                 pass
             if feature not in self._support["features"]:
-                raise Unsupported(f"the cluster does not support {field}; upgrade all nodes to 0.2.0 or later")
+                release = "0.2.0" if feature in ("args", "files", "secrets") else "0.4.0"
+                raise Unsupported(f"the cluster does not support {field}; upgrade all nodes to {release} or later")
 
     def confirm_retry_timeout(self, call: Caller) -> None:
         """An older node would ignore the timeout of a retry."""
