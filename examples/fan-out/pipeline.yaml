@@ -1,4 +1,5 @@
 runner: words
+strict: true
 
 steps:
   one: {file: count.sh, inputs: [texts/one.txt]}

@@ -18,8 +18,8 @@ schedules:
       secret_env:
         PASSPHRASE: backup-passphrase
       artifacts: [backup.tar.gz.enc]
+      strict: true
       payload: |
-        set -eu
         tar -czf backup.tar.gz -C "$1" .
         openssl enc -aes-256-cbc -pbkdf2 -pass env:PASSPHRASE -in backup.tar.gz -out backup.tar.gz.enc
         echo "backed up $1"

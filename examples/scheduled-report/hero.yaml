@@ -10,6 +10,7 @@ templates:
   - name: largest-files
     description: Lists the largest installed programs.
     runner: disk-report
+    strict: true
     params:
       COUNT: {default: 10, pattern: "[1-9][0-9]*", description: How many files to list.}
     steps:
