@@ -207,6 +207,7 @@ struct ConfigurationSchema {
     entry.fill(&settings.nodes.required, "require", terms)
     entry.fill(&settings.nodes.preferred, "prefer", terms)
     entry.fill(&settings.resources, "resources", .resourceRequest)
+    entry.fill(&settings.maxResources, "max_resources", .resourceRequest)
     return name == nil ? nil : RunnerReading(settings: settings, node: node, path: entry.path)
   }
 
@@ -241,6 +242,7 @@ struct ConfigurationSchema {
     section.fill(&jobs.privatePaths, "private_paths", .list(of: .absolutePath, what: "absolute paths"))
     jobs.options.slots = section.optional("slots", .int(0...RunnerSettings.maximumConcurrency))
     section.fill(&jobs.options.resources, "resources", .nodeResources)
+    section.fill(&jobs.options.hidesUnrequestedGPUs, "hide_unrequested_gpus", .bool)
     section.fill(&jobs.options.priorityAging, "priority_aging", .int(0...1_000_000))
     jobs.options.maxWaitingPerCaller = section.optional("max_waiting_per_caller", .int(1...1_000_000))
     jobs.options.maxWaitingBytesPerCaller = section.optional("max_waiting_bytes_per_caller", .int(1...(1 << 50)))

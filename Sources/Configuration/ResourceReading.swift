@@ -13,7 +13,9 @@ extension SettingKind<NodeResources> {
     expected: ResourceReading.expected, read: { ResourceReading.read($0, at: $1, $2, isNode: true) },
     show: { resources in
       var object = resources.amounts.json.objectValue ?? JSONObject()
-      for (name, items) in resources.items { object[name] = JSON.array(items.map { JSON.string($0) }) }
+      for (name, items) in resources.items where name != ResourceAmounts.gpus || !resources.countsGPUs {
+        object[name] = JSON.array(items.map { JSON.string($0) })
+      }
       return .object(object)
     })
 }
@@ -61,6 +63,7 @@ private enum ResourceReading {
     let amount = resources.amounts[name]
     if name == ResourceAmounts.gpus, resources.items[name] == nil {
       resources.items[name] = (0..<amount).map { String($0) }
+      resources.countsGPUs = true
     }
     return isDetected && amount == 0 ? "must not be 0; set jobs.slots to 0 for a node that executes no jobs" : nil
   }

@@ -40,6 +40,8 @@ package struct ClusterFeature: Hashable, Sendable, CustomStringConvertible {
   package static let runNotes = Self(8, "a note about a run")
   package static let slowRuns = Self(8, "warn_after_seconds")
   package static let stepRules = Self(8, "a job with strict, always or allow_failure")
+  package static let jobNeeds = Self(8, "a job's resources, require or directory")
+  package static let sizeCeilings = Self(8, "max_resources")
   package static let storeMove = Self(8, "a move of the store")
   package static let serviceControls = Self(8, "a service's node, stop_target or healthy_after")
   package static let webhookRelay = Self(8, "a webhook message for a peer")

@@ -38,6 +38,16 @@ package struct ExecutionParts: Sendable {
     for (name, value) in inherited where inherited["HERO_SERVICE"] != nil && NodeResources.isVariable(name) {
       settings.baseEnvironment[VariableName(trusted: name)] = value
     }
+    if let visible = inherited["CUDA_VISIBLE_DEVICES"], settings.resources.countsGPUs {
+      settings.resources = settings.resources.limited(toVisibleGPUs: visible)
+      // It decides which devices the numbers stand for.
+      settings.baseEnvironment["CUDA_DEVICE_ORDER"] = inherited["CUDA_DEVICE_ORDER"]
+      if settings.resources.amounts != configuration.jobs.options.resources.amounts {
+        logger.warning(
+          "CUDA_VISIBLE_DEVICES lists fewer GPUs than jobs.resources; jobs get only these",
+          metadata: ["gpus": "\(visible)"])
+      }
+    }
     self.settings = settings
     do throws(UnusableLauncher) { launcher = try Launcher() } catch {
       throw CommandFailure.failed("cannot use \(error)", hints: ["install it in the same directory as hero-supervisor"])

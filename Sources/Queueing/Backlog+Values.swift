@@ -20,7 +20,8 @@ extension Backlog {
 
     var closesRun: Bool { timing.value?.closesRun ?? false }
     var priority: Int { timing.value?.priority ?? 0 }
-    var needs: Needs { Needs(executor: executor, features: timing.value?.features ?? []) }
+    package var shape: JobShape? { timing.value?.shape }
+    var needs: Needs { Needs(executor: executor, features: timing.value?.features ?? [], shape: shape, of: runner) }
     /// The jobs that must end before this one may start.
     package var dependencies: [JobID] { timing.value?.after ?? [] }
     /// Whether the store lists the job as blocked, so that no page of the backlog contains it (`JobTiming.isBlocked`).
@@ -83,27 +84,65 @@ extension Backlog {
     package var capacity: Int
     package var features: JobFeatures = []
     var site = WorkSite.owner
+    var room = Room.withoutShape
 
-    var abilities: Abilities { Abilities(executors: executors, features: features) }
+    var abilities: Abilities { Abilities(executors: executors, features: features, room: room) }
   }
 
   /// What a job requires of the node or worker that executes it.
   package struct Needs: Hashable, Sendable {
     package let executor: ExecutorName
     package let features: JobFeatures
+    package private(set) var shape: JobShape?
+    /// The runner whose limits apply to the shape, if there is one.
+    package private(set) var runner: RunnerName?
 
     package init(executor: ExecutorName, features: JobFeatures) {
       (self.executor, self.features) = (executor, features)
     }
+
+    init(executor: ExecutorName, features: JobFeatures, shape: JobShape?, of runner: RunnerName) {
+      self.init(executor: executor, features: features)
+      if let shape { (self.shape, self.runner) = (shape, runner) }
+    }
+
+    package init(_ job: Job) {
+      self.init(executor: job.executor, features: job.features, shape: job.options?.shape, of: job.runner)
+    }
+
+    package func hash(into hasher: inout Hasher) {
+      hasher.combine(executor)
+      hasher.combine(features)
+      if let shape { hasher.combine(shape) }
+    }
+  }
+
+  /// The jobs for which a node or worker has the labels and the free resources.
+  package enum Room: Hashable, Sendable {
+    case withoutShape
+    case only(Set<Needs>)
+
+    func holds(_ needs: Needs) -> Bool {
+      if case .only(let all) = self { all.contains(needs) } else { needs.shape == nil }
+    }
+  }
+
+  /// The first job of a lane. If it is only in the store, its position is a lower bound.
+  struct Head: Hashable, Sendable {
+    let lane: Lane
+    let position: Int64
+
+    var rank: (Int, Int64) { (-lane.priority, position) }
   }
 
   /// What a worker supports.
   struct Abilities: Hashable, Sendable {
     let executors: Set<ExecutorName>?
     let features: JobFeatures
+    var room = Room.withoutShape
 
     func meet(_ needs: Needs) -> Bool {
-      features.isSuperset(of: needs.features) && executors?.contains(needs.executor) ?? true
+      room.holds(needs) && features.isSuperset(of: needs.features) && executors?.contains(needs.executor) ?? true
     }
   }
 
@@ -124,6 +163,7 @@ extension Backlog {
     let priority: Int
     let avoided: Rare<AvoidedSites>
 
+    init(_ needs: Needs, priority: Int) { (self.needs, self.priority, avoided) = (needs, priority, .none) }
     init(_ ticket: Ticket) { (needs, priority, avoided) = (ticket.needs, ticket.priority, ticket.avoided) }
   }
 

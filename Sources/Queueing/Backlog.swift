@@ -112,6 +112,22 @@ package struct Backlog: Sendable {
   /// Keeps these runners from starting jobs on this node.
   mutating func setStarved(_ runners: Set<RunnerName>) { slots.starved = runners }
 
+  mutating func setRoom(_ room: Room, of runner: RunnerName) { slots[runner]?.room = room }
+
+  /// Returns the jobs among which a cluster runner's next start is chosen. It reads nothing from the store.
+  /// - Parameter size: what a job holds on its node; `nil` if its runner forbids it.
+  mutating func candidates(for runner: RunnerName, at now: ContinuousClock.Instant, size: (Needs) -> ResourceAmounts?)
+    -> Candidates
+  {
+    guard hasRoom(for: runner, at: now), let own = slots[runner] else { return Candidates() }
+    let limit = transfers.limit
+    var jobs: [Candidates.Entry] = []
+    for head in waiting.heads(at: now) where head.position <= limit && own.mayLease(head.lane.needs.executor) {
+      if let size = size(head.lane.needs) { jobs.append(Candidates.Entry(head: head, size: size)) }
+    }
+    return Candidates(jobs: jobs, bars: waiting.ready.bars, mayPass: slots.free > 1)
+  }
+
   /// Returns an upper bound on the jobs that a runner could start now.
   func startable(by runner: RunnerName) -> Int {
     guard !waiting.ready.isEmpty, mayStart, let own = slots[runner], own.isAvailable else { return 0 }
@@ -122,12 +138,14 @@ package struct Backlog: Sendable {
     startable(by: runner) > 0 && slots[runner]?.opening(at: now) == nil
   }
 
-  /// Whether a fetcher with these executors would get a job now.
+  /// Whether a fetcher with these executors would get a job without a shape now.
   mutating func hasJob(
     for runner: RunnerName, executors: Set<ExecutorName>, site: WorkSite, at now: ContinuousClock.Instant
   ) -> Bool {
     guard hasRoom(for: runner, at: now), let own = slots[runner] else { return false }
-    let isAllowed = { (needs: Needs) in own.mayLease(needs.executor) && executors.contains(needs.executor) }
+    let isAllowed = { (needs: Needs) in
+      needs.shape == nil && own.mayLease(needs.executor) && executors.contains(needs.executor)
+    }
     waiting.readmit(at: now) { [bars = waiting.ready.bars] in isAllowed($0) && bars.allow(site, $0) }
     return waiting.hasFirst(
       upTo: transfers.limit, for: Taker(site: site, mayPass: slots.free > 1), at: now, where: isAllowed)
@@ -229,7 +247,7 @@ package struct Backlog: Sendable {
     for runner in slots.availableLocally where !slots.starved.contains(runner) {
       guard let own = slots[runner], own.opening(at: now) == nil,
         let ticket = waiting.takeFirst(
-          upTo: limit, for: Taker(mayPass: mayPass), at: now, where: { own.mayUse($0.executor) })
+          upTo: limit, for: Taker(mayPass: mayPass), at: now, where: { own.mayStart($0) })
       else { continue }
       return Start(ticket: ticket, runner: runner)
     }

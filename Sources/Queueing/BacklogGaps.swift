@@ -9,7 +9,7 @@ struct BacklogGaps: Sendable {
   enum Group: Hashable, Sendable {
     /// They share a limit, and wait while it is reached.
     case limit(KeyedLimits.Group)
-    /// They name one executor, and wait while no free slot or waiting worker may use it.
+    /// They have the same needs, and wait while no free slot or waiting worker meets them.
     case executor(Backlog.Needs)
 
     /// Returns the groups of a job, those of its limits first.
@@ -34,6 +34,8 @@ struct BacklogGaps: Sendable {
     var last: Int64
     /// The groups to which all of them belong. Any of these may hold them back.
     var groups: [Group]
+    /// What they need, as far as an offer could list it.
+    var needs: Set<Backlog.Needs> = []
   }
 
   private var spans: [Gap: Span] = [:]
@@ -47,6 +49,22 @@ struct BacklogGaps: Sendable {
     spans.compactMap { gap, span in
       span.groups.allSatisfy(isIncluded) ? .init(runner: gap.runner, priority: gap.priority, position: span.after) : nil
     }
+  }
+
+  var hasShapes: Bool { spans.values.contains { $0.needs.contains { $0.shape != nil } } }
+
+  /// Returns where the missing jobs of each lane begin at the earliest, unless a limit holds them back.
+  func heads(isHeldBack: (KeyedLimits.Group) -> Bool) -> [Backlog.Head] {
+    var heads: [Backlog.Head] = []
+    for (gap, span) in spans {
+      if span.groups.contains(where: { if case .limit(let group) = $0 { isHeldBack(group) } else { false } }) {
+        continue
+      }
+      for needs in span.needs {
+        heads.append(Backlog.Head(lane: Backlog.Lane(needs, priority: gap.priority), position: span.after + 1))
+      }
+    }
+    return heads
   }
 
   /// Returns a gap in which a due job belongs, if any.
@@ -64,10 +82,11 @@ struct BacklogGaps: Sendable {
   /// Records that a job is only in the store.
   mutating func add(_ ticket: Ticket, to gap: Gap) {
     let groups = Group.all(of: ticket)
-    let span = spans[gap] ?? Span(after: .max, last: .min, groups: groups)
-    spans[gap] = Span(
-      after: min(span.after, ticket.position - 1), last: max(span.last, ticket.position),
-      groups: span.groups.filter(groups.contains))
+    var span = spans.removeValue(forKey: gap) ?? Span(after: .max, last: .min, groups: groups)
+    (span.after, span.last) = (min(span.after, ticket.position - 1), max(span.last, ticket.position))
+    span.groups = span.groups.filter(groups.contains)
+    if span.needs.count < SizeOffer.maximumSizes { span.needs.insert(ticket.needs) }
+    spans[gap] = span
   }
 
   /// Records that a sequence was read from after `start` up to `end`.

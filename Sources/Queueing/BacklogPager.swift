@@ -27,6 +27,9 @@ actor BacklogPager {
     }
   }
 
+  /// Waits for the page that is being read, and returns whether there was one.
+  func awaitPage() async -> Bool { await pageReading?.value != nil }
+
   /// Loads the first pages of runners' backlogs at node startup.
   func take(_ pages: [RunnerName: BacklogPage]) {
     // A read that is under way is superseded, and is begun again afterwards.

@@ -56,7 +56,7 @@ struct BacklogWindow: Sendable {
   private var parking: Set<RunnerName> = []
   private(set) var gaps = BacklogGaps()
   /// Where the gaps begin whose jobs may start (`openGaps`).
-  private var gapHorizons: [Horizon] = []
+  private var gapHorizons: [Horizon] = [] { didSet { findFirstHorizons() } }
   private var reading: Reading?
   /// Whether a runner needs a page before it is known which job is next.
   private(set) var isStalled = false
@@ -74,13 +74,11 @@ struct BacklogWindow: Sendable {
   /// When `markOverdue` is to be called; `nil` for never.
   var due: Timestamp? { .earlier(timeHorizon, deadline) }
   /// The horizon that comes first by priority, then position: no job ahead of it that may start is missing from memory.
-  private var firstHorizon: Horizon? {
-    gapHorizons.reduce(earliest.byRank) { first, gap in first.map { $0.rank < gap.rank ? $0 : gap } ?? gap }
-  }
+  private var firstHorizon: Horizon?
   /// The horizon with the lowest position: no job up to that position that may start is missing from memory.
-  var oldestHorizon: Horizon? {
-    gapHorizons.reduce(earliest.byPosition) { first, gap in first.map { $0.position < gap.position ? $0 : gap } ?? gap }
-  }
+  private(set) var oldestHorizon: Horizon?
+  /// Whether a sequence has not been read to its end.
+  var hasHorizons: Bool { earliest.byRank != nil }
   /// Whether the whole backlog is in memory.
   var isComplete: Bool { extents.isEmpty && parking.isEmpty }
   /// Whether all jobs that are due are in memory.
@@ -284,10 +282,20 @@ struct BacklogWindow: Sendable {
     return (tickets, expired)
   }
 
+  private mutating func findFirstHorizons() {
+    firstHorizon = gapHorizons.reduce(earliest.byRank) { first, gap in
+      first.map { $0.rank < gap.rank ? $0 : gap } ?? gap
+    }
+    oldestHorizon = gapHorizons.reduce(earliest.byPosition) { first, gap in
+      first.map { $0.position < gap.position ? $0 : gap } ?? gap
+    }
+  }
+
   /// Recomputes `earliest`, `isStalled` and `timeHorizon` from `extents`.
   private mutating func summarize() {
     let all = horizons
     earliest = (all.min { $0.rank < $1.rank }, all.min { $0.position < $1.position })
+    findFirstHorizons()
     isStalled = extents.values.contains { $0.state != .current }
     timeHorizon = extents.values.compactMap { $0.state == .current ? $0.time : nil }.min()
   }

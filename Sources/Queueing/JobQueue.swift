@@ -46,6 +46,14 @@ public actor JobQueue {
   /// The labels that a node needs in order to execute jobs of this queue.
   package var demands: [RunnerName: NodeDemand] { traits.demands }
   package var hasUnequalSizes: Bool { traits.hasUnequalSizes }
+  private var reservation = NodeReservation()
+  /// The runner through which a node reserves.
+  private var reservingRunner: RunnerName?
+  /// This node, as it executes the jobs of each cluster runner.
+  private var ownNodes: [RunnerName: WorkNode] = [:]
+  /// What the cluster runners have last offered to this node.
+  package private(set) var ownOffers: [RunnerName: SizeOffer] = [:]
+  private var isPumpDue = false
   /// Runners whose jobs a removal is ending; see `removeForGood`.
   private var removing: Set<RunnerName> = []
 
@@ -120,7 +128,17 @@ public actor JobQueue {
   /// Adds a job at the position that the store assigned.
   package func enqueue(_ ticket: Backlog.Ticket) {
     backlog.insert(ticket)
-    pump()
+    guard live.inspect({ $0.waiting.ready.hasShapes && $0.waiting.ready.laneCount > 1 }) else {
+      pump()
+      return
+    }
+    // The cost grows with the number of shapes, so pay it once for a batch.
+    if exchange(&isPumpDue, with: true) { return }
+    loop.executeInNextTurn(
+      handler {
+        $0.isPumpDue = false
+        $0.pump()
+      })
   }
 
   /// Enqueues a finished job for another attempt. Its result is committed and reported, but its runner may still hold
@@ -272,6 +290,10 @@ public actor JobQueue {
   package func adjust(_ runner: any QueueConsumer) {
     let concernsAll = traits.update(runner.name, runner.settings, needsSlots: runner.needsSlots)
     backlog.setStarved([])
+    withdrawOwnOffer(of: runner.name)
+    ownNodes[runner.name] =
+      traits.clustered.contains(runner.name)
+      ? WorkNode(.owner, executors: Set(runner.executors), labels: runner.settings.ownerLabels) : nil
     for other in concernsAll ? Array(runners.values) : [runner] { setSlots(of: other) }
     pump()
   }
@@ -288,6 +310,8 @@ public actor JobQueue {
   }
 
   package func remove(_ runner: RunnerName) {
+    withdrawOwnOffer(of: runner)
+    ownNodes[runner] = nil
     runners[runner] = nil
     examiner.assumeIsolated { $0.forget(runner) }
     backlog.remove(runner)
@@ -321,6 +345,7 @@ public actor JobQueue {
   package func close() {
     live.isClosed = true
     backlog.starts = .none
+    for runner in ownOffers.keys { withdrawOwnOffer(of: runner) }
     // A stopping node must leave no task waiting on the loop.
     rateAlarm.clear()
     deadlines.assumeIsolated { $0.close() }
@@ -336,7 +361,9 @@ public actor JobQueue {
 
   /// Waits for jobs that a remote worker can lease, unless it hangs up.
   /// - Returns: the jobs dequeued for it, or none on timeout; `nil` if the runner is gone or the queue is closed.
-  package func fetch(_ request: WorkRequest, by peer: NodeName? = nil, until hangUp: HangUp?) async
+  package func fetch(
+    _ request: WorkRequest, by peer: NodeName? = nil, room: Backlog.Room = .withoutShape, until hangUp: HangUp?
+  ) async
     -> (tickets: [Backlog.Ticket], hasWaited: Bool)?
   {
     let deadline = ContinuousClock.now + .milliseconds(request.waitMilliseconds)
@@ -349,7 +376,7 @@ public actor JobQueue {
     backlog.add(
       Backlog.Fetcher(
         number: number, runner: request.runner, executors: request.executors, capacity: request.limit,
-        features: request.features, site: peer.map { .peer($0) } ?? .worker(request.worker)))
+        features: request.features, site: peer.map { .peer($0) } ?? .worker(request.worker), room: room))
     pump()
     var hasWaited = false
     while fetches[number]!.tickets.isEmpty, !isClosed, runners[request.runner] != nil, !Task.isCancelled {
@@ -394,6 +421,72 @@ public actor JobQueue {
 
   /// Gives a slot to a job that a remote worker leased before this node hosted the runner.
   package func resume(_ ticket: Backlog.Ticket, on runner: RunnerName) { backlog.resume(ticket, on: runner, at: .now) }
+
+  // MARK: Sizes
+
+  /// Whether jobs with a shape may be waiting.
+  package var hasShapes: Bool { live.inspect { $0.waiting.ready.hasShapes } }
+  /// Whether the store has jobs that are not read until fewer shapes wait.
+  package var hasUnseenJobs: Bool { backlog.waiting.hasUnseenJobs }
+
+  /// Whether a site's offer must come from `candidates`. Otherwise `hasJob` suffices.
+  package func offersSizes(to site: WorkSite) -> Bool { hasShapes || reservation.choice?.site == site }
+
+  package func candidates(for runner: RunnerName) -> Candidates {
+    var found = backlog.candidates(for: runner, at: .now) { [limits = traits.limits] in
+      limits[$0.runner ?? runner]?.size(of: $0.shape)
+    }
+    if reservingRunner == runner { found.reservation = reservation.choice }
+    return found
+  }
+
+  /// Waits for the page that is being read, and returns whether there was one.
+  package func awaitPage() async -> Bool { await pager.awaitPage() }
+
+  /// Decides which node reserves for which job.
+  /// - Parameter peers: the other nodes that execute a runner's jobs.
+  /// - Returns: whether the queue needs another review, even if it reports no more work.
+  package func reviewReservation(
+    ownRoom: NodeRoom, patience: Duration, peers: (RunnerName) -> [(node: WorkNode, room: NodeRoom)]
+  ) -> Bool {
+    let before = (reservation.choice, reservingRunner)
+    reservingRunner = traits.clustered.filter { hasRoom(for: $0) }.min()
+    if let runner = reservingRunner, hasShapes || traits.demands[runner]?.size.isEmpty == false {
+      let own = traits.foreign.isEmpty ? [(node: ownNodes[runner]!, room: ownRoom)] : []
+      reservation.review(candidates(for: runner), on: own + peers(runner), patience: patience, at: .now)
+    } else {
+      reservation = NodeReservation()
+    }
+    if before != (reservation.choice, reservingRunner) { pump() }
+    return !reservation.isIdle
+  }
+
+  /// Returns the node that the queue has reserved, and whether it is for this job.
+  package func reservation(seenBy record: JobRecord) -> (site: WorkSite, isOwn: Bool)? {
+    reservation.choice.map { ($0.site, $0.head.position == record.position) }
+  }
+
+  /// Whether this node has room for one of a runner's jobs. If not, it wakes the queue when it may have.
+  private func findRoom(for runner: RunnerName) -> Bool {
+    guard offersSizes(to: .owner), traits.foreign.isEmpty, let node = ownNodes[runner] else {
+      withdrawOwnOffer(of: runner)
+      return startable(by: runner) == 0 || runners[runner]!.hasSlot(orWake: live.changed)
+    }
+    let jobs = candidates(for: runner).narrowed(to: node)
+    // The last job with a shape may have turned out to be gone.
+    guard offersSizes(to: .owner) else { return findRoom(for: runner) }
+    let offer = jobs.offer
+    ownOffers[runner] = offer
+    let sizes = runners[runner]!.sizesWithRoom(in: offer, orWake: live.changed)
+    backlog.setRoom(jobs.room(for: sizes), of: runner)
+    return !sizes.isEmpty
+  }
+
+  private func withdrawOwnOffer(of runner: RunnerName) {
+    guard !ownOffers.isEmpty, ownOffers.removeValue(forKey: runner) != nil else { return }
+    backlog.setRoom(.withoutShape, of: runner)
+    _ = runners[runner]?.sizesWithRoom(in: SizeOffer(), orWake: live.changed)
+  }
 
   // MARK: Jobs on runners
 
@@ -525,7 +618,9 @@ public actor JobQueue {
 
   private func nextStart(at now: ContinuousClock.Instant) -> Backlog.Start? {
     if !traits.capped.isEmpty {
-      let starved = traits.capped.filter { startable(by: $0) > 0 && !runners[$0]!.hasSlot(orWake: live.changed) }
+      // This may bring back jobs with a shape.
+      backlog.waiting.ready.readmitDue(at: now)
+      let starved = traits.capped.filter { !findRoom(for: $0) }
       backlog.setStarved(starved)
     }
     return backlog.next(at: now)

@@ -17,6 +17,10 @@ package protocol QueueConsumer: AnyObject, Sendable {
   /// Whether the node has a slot for it. If not, `wake` is called when it may have one.
   func hasSlot(orWake wake: @escaping @Sendable () -> Void) -> Bool
 
+  /// Like `hasSlot`, for a cluster runner: returns the sizes of which the node can start one. The offer's reservation lasts until
+  /// the next call.
+  func sizesWithRoom(in offer: SizeOffer, orWake wake: @escaping @Sendable () -> Void) -> [ResourceAmounts]
+
   /// Receives an event synchronously on the loop, so that a job is always in the backlog or held by a runner.
   func handle(_ event: QueueEvent)
 }

@@ -48,7 +48,7 @@ struct QueueSlots: Sendable {
     for needs: Backlog.Needs, _ fetchers: WaitingFetchers, _ bars: StartBars, at now: ContinuousClock.Instant
   ) -> Bool {
     availableLocally.contains {
-      !starved.contains($0) && bars.allow(.owner, needs) && all[$0]!.mayUse(needs.executor)
+      !starved.contains($0) && bars.allow(.owner, needs) && all[$0]!.mayStart(needs)
         && all[$0]!.opening(at: now) == nil
     }
       || fetchers.runners.contains { runner in

@@ -6,7 +6,7 @@ struct ReadyJobs: Sendable {
   typealias Ticket = Backlog.Ticket
   private typealias Lane = Backlog.Lane
 
-  /// Tickets by position, in one lane per priority and executor, since a runner may be restricted to some executors.
+  /// Tickets by position, in one lane per priority and needs, since a node or worker can take only some jobs.
   private var lanes: [Lane: TicketLane] = [:]
   /// The position of each ready job. A ticket in `lanes` that does not match an entry here is stale.
   private var waiting: [JobID: Int64] = [:]
@@ -27,6 +27,8 @@ struct ReadyJobs: Sendable {
   /// Whether the last `takeFirst` needed a job that may be only in the store: the next one by priority and position
   /// (`lacksFirst`), or the one with the lowest position, which aging starts (`lacksOldest`).
   private(set) var (lacksFirst, lacksOldest) = (false, false)
+  /// Set when a job with a shape enters a lane. `WaitingJobs` clears it when none is left.
+  var hasShapes = false
 
   init(aging: Int, perCaller: Int?) {
     self.aging = aging
@@ -49,6 +51,15 @@ struct ReadyJobs: Sendable {
   var needs: [Backlog.Needs] {
     lanes.filter { _, lane in lane.first(where: { waiting[$0.id] == $0.position }) != nil }.map(\.key.needs)
   }
+
+  /// Whether so many shapes wait that the queue does not search the store for more.
+  var hasManyShapes: Bool {
+    lanes.count >= SizeOffer.maximumSizes && Set(lanes.keys.compactMap(\.needs.shape)).count >= SizeOffer.maximumSizes
+  }
+
+  var laneCount: Int { lanes.count }
+
+  func hasLane(_ lane: Backlog.Lane) -> Bool { lanes[lane] != nil }
 
   /// Returns an upper bound on the jobs ahead of a waiting job, since stale tickets may count; `nil` if the job does
   /// not wait here, or if some of those are only in the store.
@@ -98,6 +109,7 @@ struct ReadyJobs: Sendable {
   mutating func insert(_ ticket: Ticket) {
     let ticket = withBars(ticket)
     lanes[Lane(ticket), default: TicketLane()].insert(ticket)
+    if ticket.shape != nil { hasShapes = true }
     waiting[ticket.id] = ticket.position
   }
 
@@ -105,6 +117,7 @@ struct ReadyJobs: Sendable {
     let new = tickets.map { withBars($0) }.sorted { $0.position < $1.position }
     for (lane, tickets) in Dictionary(grouping: new, by: { Lane($0) }) {
       lanes[lane, default: TicketLane()].merge(tickets)
+      if lane.needs.shape != nil { hasShapes = true }
     }
     waiting.reserveCapacity(waiting.count + new.count)
     for ticket in new { waiting[ticket.id] = ticket.position }
@@ -145,8 +158,11 @@ struct ReadyJobs: Sendable {
     // Keep a ticket in memory if jobs are set aside for one of its keys. Those jobs may be readmitted only when this
     // ticket is skipped (`clearHeads`) or its job ends, and neither happens while it is evicted.
     let isRemoved = { [limits] in isEvictable($0) && !limits.hasAside(sharingKeyWith: $0) }
-    for lane in Array(lanes.keys) {
-      for ticket in lanes[lane]!.removeAll(after: share, where: isRemoved) where waiting[ticket.id] == ticket.position {
+    // Every job may have a shape, and thus a lane, of its own.
+    for (index, lane) in firstOfLanes.sorted(by: { $0.rank < $1.rank }).map(\.lane).enumerated() {
+      defer { if lanes[lane]!.first == nil { lanes[lane] = nil } }
+      let kept = lane.needs.shape == nil || index < count ? share : 0
+      for ticket in lanes[lane]!.removeAll(after: kept, where: isRemoved) where waiting[ticket.id] == ticket.position {
         waiting[ticket.id] = nil
         evicted.append(ticket)
       }
@@ -154,30 +170,38 @@ struct ReadyJobs: Sendable {
     return evicted
   }
 
-  /// Removes the evictable jobs beyond the first `count` of each group that is held back.
+  /// Removes the evictable jobs beyond the first `count` of each group that is held back. In a queue with shapes
+  /// any job may have to let others pass, so all needs form groups, which share `count`.
   /// - Parameter isInDemand: whether a job with an executor could start at a time.
   /// - Returns: their tickets, by the gap that they leave.
   mutating func evictHeldBack(
     keeping count: Int, where isEvictable: (Ticket) -> Bool,
     isInDemand: (Backlog.Needs, ContinuousClock.Instant) -> Bool
   ) -> [BacklogGaps.Gap: [Ticket]] {
-    guard let lastAttempt else { return [:] }
-    let unwanted = Set(lanes.keys.map(\.needs)).filter { !isInDemand($0, lastAttempt) }
+    let lastAttempt = lastAttempt
+    let unwanted = Set(lanes.keys.map(\.needs)).filter { needs in
+      hasShapes || lastAttempt.map { !isInDemand(needs, $0) } == true
+    }
     guard limits.hasAside || !unwanted.isEmpty else { return [:] }
     let all = takeAll()
     var members: [BacklogGaps.Group: [Ticket]] = [:]
     for ticket in all where isEvictable(ticket) {
-      if let group = ticket.limitGroups.first(where: { limits.holdsBack($0, at: lastAttempt) }) {
+      if let lastAttempt, let group = ticket.limitGroups.first(where: { limits.holdsBack($0, at: lastAttempt) }) {
         members[.limit(group), default: []].append(ticket)
-      } else if unwanted.contains(ticket.needs) {
+      } else if hasShapes ? ticket.avoided.value == nil : unwanted.contains(ticket.needs) {
         members[.executor(ticket.needs), default: []].append(ticket)
       }
     }
     var evicted: [BacklogGaps.Gap: [Ticket]] = [:]
+    let count = hasShapes ? BacklogPage.share(of: count, among: members.count) : count
     for (group, tickets) in members where tickets.count > count {
       let sequences = Dictionary(grouping: tickets) { BacklogGaps.Gap($0, in: group) }
       let share = BacklogPage.share(of: count, among: sequences.count)
-      for (gap, tickets) in sequences where tickets.count > share { evicted[gap] = Array(tickets[share...]) }
+      for (gap, tickets) in sequences where tickets.count > share {
+        // Jobs may share a position, and a gap must not begin before one that stays.
+        let rest = tickets[share...].drop { $0.position == tickets[share - 1].position }
+        if !rest.isEmpty { evicted[gap] = Array(rest) }
+      }
     }
     for ticket in evicted.values.joined() { waiting[ticket.id] = nil }
     restore(all.filter { waiting[$0.id] != nil })
@@ -234,6 +258,17 @@ struct ReadyJobs: Sendable {
     return taken
   }
 
+  /// Returns the first job of each lane that no limit holds back, in no order.
+  mutating func allHeads(at now: ContinuousClock.Instant) -> [Backlog.Head] {
+    lastAttempt = now
+    clearHeads(at: now) { _ in true }
+    return firstOfLanes
+  }
+
+  private var firstOfLanes: [Backlog.Head] {
+    lanes.compactMap { lane, tickets in tickets.first.map { Backlog.Head(lane: lane, position: $0.position) } }
+  }
+
   /// Finds the first job by priority and the oldest one that may start, and notes whether the store has better ones.
   mutating func heads(
     upTo limit: Int64, in window: BacklogWindow, for taker: Backlog.Taker = .init(), at now: ContinuousClock.Instant,
@@ -263,7 +298,11 @@ struct ReadyJobs: Sendable {
     var isDone = false
     while !isDone {
       isDone = true
-      for lane in Array(lanes.keys) where isAllowed(lane.needs) {
+      let unchecked = lanes.compactMap { lane, tickets -> Lane? in
+        guard let head = tickets.first else { return lane }
+        return head.caller == nil && head.timing.value?.limit == nil && waiting[head.id] == head.position ? nil : lane
+      }
+      for lane in unchecked where isAllowed(lane.needs) {
         while let head = lanes[lane]!.first {
           // Withdrawn jobs leave their ticket behind; it is thrown away when it comes to the head.
           let isWithdrawn = waiting[head.id] != head.position
@@ -284,6 +323,7 @@ struct ReadyJobs: Sendable {
   private mutating func readmit(_ key: KeyedLimits.Key) -> Bool {
     let tickets = limits.takeAside(key) { waiting[$0.id] == $0.position }
     for ticket in tickets { lanes[Lane(ticket), default: TicketLane()].insert(ticket) }
+    if tickets.contains(where: { $0.shape != nil }) { hasShapes = true }
     return !tickets.isEmpty
   }
 }

@@ -21,6 +21,8 @@ struct RunnerSlots {
   var elsewhere: Set<JobID> = []
   /// The number of the latest store read that set `elsewhere`.
   var lastReading = 0
+  /// What this node can start for it at present.
+  var room = Backlog.Room.withoutShape
   var rate: StartRate?
   var recentStarts = RecentStarts()
 
@@ -31,6 +33,6 @@ struct RunnerSlots {
   func opening(at now: ContinuousClock.Instant) -> ContinuousClock.Instant? {
     rate.flatMap { recentStarts.opening(by: $0, at: now) }
   }
-  func mayUse(_ executor: ExecutorName) -> Bool { executors?.contains(executor) ?? true }
+  func mayStart(_ needs: Backlog.Needs) -> Bool { room.holds(needs) && executors?.contains(needs.executor) ?? true }
   func mayLease(_ executor: ExecutorName) -> Bool { leasedExecutors?.contains(executor) ?? true }
 }

@@ -14,6 +14,8 @@ struct RunnerTraits {
   /// Their jobs need a slot of this node.
   private(set) var capped: Set<RunnerName> = []
   private(set) var demands: [RunnerName: NodeDemand] = [:]
+  /// Those of `clustered`.
+  private(set) var limits: [RunnerName: SizeLimits] = [:]
 
   /// The resources of those whose jobs nodes execute, and how many runners declare each.
   private var sizes: [RunnerName: ResourceAmounts] = [:]
@@ -30,6 +32,7 @@ struct RunnerTraits {
     _ = remove(name)
     if settings.workers.includesRemote { leasing.insert(name) }
     if isClustered { clustered.insert(name) }
+    if isClustered { limits[name] = settings.sizeLimits }
     if settings.isMisplaced, isClustered { foreign.insert(name) }
     if settings.isMisplaced, !isClustered { misplaced.insert(name) }
     if needsSlots, settings.workers.includesLocal { capped.insert(name) }
@@ -46,6 +49,7 @@ struct RunnerTraits {
     let before = common
     for set in [\Self.leasing, \.clustered, \.foreign, \.misplaced, \.capped] { self[keyPath: set].remove(name) }
     demands[name] = nil
+    limits[name] = nil
     if let size = sizes.removeValue(forKey: name), let count = sizeCounts[size] {
       sizeCounts[size] = count > 1 ? count - 1 : nil
     }

@@ -16,7 +16,7 @@ package struct StartBars: Equatable, Sendable {
 
   package init() {}
 
-  /// Keeps a kind of job from a site.
+  /// Keeps a kind of job from a site, whatever its shape.
   package mutating func bar(_ site: WorkSite, from executor: ExecutorName, features: JobFeatures) {
     needs[site, default: []].insert(Backlog.Needs(executor: executor, features: features))
     sites.insert(site)
@@ -28,7 +28,9 @@ package struct StartBars: Equatable, Sendable {
     sites.formUnion(avoided)
   }
 
-  func allow(_ site: WorkSite, _ wanted: Backlog.Needs) -> Bool { needs[site]?.contains(wanted) != true }
+  func allow(_ site: WorkSite, _ wanted: Backlog.Needs) -> Bool {
+    needs[site]?.contains(Backlog.Needs(executor: wanted.executor, features: wanted.features)) != true
+  }
 
   func allow(_ site: WorkSite, _ lane: Backlog.Lane) -> Bool {
     lane.avoided.value?.barred.map { !$0.contains(site) } ?? allow(site, lane.needs)

@@ -118,6 +118,15 @@ struct WaitingJobs: Sendable {
     }
   }
 
+  /// Returns the first job of each lane that no limit holds back, in queue order.
+  mutating func heads(at now: ContinuousClock.Instant) -> [Backlog.Head] {
+    ready.readmitDue(at: now)
+    var heads = ready.allHeads(at: now)
+    heads += window.gaps.heads { ready.holdsBack($0, at: now) }.filter { !ready.hasLane($0.lane) }
+    ready.hasShapes = heads.contains { $0.lane.needs.shape != nil } || window.gaps.hasShapes
+    return heads.sorted { $0.rank < $1.rank }
+  }
+
   /// Whether `takeFirst` would return a job.
   mutating func hasFirst(
     upTo limit: Int64, for taker: Backlog.Taker, at now: ContinuousClock.Instant,
@@ -292,7 +301,13 @@ struct WaitingJobs: Sendable {
   var wantsMore: Bool { !window.isReading && (lacksJobs || window.hasExpiredJobs) }
 
   /// Whether the store has jobs that are due, and those in memory do not suffice.
-  private var lacksJobs: Bool { !window.hasAllDueJobs && (window.isStalled || isLow || ready.needsPage) }
+  private var lacksJobs: Bool { !window.hasAllDueJobs && (window.isStalled || isLow || ready.needsPage || seeksShapes) }
+
+  /// Nodes ask only for the sizes that they are offered, so a queue with shapes reads its backlog once to learn them all.
+  private var seeksShapes: Bool { ready.hasShapes && window.hasHorizons && !ready.hasManyShapes }
+
+  /// Whether the store has jobs that are not read until fewer shapes wait.
+  var hasUnseenJobs: Bool { window.hasHorizons && !isLow && ready.hasManyShapes }
 
   private var isLow: Bool { ready.count < window.size / 2 }
 
@@ -321,10 +336,10 @@ struct WaitingJobs: Sendable {
     let obstacles = [
       ready.lacksFirst ? window.firstHorizon(below: transferLimit) : nil,
       ready.lacksOldest ? window.oldestHorizon : nil,
-    ]
+    ].compactMap(\.self)
     let isForAll = isLow || window.isStalled
     let queries = window.beginReading(
-      beyond: isForAll ? all + window.gaps.horizons { _ in true } : obstacles.compactMap(\.self),
+      beyond: isForAll ? all + window.gaps.horizons { _ in true } : obstacles.isEmpty && seeksShapes ? all : obstacles,
       started: started.ids, at: now)
     return (queries, BacklogPage.share(of: window.size, among: isForAll ? queries.count : all.count))
   }

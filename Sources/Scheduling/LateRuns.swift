@@ -100,7 +100,7 @@ actor LateRuns {
     let since = max(start, watch.excusedAt)
     let isLate = now - since > schedule.lateAfterSeconds
     guard isLate || (schedule.next(after: since) ?? .max) <= now else { return nil }
-    let needs = Backlog.Needs(executor: record.job.executor, features: record.job.features)
+    let needs = Backlog.Needs(record.job)
     if let obstacle = await jobs.obstacle(to: needs, at: runner) { return "a run cannot start: \(obstacle.cause)" }
     guard isLate else { return nil }
     if watch.lateness == nil { watch.lateness = await jobs.reasonForWaiting(record, besides: schedule.limitKey) }

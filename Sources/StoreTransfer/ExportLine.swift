@@ -40,7 +40,7 @@ struct ExportHeader: Hashable {
   /// Version 2 adds records, webhook messages, histories and the output of earlier attempts.
   /// Version 3 adds templates and their runs, services, stored webhooks, resources, `late_after_seconds`, the times and
   /// links of files, and patterns of artifacts.
-  /// Version 4 adds a service's `worker_runners`, `node`, `stop_target` and `healthy_after`, and `warn_after_seconds`.
+  /// Version 4 adds the fields that need peer protocol 8; docs/reference/formats.md lists them.
   static let version: Int64 = 4
   /// The version of an export that has none of the later additions.
   static let baseVersion: Int64 = 2
@@ -125,10 +125,16 @@ extension ExportHeader {
 
   private static func needsVersion4(_ record: Record) -> Bool {
     if record.kind == .runnerDefaults { return !record.isRemoved }
-    if record.kind == .schedule, !record.isRemoved {
-      return Schedule(name: ScheduleName(trusted: record.name.rawValue), body: record.body)?.warnAfterSeconds != nil
+    if record.kind == .runnerSettings {
+      return RunnerOverrides(text: String(decoding: record.body, as: UTF8.self)).maxResources != nil
     }
-    if record.kind == .template { return Template(record)?.jobFeatures.contains(.stepRules) == true }
+    if record.kind == .template {
+      return Template(record)?.jobFeatures.contains { $0.version >= ClusterFeature.jobNeeds.version } == true
+    }
+    if record.kind == .schedule, !record.isRemoved {
+      let schedule = Schedule(name: ScheduleName(trusted: record.name.rawValue), body: record.body)
+      return schedule?.warnAfterSeconds != nil || schedule?.job.needsExportVersion4 == true
+    }
     guard record.kind == .service else { return record.subject == .protocolFloor(ClusterFeature.workerRunners.version) }
     return Service(record)?.features.isEmpty == false
   }
@@ -180,4 +186,8 @@ extension ExportCheckpoint {
       try fields.require(key, ExportPosition(fields.text(key)))
     }
   }
+}
+
+extension Job {
+  var needsExportVersion4: Bool { clusterFeatures.contains { $0.version >= ClusterFeature.jobNeeds.version } }
 }

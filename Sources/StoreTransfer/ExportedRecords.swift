@@ -31,7 +31,11 @@ extension JSON {
       add("env_vars", .object(JSONObject(members: variables.map { ($0.key.rawValue, .string($0.value)) })))
     }
     // A reader of version 2 would drop the mark, but refuses a list. A resumed export's header may predate the template.
-    add("options", job.options?.text.map { job.runMark == nil ? JSON.string($0) : JSON(strings: [$0]) })
+    // Likewise, a reader of version 3 refuses an object. A node without a cluster has no record that raises its header.
+    if let text = job.options?.text {
+      let plain = job.runMark == nil ? JSON.string(text) : JSON(strings: [text])
+      add("options", job.needsExportVersion4 ? JSON.object(["v4": .string(text)]) : plain)
+    }
     if !job.features.isEmpty { members += job.attachments.storedMembers }
     add("not_before", record.notBefore.map { .string("\($0)") })
     add("unmet", record.unmetDependencies.map { .string($0.text) })
@@ -66,7 +70,8 @@ extension RegisteredRunner {
 
 extension WholeJob {
   init(_ fields: ExportFields) throws(ExportLineError) {
-    var options = fields.object["options"]?.strings?.joined(separator: " ")
+    var options =
+      fields.object["options"]?.strings?.joined(separator: " ") ?? fields.object["options"]?["v4"]?.stringValue
     if options == nil { options = try fields.optional("options", fields.text) }
     let job = Job(
       id: try fields.name("id"), callerID: try fields.text("caller_id"), contextID: try fields.text("context_id"),

@@ -7,7 +7,7 @@ extension SupervisorClient {
   /// A test compares this with `JobField`, whose module would bring the whole cluster into a client.
   static let featuresByField = [
     "args": "args", "stdin": "files", "inputs": "files", "artifacts": "files", "input_from": "files",
-    "secret_env": "secrets",
+    "secret_env": "secrets", "resources": "resources", "require": "resources", "directory": "directory",
     // These came in one release.
     "strict": "strict", "always": "strict", "allow_failure": "strict",
   ]

@@ -12,15 +12,29 @@ import Testing
 // the store answers late, each job starts once a queueing, and none before one that goes first and whose client has been told.
 
 extension Backlog.Ticket {
+  fileprivate var cpus: Int { shape?.resources.milliCPUs ?? 0 }
   fileprivate var notBefore: Timestamp? { timing.value?.notBefore }
   fileprivate var startBefore: Timestamp? { timing.value?.startBefore }
 
   fileprivate func delayed(until time: Timestamp?) -> Self {
     var options = JobOptions()
     (options.priority, options.startBefore, options.limit) = (priority, startBefore, timing.value?.limit)
+    options.shape = shape
     var ticket = self
     ticket.timing = Rare(JobTiming(options, notBefore: time))
     return ticket
+  }
+}
+
+extension Backlog {
+  /// Starts a job as a node does: it chooses among the sizes that are offered.
+  fileprivate mutating func next(of runners: [RunnerName], within cpus: Int) -> Start? {
+    for runner in runners {
+      let jobs = candidates(for: runner, at: .now) { $0.shape?.resources ?? ResourceAmounts() }
+      let room = jobs.room(for: jobs.offer.sizes.filter { $0.milliCPUs <= cpus })
+      setRoom(waiting.ready.hasShapes ? room : .withoutShape, of: runner)
+    }
+    return next(at: .now)
   }
 }
 
@@ -72,8 +86,12 @@ private struct WindowModel {
   /// Whether the runners lease jobs to remote workers, too, and all workers that have asked, by number.
   let hasWorkers: Bool
   var workers: [Backlog.Fetcher] = []
+  /// Whether jobs ask for CPUs, and the most that a job could get at present.
+  let hasShapes: Bool
+  var freeCPUs = 0
 
-  init(seed: UInt64) {
+  init(seed: UInt64, hasShapes: Bool) {
+    self.hasShapes = hasShapes
     random = SeededGenerator(seed: seed)
     size = Int.random(in: 2...8, using: &random)
     delayRarity = [1, 2, 5, 1000].randomElement(using: &random)!
@@ -81,7 +99,7 @@ private struct WindowModel {
     keys = [[nil], [nil], ["a"], ["a", "a", "a", "b", nil]].randomElement(using: &random)!
     perCaller = [nil, nil, 1].randomElement(using: &random)!
     executors = [[.shell], [.shell, .echo], [.shell, .shell, .shell, .shell, .echo]].randomElement(using: &random)!
-    hasWorkers = Bool.random(using: &random)
+    hasWorkers = !hasShapes && Bool.random(using: &random)
     let first: [Set<ExecutorName>] = [[.shell], [.shell, .echo]] + (hasWorkers ? [[], []] : [])
     allowed = [
       runners[0]: first.randomElement(using: &random)!,
@@ -123,6 +141,7 @@ private struct WindowModel {
       options.startBefore = Bool.random(using: &random) ? someTime() : Timestamp(milliseconds: 1 << 40)
     }
     options.limit = keys.randomElement(using: &random)!.map { ConcurrencyLimit(key: $0, concurrency: 1) }
+    if hasShapes { options.resources = ResourceAmounts(["cpus": Int.random(in: 0...3, using: &random)]) }
     let notBefore = Int.random(in: 0..<delayRarity, using: &random) == 0 ? someTime() : nil
     let ticket = Backlog.Ticket(
       id: JobID(trusted: "\(rows.count)"), runner: runners.randomElement(using: &random)!,
@@ -183,7 +202,8 @@ private struct WindowModel {
 
   mutating func start() {
     expire(backlog.waiting.elapsed(at: now))
-    while let start = backlog.next(at: .now) {
+    while let start = hasShapes ? backlog.next(of: runners, within: freeCPUs) : backlog.next(at: .now) {
+      if start.ticket.cpus > freeCPUs { violations.append("\(start.ticket.id) does not fit") }
       let place = Int(start.ticket.id.rawValue)!
       guard rows[place].status == .queued else {
         if !rows[place].isLate, !rows[place].hasStaleTicket {
@@ -202,7 +222,7 @@ private struct WindowModel {
       for row in rows where row.status == .queued && row.isTold && rank(row.ticket) < rank(start.ticket) {
         if usable?.contains(row.ticket.executor) == false { continue }
         if let time = row.ticket.notBefore, time > now { continue }
-        if isHeldBack(row.ticket) { continue }
+        if isHeldBack(row.ticket) || row.ticket.cpus > freeCPUs { continue }
         violations.append("\(start.ticket.id) started before \(row.ticket.id)")
       }
       if isHeldBack(start.ticket) { violations.append("\(start.ticket.id) started beyond its limit") }
@@ -213,6 +233,7 @@ private struct WindowModel {
   }
 
   mutating func advance() {
+    if hasShapes, Int.random(in: 0..<20, using: &random) == 0 { freeCPUs = Int.random(in: 0...3, using: &random) }
     switch Int.random(in: 0..<132, using: &random) {
     case 0..<30: create()
     case 30..<55:
@@ -342,6 +363,7 @@ private struct WindowModel {
 
   /// Every client is answered, and every job ends.
   mutating func finish() {
+    freeCPUs = 3
     for place in rows.indices where !rows[place].isTold && !rows[place].isSilent {
       rows[place].isTold = true
       rows[place].isLate = rows[place].status != .queued
@@ -366,14 +388,14 @@ private struct WindowModel {
 
 @SimulationThread @Suite("A backlog of which most is in the store", .timeLimit(.minutes(10)))
 struct BacklogWindowTests {
-  @Test func `whatever happens, each job has its turn, in order and once`() {
+  @Test(arguments: [false, true]) func `whatever happens, each job has its turn, in order and once`(hasShapes: Bool) {
     let environment = ProcessInfo.processInfo.environment
     let count = environment["HERO_HISTORIES"].flatMap(UInt64.init) ?? 100
     let first = TestSeed.value
     print("histories from seed \(first)")
     var jobs = 0
     for seed in first..<(first + count) {
-      var model = WindowModel(seed: seed)
+      var model = WindowModel(seed: seed, hasShapes: hasShapes)
       for _ in 0..<300 where model.violations.isEmpty { model.advance() }
       if model.violations.isEmpty { model.finish() }
       jobs += model.rows.count
@@ -611,6 +633,39 @@ struct BacklogWindowTests {
     let (order, most, read) = (runs.flatMap(\.order), runs.map(\.most).max()!, runs.map(\.read).reduce(0, +))
     #expect(order == [count] + Array(0..<count) + Array((count + 1)..<(2 * count)))
     #expect(most <= 4 * size && read <= 4 * count && backlog.isWhole, "\(most) in memory, \(read) read")
+  }
+
+  private func sized(_ count: Int64, cpus: (Int) -> Int) -> (Backlog, [Backlog.Ticket]) {
+    var backlog = Backlog(window: 20)
+    backlog.add(runner, concurrency: 2, executors: nil, isOpen: true, isLoaded: true)
+    backlog.waiting.restart(runner)
+    let tickets = (0..<count).map { position in
+      sampleTicket(position) { $0.resources = ResourceAmounts(["cpus": cpus(Int(position))]) }
+    }
+    return (backlog, tickets)
+  }
+
+  @Test func `sizes without room stay in the store, and are not read again while others pass`() {
+    var (backlog, waiting) = sized(600) { $0 < 590 ? 5 + $0 % 4 : 1 }
+    var (order, read) = ([Int64](), 0)
+    for _ in 0..<100 {
+      read += readOn(&backlog, waiting)
+      #expect(backlog.count <= 80)
+      guard let ticket = backlog.next(of: [runner], within: 1)?.ticket else { continue }
+      order.append(ticket.position)
+      waiting.removeAll { $0.id == ticket.id }
+      backlog.drop(ticket.id)
+    }
+    #expect(order == Array(590..<600))
+    #expect(read <= 700)
+  }
+
+  @Test func `the search for other sizes stops at 64`() {
+    let (fresh, waiting) = sized(600) { 1 + $0 }
+    var backlog = fresh
+    let read = readOn(&backlog, waiting)
+    #expect(read == 80)
+    #expect(backlog.waiting.hasUnseenJobs)
   }
 
   @Test func `a burst of other jobs does not make the jobs of an unwanted executor be read again`() {

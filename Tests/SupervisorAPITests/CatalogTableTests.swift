@@ -43,6 +43,7 @@ struct CatalogTableTests {
        "strict": true, "always": true, "allow_failure": true,
        "traceparent": "00-\(upload.prefix(32))-\(upload.prefix(16))-01", "retry_on": ["failed", 3],
        "backoff": {"kind": "linear", "seconds": 1.5, "factor": 2.5, "max_seconds": 9.5, "jitter": 0.5},
+       "resources": {"cpus": 0.5}, "require": ["a=b c"], "directory": "/a priority=1",
        "stdin": "\(upload)", "inputs": "\(upload)", "args": ["x"], "artifacts": ["out"], "input_from": {"in": "a"},
        "secret_env": {"A": "a"}}
       """)
@@ -54,7 +55,7 @@ struct CatalogTableTests {
       #expect(JSONObject(members: options.members)[field.name] == samples[field.name])
       #expect(job.clusterFeatures.first == field.feature)
       let needed = field.feature == .stepRules ? JobFeatures.strict : job.features
-      #expect(SupervisorClient.featuresByField[field.name] == needed.names.first)
+      #expect(SupervisorClient.featuresByField[field.name] == (options.shape == nil ? needed.names.first : "resources"))
     }
   }
 

@@ -347,6 +347,7 @@ private func callClusterWork(_ node: Peer, _ peer: PeerCallTests.Recorder) async
   try await callMove(node, peer)
   try await callRestart(node, peer)
   try await callWebhooks(node, peer)
+  try await callSizes(node, peer, order)
   try await node.call(Calls.retryLonger, (JobID(trusted: "a"), of: .all, timeout: 90))
   try await node.call(Calls.changeClosingJob, (closingJob: JobID(trusted: "run"), .stop))
   try await peer.returning([JobSummary]()) {
@@ -370,6 +371,16 @@ private func callWebhooks(_ node: Peer, _ peer: PeerCallTests.Recorder) async th
   let response: WebhookResponse? = WebhookResponse(status: 550, retryAfterSeconds: 1, error: "e", accepted: ["a@b"])
   try await peer.returning(response) { try await node.call(Calls.carryWebhook, request) }
   try await peer.returning(response) { try await node.call(Calls.testWebhook, "w") }
+}
+
+private func callSizes(_ node: Peer, _ peer: PeerCallTests.Recorder, _ order: WorkOrder) async throws {
+  let size = ResourceAmounts(["gpus": 1])
+  let (offer, room) = (SizeOffer([size], reserved: size), NodeRoom(attainable: size, free: ResourceAmounts()))
+  let offers = [RunnerOffer(runner: order.runner, offer: offer)]
+  try await peer.returning(offers) { try await node.call(Calls.awaitSizes, (order.node, size, room, offers)) }
+  try await peer.returning(WorkDelivery(floor: size, offer: offer)) {
+    try await node.call(Calls.takeFittingWork, (order, [size], offer))
+  }
 }
 
 private func callMove(_ node: Peer, _ peer: PeerCallTests.Recorder) async throws {

@@ -13,13 +13,14 @@ from .hosts import Hosts
 NODES, CPUS, SIZES = 4, 8, (1, 2, 4)
 
 
-def utilisation(node: Node, count: int, seed: int) -> float:
+def utilisation(node: Node, count: int, seed: int, is_one_queue: bool) -> float:
     """Measures from the first start to the last, after which no job waits."""
     draw = random.Random(seed)
+    prefix = f"{seed}-{is_one_queue}"
     sizes = draw.choices(SIZES, k=count)
     jobs = [
-        job(f"{seed}-{number}", "shell", f"date +%s.%N; sleep {draw.uniform(1, 3):.2f}; date +%s.%N")
-        | {"runner": f"cpus-{size}"}
+        job(f"{prefix}-{number}", "shell", f"date +%s.%N; sleep {draw.uniform(1, 3):.2f}; date +%s.%N")
+        | ({"resources": {"cpus": size}} if is_one_queue else {"runner": f"cpus-{size}"})
         for number, size in enumerate(sizes)
     ]
     node.rpc("jobs.submit", {"jobs": jobs})
@@ -34,5 +35,8 @@ def measure(options: argparse.Namespace, hosts: Hosts, stack: contextlib.ExitSta
     for size in SIZES:
         name = f"cpus-{size}"
         node.rpc("register_runner", {"name": name, "queue": name, "workers": "cluster", "resources": {"cpus": size}})
-    shares = [utilisation(node, 60 if options.quick else 240, options.seed + turn) for turn in range(options.rounds)]
-    row("share of CPUs in use while jobs wait", shares, "0.9")
+    node.rpc("register_runner", {"name": "bench", "queue": "bench", "workers": "cluster"})
+    count = 60 if options.quick else 240
+    for title, is_one_queue in ("a queue for each size", False), ("one queue", True):
+        shares = [utilisation(node, count, options.seed + turn, is_one_queue) for turn in range(options.rounds)]
+        row(f"share of CPUs in use, {title}", shares, "0.9")

@@ -84,6 +84,9 @@ static const unsigned char keys_js[] = {
 static const unsigned char login_js[] = {
 #embed "../../Dashboard/Page/login.js"
 };
+static const unsigned char needs_js[] = {
+#embed "../../Dashboard/Page/needs.js"
+};
 static const unsigned char nodes_js[] = {
 #embed "../../Dashboard/Page/nodes.js"
 };
@@ -201,6 +204,7 @@ const struct hero_embedded_file *hero_dashboard_files(void) {
     FILE("jobs.js", jobs_js),
     FILE("keys.js", keys_js),
     FILE("login.js", login_js),
+    FILE("needs.js", needs_js),
     FILE("nodes.js", nodes_js),
     FILE("options.js", options_js),
     FILE("output.js", output_js),

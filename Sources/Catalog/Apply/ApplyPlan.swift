@@ -77,8 +77,12 @@ package struct ApplyPlan: Sendable {
       !$0.isEmpty
     }
     var features = batches.map(\.kind.feature)
-    features += Set(changes.compactMap { ($0.value as? Template)?.jobFeatures }.joined())
     if hasSizes { features.append(.resources) }
+    if changedRunners.contains(where: { $0.overrides.maxResources?.isEmpty == false }) {
+      features.append(.sizeCeilings)
+    }
+    features += Set(changes.flatMap { ($0.value as? Schedule)?.job.clusterFeatures ?? [] })
+    features += Set(changes.compactMap { ($0.value as? Template)?.jobFeatures }.joined())
     features += Set(changes.flatMap { ($0.value as? Service)?.features ?? [] })
     return features
   }

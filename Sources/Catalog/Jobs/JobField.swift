@@ -60,6 +60,11 @@ package struct JobField: Sendable {
     },
     JobField(name: "retry_on", form: .number).option(\.retry.conditions, Params.retryConditions) { $0?.json },
     JobField(name: "backoff").option(\.retry.backoff, Params.backoff) { $0?.json },
+    JobField(name: "resources", form: .names, feature: .jobNeeds).option(\.resources, Params.jobResources) { $0.json },
+    JobField(name: "require", feature: .jobNeeds).option(\.required, Params.requiredLabels) {
+      JSON(strings: $0.map(\.text))
+    },
+    JobField(name: "directory", feature: .jobNeeds).option(\.directory, Params.directory) { $0.map { .string($0) } },
     JobField(name: "stdin", contexts: [.step]).attachment(\.attachments.stdin, Params.fileSet),
     JobField(name: "inputs", contexts: [.step]).attachment(\.attachments.inputs, Params.fileSet),
     JobField(name: "args").attachment(\.attachments.arguments, Params.arguments),

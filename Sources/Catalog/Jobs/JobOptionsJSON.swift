@@ -9,6 +9,17 @@ extension Params {
   func attemptLimit(_ name: String) throws(JSONRPCError) -> Int? { try optionalInt(name, in: JobOptions.attempts) }
   func dependencyPolicy(_ name: String) throws(JSONRPCError) -> DependencyPolicy { try choice(name) ?? .fail }
 
+  func jobResources(_ name: String) throws(JSONRPCError) -> ResourceAmounts { try resources(name) ?? ResourceAmounts() }
+  func requiredLabels(_ name: String) throws(JSONRPCError) -> [NodeTerm] { try nodeTerms(name) ?? [] }
+
+  func directory(_ name: String) throws(JSONRPCError) -> String? {
+    let path = try string(name)
+    guard path.utf8.first == UInt8(ascii: "/"), path.utf8.count < 4096, !path.hasZeroByte else {
+      throw invalid(name, expected: "an absolute path of at most 4095 bytes")
+    }
+    return path
+  }
+
   func concurrencyLimit(_ name: String) throws(JSONRPCError) -> ConcurrencyLimit? {
     let limit = try params(name)
     try limit.refuseOthers(than: ["key", "concurrency", "rate"])

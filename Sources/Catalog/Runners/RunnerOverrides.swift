@@ -28,6 +28,8 @@ public struct RunnerOverrides: Hashable, Sendable {
   public var preferred: [NodeTerm]?
   /// What each job needs on a node.
   package var resources: ResourceAmounts?
+  /// The most that a job may ask for.
+  package var maxResources: ResourceAmounts?
   /// Whether the runner accepts jobs but starts none.
   public var isPaused = false
   /// The cluster's defaults when the runner was created. A setting that is cleared returns to them.
@@ -47,6 +49,7 @@ public struct RunnerOverrides: Hashable, Sendable {
     leaseSeconds = settings.leaseSeconds
     rate = settings.rate
     resources = settings.resources.isEmpty ? nil : settings.resources
+    maxResources = settings.maxResources.isEmpty ? nil : settings.maxResources
     required = settings.nodes.required.isEmpty ? nil : settings.nodes.required
     preferred = settings.nodes.preferred.isEmpty ? nil : settings.nodes.preferred
     self.isPaused = isPaused
@@ -73,6 +76,7 @@ public struct RunnerOverrides: Hashable, Sendable {
     settings.leaseSeconds = leaseSeconds ?? settings.leaseSeconds
     settings.rate = rate ?? settings.rate
     settings.resources = resources ?? settings.resources
+    settings.maxResources = maxResources ?? settings.maxResources
     settings.nodes.required = required ?? settings.nodes.required
     settings.nodes.preferred = preferred ?? settings.nodes.preferred
     return settings
@@ -94,6 +98,7 @@ extension RunnerOverrides {
       if let terms { lines.append("\(name)=\(terms.map(\.text).joined(separator: "\t"))") }
     }
     if let resources { lines.append("resources=\(resources.stored)") }
+    if let maxResources { lines.append("max_resources=\(maxResources.stored)") }
     if isPaused { lines.append("paused=1") }
     if let workers = inherited.workers { lines.append("inherited_workers=\(workers.rawValue)") }
     if let concurrency = inherited.concurrency { lines.append("inherited_concurrency=\(concurrency)") }
@@ -114,6 +119,7 @@ extension RunnerOverrides {
       case "prefer": preferred = value.fields(separatedBy: "\t").compactMap { NodeTerm($0) }
       case "rate": rate = StartRate(text: value)
       case "resources": resources = ResourceAmounts(stored: value)
+      case "max_resources": maxResources = ResourceAmounts(stored: value)
       case "paused": isPaused = true
       case "inherited_workers": inherited.workers = RunnerWorkers(exactly: value)
       case "inherited_concurrency": inherited.concurrency = Int(value).map { max($0, 1) }

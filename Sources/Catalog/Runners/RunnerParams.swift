@@ -19,6 +19,7 @@ extension Params {
       case "require": overrides.required = try nodeTerms(name)
       case "prefer": overrides.preferred = try nodeTerms(name)
       case "resources": overrides.resources = try resources()
+      case "max_resources": overrides.maxResources = try resources(name)
       case "rate": overrides.rate = try startRate()
       case "max_attempts": overrides.retry.maxAttempts = try attemptLimit(name)
       case "retry_on": overrides.retry.conditions = try retryConditions(name)
@@ -30,7 +31,7 @@ extension Params {
   }
 
   /// Parses the conditions on node labels in the field `require` or `prefer`.
-  private func nodeTerms(_ name: String) throws(JSONRPCError) -> [NodeTerm]? {
+  func nodeTerms(_ name: String) throws(JSONRPCError) -> [NodeTerm]? {
     let expected = "a list of at most 8 labels such as \"gpu\", \"!spot\", \"arch=arm64\" or \"zone!=east\""
     return try list(name, count: 0...8, expected: expected) { $0.stringValue.flatMap { NodeTerm($0) } }
   }
@@ -49,7 +50,7 @@ extension RunnerOverrides {
   /// The names of the settings that a call may override.
   package static let fields = [
     "concurrency", "executors", "on_node_loss", "max_attempts", "retry_on", "backoff", "default_timeout_seconds",
-    "workers", "lease_seconds", "rate", "require", "prefer", "resources",
+    "workers", "lease_seconds", "rate", "require", "prefer", "resources", "max_resources",
   ]
 
   /// The settings that are set.
@@ -65,6 +66,7 @@ extension RunnerOverrides {
     object["require"] = required.map { .array($0.map { .string($0.text) }) }
     object["prefer"] = preferred.map { .array($0.map { .string($0.text) }) }
     object["resources"] = resources?.json
+    object["max_resources"] = maxResources?.json
     object["max_attempts"] = retry.maxAttempts.map { .int(Int64($0)) }
     object["retry_on"] = retry.conditions?.json
     object["backoff"] = retry.backoff?.json

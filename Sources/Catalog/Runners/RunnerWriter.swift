@@ -154,6 +154,7 @@ package struct RunnerWriter: Sendable {
   private func requireSupport(for settings: Params) async throws {
     let overrides = try settings.runnerOverrides(over: RunnerOverrides())
     if overrides.resources?.isEmpty == false { try await host.require(.resources, for: nil) }
+    if overrides.maxResources?.isEmpty == false { try await host.require(.sizeCeilings, for: nil) }
     if overrides.workers == .cluster {
       try await host.require(.clusterWorkers, for: nil)
     }

@@ -15,19 +15,34 @@ struct ResourceFlags: ParsableArguments {
   func add(to params: inout JSONObject, over present: JSON?) throws(CommandFailure) {
     if resource.isEmpty { return }
     params["resources"] = present
-    try params.add(resource, to: "resources", flag: "--resource", form: "NAME=AMOUNT")
-    var amounts = ResourceAmounts()
-    for (name, value) in params["resources"]?.objectValue?.members ?? [] {
-      let text = value.stringValue ?? value.text
-      do throws(ResourceAmounts.Invalid) { try amounts.set(name, to: text) } catch {
-        throw .usage("--resource: expected \(error.expected), got \(quoted("\(name)=\(text)"))")
-      }
-    }
+    try params.add(amounts: resource, to: "resources", flag: "--resource")
   }
 
   /// Formats the `resources` of a response.
   static func text(_ resources: JSON) -> String {
     let members = resources.objectValue?.members ?? []
     return members.map { "\($0.key)=\(ResourceAmounts.text($0.value, of: $0.key))" }.joined(separator: ", ")
+  }
+}
+
+extension JSONObject {
+  /// Adds the values of a flag such as `--resource` to the amounts in a field.
+  mutating func add(amounts pairs: [String], to field: String, flag: String) throws(CommandFailure) {
+    try add(pairs, to: field, flag: flag, form: "NAME=AMOUNT")
+    _ = try ResourceAmounts(self[field], of: flag)
+  }
+}
+
+extension ResourceAmounts {
+  /// Parses an object of amounts.
+  /// - Parameter source: what an error names.
+  init(_ json: JSON?, of source: String) throws(CommandFailure) {
+    self.init()
+    for (name, value) in json?.objectValue?.members ?? [] {
+      let text = value.stringValue ?? value.text
+      do throws(Invalid) { try set(name, to: text) } catch {
+        throw .usage("\(source): expected \(error.expected), got \(quoted("\(name)=\(text)"))")
+      }
+    }
   }
 }

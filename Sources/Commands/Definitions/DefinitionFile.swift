@@ -16,8 +16,8 @@ struct DefinitionFile {
   ])
   private static let switches = JobField.names(of: .flag).union(["allow_private", "worker"])
   private static let booleans = ["true": true, "yes": true, "on": true, "false": false, "no": false, "off": false]
-  /// The fields whose keys are the user's names.
-  private static let namings = JobField.names(of: .names).union(["steps", "params"])
+  /// The fields whose keys are the user's names, and whose values may be any text.
+  private static let namings = JobField.names(of: .names).union(["steps", "params"]).subtracting(["resources"])
 
   /// - Parameter keys: the valid top-level keys. Those that begin with `x-` may hold anchors, and are dropped.
   init(_ path: String, keys: [String]) throws(CommandFailure) {

@@ -62,6 +62,7 @@ final class ForegroundGroup: Sendable {
           let isTask = group.members[end.index].template["executor"] == .string(ExecutorName.task.rawValue)
           var output = MemberOutput(id: id, status: end.status, isTask: isTask)
           output.mayHideFailure = group.members[end.index].template["allow_failure"] == .bool(true)
+          if group.isByNode { output.node = group.members[end.index].name }
           await output.fetch(result: results[id], withLogs: !printsJSON, from: group.node)
           return output
         }

@@ -22,6 +22,8 @@ struct GroupOptions: ParsableArguments {
       valueName: "pattern"), completion: .file())
   var eachFile: [String] = []
 
+  @Flag(help: "Make a job for each node that is up and has the labels and resources.") var eachNode = false
+
   @Flag(help: "With --each-line: items end with NUL instead of a newline, as from find -print0.") var null = false
   @Flag(help: "With --each-line or --each-file: succeed without a job if the list is empty.") var allowEmpty = false
 
@@ -52,6 +54,9 @@ struct GroupOptions: ParsableArguments {
     if count > 1 {
       throw ValidationError("pass only one of --array, --each-line, --each-file, --pipeline and --template")
     }
+    if eachNode, count > 0 {
+      throw ValidationError("--each-node cannot be combined with an array, a pipeline or a template")
+    }
     if template == nil, !param.isEmpty { throw ValidationError("--param needs --template") }
     if template != nil, let flag = fields.definingFlag {
       throw ValidationError(
@@ -68,7 +73,7 @@ struct GroupOptions: ParsableArguments {
     if !fields.files.exclude.isEmpty, fields.files.input.isEmpty, eachFile.isEmpty, pipeline == nil {
       throw ValidationError("--exclude needs --input, --each-file or --pipeline")
     }
-    if count == 1, fields.flags.unique != nil {
+    if count == 1 || eachNode, fields.flags.unique != nil {
       throw ValidationError("--unique would admit only one of the jobs; use --id to prevent a repeat")
     }
     if eachLine == "-" || pipeline == "-", fields.payload == "-" || fields.files.stdin == "-" {
@@ -104,6 +109,7 @@ struct GroupOptions: ParsableArguments {
       if resume { try await call.prepareToResume(choices) }
       return dryRun ? nil : try await call.start()
     }
+    if eachNode { return try await EachNode.group(fields, client) }
     let steps = try pipeline.map { (path) throws(CommandFailure) in try Pipeline(path) }
     let files = try FileItems(eachFile, excluding: fields.files.exclude, allowsEmpty: allowEmpty)
     let items = try eachFile.isEmpty ? self.items() : files.items

@@ -20,6 +20,8 @@ struct JobGroup: Sendable {
   let members: [JobGraph.Member]
   /// The ids of the members that a resumed run already has.
   var kept: Set<String> = []
+  /// Whether each member runs on the node after which it is named.
+  var isByNode = false
 
   static let resumeHint =
     "pass --resume to keep the completed, unchanged steps and rerun the rest, or choose a new --id"

@@ -6,6 +6,8 @@ import Terminal
 struct MemberOutput: Sendable {
   let id: String
   let status: String
+  /// Set for `--each-node`, whose lines begin with it.
+  var node: String?
   /// Why the output is incomplete.
   private(set) var problem: CommandFailure?
   /// Whether the job may have `allow_failure`, which takes a further call to find out.
@@ -86,8 +88,8 @@ struct MemberOutput: Sendable {
   func print(to console: JobConsole) {
     // A task's JSON value has no line ending to separate it from the next one.
     let output = isTask && error == nil ? stdout + [UInt8(ascii: "\n")] : stdout
-    console.write(output, of: JobLogStream(job: id, name: "stdout"))
-    console.write(stderr, of: JobLogStream(job: id, name: "stderr"))
+    console.write(labelled(output), of: JobLogStream(job: id, name: "stdout"))
+    console.write(labelled(stderr), of: JobLogStream(job: id, name: "stderr"))
     if let allowedFailure {
       console.notice("warning: job \(id) failed, which is allowed: \(allowedFailure)".printableBelow + "\n")
     }
@@ -99,9 +101,18 @@ struct MemberOutput: Sendable {
       ).rendered)
   }
 
+  private func labelled(_ bytes: [UInt8]) -> [UInt8] {
+    guard let node, !bytes.isEmpty else { return bytes }
+    let (label, newline) = (Array("\(node): ".utf8), UInt8(ascii: "\n"))
+    let lines = bytes.dropLast(bytes.last == newline ? 1 : 0).split(
+      separator: newline, omittingEmptySubsequences: false)
+    return lines.flatMap { line -> [UInt8] in label + line + [newline] }
+  }
+
   /// The fields that `job run --json` prints for a single job.
   var json: JSON {
     var object: JSONObject = ["job_id": .string(id), "status": .string(status)]
+    if let node { object["node"] = .string(node) }
     if let error {
       object["error"] = .string(error)
     } else if problem == nil || isTruncated {

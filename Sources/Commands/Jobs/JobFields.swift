@@ -54,7 +54,8 @@ struct JobFields {
       "--artifact": attached.artifact.first, "--secret-env": attached.secretEnv.first,
       "--start-before": timing.startBefore, "--on-failure": timing.onFailure,
       "--input": files.input.first, "--exclude": files.exclude.first, "--stdin": files.stdin,
-      "--input-from": files.inputFrom.first,
+      "--input-from": files.inputFrom.first, "--resource": flags.resource.first, "--require": flags.require.first,
+      "--directory": flags.directory,
     ]
     return values.first { $0.value != nil }?.key
   }

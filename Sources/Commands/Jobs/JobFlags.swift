@@ -49,12 +49,31 @@ struct JobFlags: ParsableArguments {
       "With --unique: also reject it if a job with that key was created this recently.", valueName: "duration"))
   var uniqueFor: String?
 
+  @Option(
+    help: ArgumentHelp(
+      "What the job needs, such as cpus=4, memory=8GiB or gpus=1; may be repeated.", valueName: "name=amount"))
+  var resource: [String] = []
+
+  @Option(
+    help: ArgumentHelp(
+      "Run it only on a node with these labels, such as gpu,!spot or node=n2; may be repeated.", valueName: "label,…"))
+  var require: [String] = []
+
+  @Option(
+    help: ArgumentHelp(
+      "Start in this absolute path on the node. Inputs and artifacts stay in $HERO_WORKSPACE.", valueName: "path"),
+    completion: .directory)
+  var directory: String?
+
   @OptionGroup var retry: RetryFlags
   @OptionGroup var attachments: AttachmentFlags
 
   /// Whether no option was given.
   var isEmpty: Bool {
-    let texts = [executor, timeout, callerID, contextID, file, limit, unique, strict?.description]
+    let texts = [
+      executor, timeout, callerID, contextID, file, limit, unique, resource.first, require.first, directory,
+      strict?.description,
+    ]
     return env.isEmpty && priority == nil && retry.isEmpty && attachments.isEmpty && texts.allSatisfy { $0 == nil }
   }
 
@@ -90,6 +109,12 @@ struct JobFlags: ParsableArguments {
       key["key"] = .string(unique)
       if let uniqueFor { key["for"] = .double(try FlagValue.seconds("--unique-for", uniqueFor)) }
       job["unique"] = .object(key)
+    }
+    try job.add(amounts: resource, to: "resources", flag: "--resource")
+    if !require.isEmpty { job["require"] = JSON(strings: require.flatMap { FlagValue.list($0) }) }
+    // An empty value removes a schedule's directory. For a new job it is a mistake, such as an unset variable.
+    if let directory {
+      job["directory"] = directory.isEmpty && job["directory"] != nil ? .none : .some(.string(directory))
     }
     try retry.add(to: &job)
     try attachments.add(to: &job)

@@ -25,6 +25,7 @@ struct JobRun: AsyncParsableCommand {
         echo 'uname -a' | hero-supervisor job run --runner default -
         hero-supervisor job run --runner default --array 1-9 'echo $HERO_INDEX'
         hero-supervisor job run --each-file '*.txt' 'wc -w "$HERO_ITEM"'
+        hero-supervisor job run --each-node 'df -h /'
         hero-supervisor job run --pipeline build.yaml
         hero-supervisor job run --pipeline build.yaml --resume pipeline-5f2c
         hero-supervisor job run --template report --param TENANT=acme

@@ -70,6 +70,9 @@ struct JobShow: AsyncParsableCommand {
     for name in ["args", "artifacts", "input_from", "secret_env"] {
       if let value = job[name] { rows.append((name.replacing("_", with: " "), summary(value.text))) }
     }
+    if let size = job["resources"] { rows.append(("resources", ResourceFlags.text(size))) }
+    if let terms = job["require"]?.strings { rows.append(("require", terms.joined(separator: ", "))) }
+    if let path = job["directory"]?.stringValue { rows.append(("directory", path)) }
     let rules = ["strict", "always", "allow_failure"].filter { job[$0] == .bool(true) }
     if !rules.isEmpty { rows.append(("options", rules.joined(separator: ", "))) }
     if let reason = job["allowed_failure"]?.stringValue { rows.append(("allowed failure", summary(reason))) }

@@ -27,6 +27,11 @@ struct RunnerOptions: ParsableArguments {
   var require: String?
   @Option(help: ArgumentHelp("Prefer a node with these labels.", valueName: "label,…")) var prefer: String?
   @OptionGroup var resources: ResourceFlags
+  @Option(
+    help: ArgumentHelp(
+      "The most that a job may ask for, such as cpus=16; 0 removes it. Repeatable. (default: --resource, or no limit without it)",
+      valueName: "name=amount"))
+  var maxResource: [String] = []
 
   func validate() throws {
     guard let rate, FlagValue.rate(rate) == nil else { return }
@@ -47,12 +52,22 @@ struct RunnerOptions: ParsableArguments {
 
   var mayExpectSpreading: Bool { workers == nil && !resources.resource.isEmpty }
 
+  var changesAmounts: Bool { !resources.resource.isEmpty || !maxResource.isEmpty }
+
+  /// - Parameter settings: the result of `runner.get`, whose amounts stay unless an option names them.
+  func addAmounts(to params: inout JSONObject, over settings: JSON) throws(CommandFailure) {
+    try resources.add(to: &params, over: settings["resources"])
+    if maxResource.isEmpty { return }
+    params["max_resources"] = settings["max_resources"]
+    try params.add(amounts: maxResource, to: "max_resources", flag: "--max-resource")
+  }
+
   /// Adds a field for each option that was given.
   func add(to params: inout JSONObject) throws(CommandFailure) {
     if let concurrency { params["concurrency"] = .int(Int64(concurrency)) }
     if let onNodeLoss { params["on_node_loss"] = .string(onNodeLoss) }
     try retry.add(to: &params)
-    try resources.add(to: &params, over: .none)
+    try addAmounts(to: &params, over: .null)
     if let defaultTimeout {
       let seconds = TimeoutText.isNone(defaultTimeout) ? 0 : try FlagValue.seconds("--default-timeout", defaultTimeout)
       params["default_timeout_seconds"] = .double(seconds)

@@ -63,9 +63,9 @@ struct RunnerSet: AsyncParsableCommand {
     if reset { params["reset"] = true }
     try changes.add(to: &params)
     let node = try NodeConnection.open(client)
-    if !changes.resources.resource.isEmpty, !reset {
+    if changes.changesAmounts, !reset {
       let present = try await node.call("runner.get", ["name": .string(name)])
-      try changes.resources.add(to: &params, over: present["resources"])
+      try changes.addAmounts(to: &params, over: present)
     }
     // With no parameter besides the name there is nothing to change.
     let settings =
@@ -74,7 +74,7 @@ struct RunnerSet: AsyncParsableCommand {
       : try await node.call("runner.get", ["name": .string(name)])
     if client.json { return StandardStreams.out(json: settings) }
     for (key, value) in settings.objectValue?.members ?? [] {
-      StandardStreams.out("\(key): \(key == "resources" ? ResourceFlags.text(value) : value.cell)\n")
+      StandardStreams.out("\(key): \(key.hasSuffix("resources") ? ResourceFlags.text(value) : value.cell)\n")
     }
     changes.noteSingleNode(name, settings)
   }

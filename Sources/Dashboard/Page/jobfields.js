@@ -2,6 +2,7 @@
 
 import {field} from "./dialog.js";
 import {h} from "./dom.js";
+import {needFields} from "./needs.js";
 import {priorityField, readOptions, retryFields} from "./options.js";
 
 /** The fields of a job that are taken as they are written. */
@@ -39,6 +40,7 @@ export function jobFields(job, runners, timing = []) {
         h("input", {name: "timeout", type: "number", min: 0, max: 31536000, step: "any", value: job.timeout ?? 0}),
         "0 uses the runner default."),
       retryFields(job, "Leave empty for the runner default.")),
+    h("fieldset", {class: "pairs"}, h("legend", {}, "Where it runs"), needFields(job)),
     field("Context", h("input", {name: "context_id", value: job.context_id ?? ""})),
     field("Caller", h("input", {name: "caller_id", value: job.caller_id ?? "dashboard"})),
   ];
@@ -50,7 +52,7 @@ export const keptNote = kept => Object.keys(kept).length > 0 &&
 
 /** The fields of a job that `jobFields` has no controls for. */
 export const otherFields = job => Object.fromEntries(Object.entries(job).filter(([name]) =>
-  ![...TEXTS, "timeout", "env_vars", "priority", "max_attempts", "retry_on"].includes(name)));
+  ![...TEXTS, "timeout", "env_vars", "priority", "max_attempts", "retry_on", "resources", "require", "directory"].includes(name)));
 
 /** The job that a form with these fields describes, without its id. */
 export function readJob(data) {

@@ -3,6 +3,7 @@
 import {field} from "./dialog.js";
 import {h} from "./dom.js";
 import {jobLink, localTime, until} from "./format.js";
+import {readNeeds, resourcesText} from "./needs.js";
 
 const CONDITION = String.raw`(failed|timeout|signal|\d{1,3})`;
 /** The keyword for an empty `retry_on` list. An empty field leaves the option unset instead. */
@@ -43,6 +44,7 @@ export const timeFields = ({run_at: from, start_before: end}) => [
 /** What the fields above say, for the API; what is empty is left out. */
 export function readOptions(data) {
   const options = {
+    ...readNeeds(data),
     priority: Number(data.get("priority")), max_attempts: Number(data.get("max_attempts")),
     retry_on: data.get("retry_on") && readConditions(data.get("retry_on")),
     run_at: data.get("run_at") && new Date(data.get("run_at")).toISOString(),
@@ -65,6 +67,9 @@ export const describeOptions = job => [
   ["Start deadline", job.start_before && new Date(job.start_before).toLocaleString()],
   ["Rules", ["strict", "always", "allow_failure"].filter(name => job[name]).join(", ")],
   ["Allowed failure", job.allowed_failure],
+  ["Resources", resourcesText(job.resources)],
+  ["Required labels", job.require?.join(", ")],
+  ["Directory", job.directory],
   ["Unique key", job.unique?.key],
   ["Limit", job.limit && describeLimit(job.limit)],
   ["Max attempts", job.max_attempts],

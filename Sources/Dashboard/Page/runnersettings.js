@@ -5,6 +5,7 @@ import {connection} from "./connection.js";
 import {ask, field, notify} from "./dialog.js";
 import {h} from "./dom.js";
 import {applyWarning} from "./format.js";
+import {labelField, labels, readResources, resourceField, resourcesText} from "./needs.js";
 import {conditionsText, readConditions, retryFields} from "./options.js";
 
 const rateText = rate => rate ? `${rate.starts}/${rate.seconds}` : "";
@@ -14,25 +15,11 @@ function readRate(text) {
   return {starts, seconds};
 }
 
-const labels = [words => words.join(", "), text => text.split(/[\s,]+/).filter(Boolean)];
-
-const exactSize = bytes => bytes % 2 ** 30 === 0 ? `${bytes / 2 ** 30}GiB` : bytes % 2 ** 20 === 0 ? `${bytes / 2 ** 20}MiB` : bytes;
-
-const resourcesText = resources =>
-  Object.entries(resources ?? {}).map(([name, amount]) => `${name}=${name === "memory" ? exactSize(amount) : amount}`).join(", ");
-
-const readResources = text => Object.fromEntries(labels[1](text).map(pair => pair.split("="))
-  .map(([name, amount]) => [name, Number.isFinite(Number(amount)) ? Number(amount) : amount]));
-
 /** How settings that are no numbers are written in a field, and read from it. */
 const TEXTS = {
   retry_on: [conditionsText, readConditions], rate: [rateText, readRate], require: labels, prefer: labels,
-  resources: [resourcesText, readResources],
+  resources: [resourcesText, readResources], max_resources: [resourcesText, readResources],
 };
-
-const labelField = (words, name, settings, hint) => field(words, h("input", {
-  name, value: labels[0](settings[name] ?? []), autocomplete: "off", title: "labels such as gpu, !spot or arch=arm64",
-}), hint);
 
 /** Asks for changes, and carries them out. Answers whether there were any. */
 export async function changeSettings(name, owner) {
@@ -58,10 +45,8 @@ export async function changeSettings(name, owner) {
         name: "default_timeout_seconds", type: "number", min: 0, max: 31536000, step: "any",
         value: settings.default_timeout_seconds,
       }), "For jobs that set no timeout. 0 means no limit."),
-      field("Resources of each job", h("input", {
-        name: "resources", value: resourcesText(settings.resources), autocomplete: "off",
-        pattern: String.raw`\s*([^\s,=]+=[^\s,=]+([\s,]+|$))*`, title: "name=amount, separated by commas",
-      }), "For example cpus=4, memory=8GiB, gpus=1."),
+      resourceField("Resources of each job", "resources", settings, "For example cpus=4, memory=8GiB, gpus=1."),
+      resourceField("Maximum resources of a job", "max_resources", settings, "What a job may ask for beyond those."),
       labelField("Required node labels", "require", settings, "For example gpu, !spot or arch=arm64."),
       labelField("Preferred node labels", "prefer", settings),
     ],

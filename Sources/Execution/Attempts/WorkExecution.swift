@@ -289,6 +289,9 @@ public actor WorkExecution {
       let user = executor.runsAsOtherUser ? executor.account?.uid : nil
       return AttemptReport(.released, obstacle: .shortage(error, user: user))
     }
+    if error.operation == LaunchReport.enteringDirectory, let directory = job.options?.directory {
+      return .notStarted("cannot \(UVError(code: error.code, operation: "\(error.operation) \(directory)"))", .unknown)
+    }
     return .notStarted(executor.describeLaunchFailure(error), executor.fault(for: error, of: job))
   }
 

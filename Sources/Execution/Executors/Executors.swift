@@ -139,6 +139,7 @@ public struct ProcessExecutor: Sendable {
     order.forbidsNewPrivileges =
       isSandboxed || confinement != nil || !(configuration.allowsNewPrivileges ?? !runsAsOtherUser)
     order.limits = configuration.limits
+    order.startDirectory = job.options?.directory
     // Without a cgroup limit, fall back to `RLIMIT_NPROC`. It counts all processes of a user, so skip it for a job that
     // runs unsandboxed as the node's user: the node and that user's other programs would use up the job's limit.
     if !groupBoundsProcesses, runsAsOtherUser || isSandboxed {

@@ -20,6 +20,11 @@ extension JobSettings {
     variables.merge(secrets) { $1 }
     if let trace = job.options?.trace, variables["TRACEPARENT"] == nil { variables["TRACEPARENT"] = trace.text }
     if let share { variables.merge(share.variables) { $1 } }
+    if share != nil, hidesUnrequestedGPUs, resources.items[ResourceAmounts.gpus] != nil {
+      // CUDA reads an unset variable as all devices.
+      variables["CUDA_VISIBLE_DEVICES"] = variables["CUDA_VISIBLE_DEVICES"] ?? ""
+    }
+    if let workspace, job.options?.directory != nil { variables["HERO_WORKSPACE"] = workspace }
     variables["HERO_JOB_ID"] = job.id.rawValue
     variables["HERO_RUNNER"] = runner.rawValue
     variables["HERO_NODE"] = node.rawValue

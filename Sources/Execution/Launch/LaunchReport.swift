@@ -47,6 +47,9 @@ package enum LaunchReport: Hashable, Sendable {
   /// returns the job to its queue.
   static let notTaken = UVError(errno: EAGAIN, operation: "hand the job to a launcher")
 
+  /// The operation of an error that `LaunchOrder.startDirectory` has caused.
+  static let enteringDirectory = "enter the directory"
+
   /// Returns an encoded order with `notTaken` as its report, which stays until the launcher takes the job.
   static func markedNotTaken(_ order: [UInt8]) -> [UInt8] {
     var order = order
@@ -71,7 +74,7 @@ package enum LaunchReport: Hashable, Sendable {
     case 11: tooLate.operation
     case handOverStep: notTaken.operation
     case 13: "confine the job"
-    case 14: "enter the directory"
+    case 14: enteringDirectory
     default: "run \(command)"
     }
   }

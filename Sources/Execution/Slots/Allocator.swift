@@ -4,11 +4,12 @@ import JobModel
 /// Divides a node's slots and resources. What becomes free goes to the waiting runner that fits and has the fewest
 /// jobs, and among those to the one that has waited longest.
 ///
-/// Small jobs could starve a large one, so a waiter with a size reserves it after `patience`. It does so in stages:
+/// Small jobs could starve a large one, so a waiter with a size reserves it after `patience`, or, for a cluster
+/// runner, when the owner picks this node. It does so in stages:
 /// named resources, memory, then CPUs and a slot. A stage is reserved only when the earlier ones are free, so that a
 /// wait for a GPU idles no CPU.
 package struct Allocator: Sendable {
-  static let patience = Duration.seconds(TestDelays.capped(10))
+  package static let patience = Duration.seconds(TestDelays.capped(10))
 
   /// The configured cap for all jobs.
   package let limit: Int?
@@ -37,6 +38,8 @@ package struct Allocator: Sendable {
   private var lastNumber: UInt64 = 0
   /// The waiters that may reserve: services, then jobs from the oldest.
   private var overdue: [SlotClaim] = []
+  /// The claims that their owners have told this node to reserve, each with those that may pass it.
+  private var reserved: [SlotClaim: (number: UInt64, passing: [SlotClaim])] = [:]
 
   init(limit: Int?, capacity: NodeResources) {
     self.limit = limit
@@ -58,11 +61,19 @@ package struct Allocator: Sendable {
 
   private var unpromised: ResourceAmounts { capacity.amounts.subtracting(declared).subtracting(promised) }
 
+  package var room: NodeRoom { NodeRoom(attainable: total > 0 ? attainable : ResourceAmounts(), free: free) }
+
+  /// What no job or service holds.
+  private var free: ResourceAmounts {
+    var rest = unpromised
+    rest[ResourceAmounts.cpus] -= impliedCPUs * ResourceAmounts.oneCPU
+    return rest
+  }
+
   /// What the job of another runner could have now, without delaying a waiter.
   package var spare: ResourceAmounts {
     if let limit, slotsInUse >= limit { return ResourceAmounts() }
-    var rest = unpromised
-    rest[ResourceAmounts.cpus] -= impliedCPUs * ResourceAmounts.oneCPU
+    var rest = free
     for waiter in waiting.keys where couldFit(waiter) { rest = rest.subtracting(waiter.size ?? ResourceAmounts()) }
     return rest
   }
@@ -101,7 +112,9 @@ package struct Allocator: Sendable {
   /// Returns what the waiters ahead of a claim leave of all but CPUs, and the one of them that reserves CPUs.
   private func unreserved(for claim: SlotClaim) -> (free: ResourceAmounts, reserver: SlotClaim?) {
     var free = capacity.amounts.subtracting(declared)
+    if overdue.isEmpty { return (free, nil) }
     for waiter in overdue.prefix(while: { $0 != claim }) where couldFit(waiter) {
+      if reserved[waiter]?.passing.contains(claim) == true { continue }
       guard let size = waiter.size?.without(ResourceAmounts.cpus) else { continue }
       if size.fits(in: free) { return (free.subtracting(size), waiter) }
       let named = size.without(ResourceAmounts.memory)
@@ -176,7 +189,8 @@ package struct Allocator: Sendable {
   // MARK: Waiters
 
   /// A claim that waits already keeps its place.
-  mutating func wait(_ claim: SlotClaim, at now: @autoclosure () -> ContinuousClock.Instant) {
+  /// - Parameter now: `nil` if only `reserve` makes the claim reserve.
+  mutating func wait(_ claim: SlotClaim, at now: @autoclosure () -> ContinuousClock.Instant?) {
     guard waiting[claim] == nil else { return }
     lastNumber += 1
     waiting[claim] = (lastNumber, claim.size == nil ? nil : now())
@@ -186,22 +200,40 @@ package struct Allocator: Sendable {
     overdue.insert(claim, at: place)
   }
 
-  /// Ends a wait and its reservation.
+  /// Ends a wait, and the reservation that it has earned.
   mutating func withdraw(_ claim: SlotClaim) {
     waiting[claim] = nil
-    if claim.size != nil { overdue.removeAll { $0 == claim } }
+    if claim.size != nil, reserved[claim] == nil { overdue.removeAll { $0 == claim } }
   }
 
   /// Lets those reserve that have waited long enough.
   mutating func advance(to now: ContinuousClock.Instant) {
     let due = waiting.filter { $0.key.copy == nil && ($0.value.since ?? now).duration(to: now) >= Self.patience }
-    let jobs = due.sorted { $0.value.number < $1.value.number }.map { $0.key }
-    overdue = overdue.filter { $0.copy != nil } + jobs
+    let numbers = due.mapValues(\.number).merging(reserved.mapValues(\.number), uniquingKeysWith: min)
+    overdue = overdue.filter { $0.copy != nil } + numbers.sorted { $0.value < $1.value }.map(\.key)
+  }
+
+  /// Replaces what this node reserves for a cluster runner with what its offer says.
+  /// - Returns: whether a reservation has ended.
+  @discardableResult
+  mutating func reserve(_ offer: SizeOffer, for runner: SlotClaim) -> Bool {
+    let claim = offer.reserved.map(runner.resized)
+    let ended = reserved.keys.first { $0.runner == runner.runner && $0.owner == runner.owner && $0 != claim }
+    if let ended {
+      reserved[ended] = nil
+      overdue.removeAll { $0 == ended }
+    }
+    if let claim {
+      if !overdue.contains(claim) { overdue.append(claim) }
+      lastNumber += 1
+      reserved[claim] = (reserved[claim]?.number ?? lastNumber, offer.passing.map(runner.resized))
+    }
+    return ended != nil
   }
 
   /// The waiter whose turn it is.
   var next: SlotClaim? {
-    if let first = overdue.first(where: { hasRoom(for: $0) }) { return first }
+    if let first = overdue.first(where: { waiting[$0] != nil && hasRoom(for: $0) }) { return first }
     var best: (claim: SlotClaim, rank: (Int, UInt64))?
     for (claim, wait) in waiting where hasRoom(for: claim) {
       let rank = (usage(claim), wait.number)

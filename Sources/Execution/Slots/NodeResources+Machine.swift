@@ -11,6 +11,18 @@ extension NodeResources {
     return all
   }
 
+  /// Takes the GPUs that the configuration only counts from this process's `CUDA_VISIBLE_DEVICES`.
+  package func limited(toVisibleGPUs list: String) -> NodeResources {
+    guard countsGPUs else { return self }
+    var (result, seen) = (self, Set<String>())
+    // An invalid index, commonly -1, ends the list.
+    let visible = list.filter { $0 != " " }.fields(separatedBy: ",").prefix { !$0.hasPrefix("-") }
+    let usable = Array(visible.filter { seen.insert($0).inserted }.prefix(amounts[ResourceAmounts.gpus]))
+    result.items[ResourceAmounts.gpus] = usable
+    result.amounts[ResourceAmounts.gpus] = usable.count
+    return result
+  }
+
   /// The machine's memory, or the lowest limit of this process's cgroups if that is less.
   static func usableMemory(reading lines: (String) -> [String]) -> Int {
     var bytes = sysconf(Int32(_SC_PHYS_PAGES)) * sysconf(Int32(_SC_PAGESIZE))

@@ -54,15 +54,48 @@ package final class NodeSlots: @unchecked Sendable {
   ) -> Bool {
     guard allocator.caps(claim) else { return true }
     if round == nil ? allocator.hasRoom(for: claim) : round?.turn == claim { return true }
+    wait(claim, reserves: claim.owner == nil, wake: wake(), while: isNeeded())
+    return false
+  }
+
+  /// Like `mayTake`, for a cluster runner. Returns the offered sizes of which it may take one now.
+  /// - Parameter reserves: whether a long wait reserves by itself, because the owner is too old to pick a node.
+  package func sizesWithRoom(
+    in offer: SizeOffer, for runner: SlotClaim, reserves: Bool = false, orWake wake: @escaping () -> Void,
+    while isOffered: @escaping (ResourceAmounts) -> Bool
+  ) -> [ResourceAmounts] {
+    let smallest = offer.smallest
+    let hasTurn = round == nil || round?.turn?.runner == runner.runner && round?.turn?.owner == runner.owner
+    if hasTurn, smallest.contains(where: { allocator.hasRoom(for: runner.resized($0)) }) {
+      return offer.sizes.filter { allocator.hasRoom(for: runner.resized($0)) }
+    }
+    for size in smallest { wait(runner.resized(size), reserves: reserves, wake: wake, while: { isOffered(size) }) }
+    return []
+  }
+
+  /// Applies the reservation of a cluster runner's latest offer. The next review hands out what that frees.
+  package func reserve(_ offer: SizeOffer, for runner: SlotClaim) {
+    if allocator.reserve(offer, for: runner) { startReviews() }
+  }
+
+  private func wait(
+    _ claim: SlotClaim, reserves: Bool, wake: @escaping () -> Void, while isNeeded: @autoclosure () -> () -> Bool
+  ) {
     // Two runners of one queue that have nothing to start would otherwise wake each other forever.
-    guard round?.declined.contains(claim) != true else { return false }
-    allocator.wait(claim, at: .now)
-    wakes[claim] = wake()
+    guard round?.declined.contains(claim) != true else { return }
+    allocator.wait(claim, at: reserves ? ContinuousClock.now : nil)
+    wakes[claim] = wake
     if claim.size != nil {
       needs[claim] = isNeeded()
       startReviews()
     }
-    return false
+  }
+
+  /// Exchanges the slots of a `SlotClaim.covering` for those of the jobs that came, and frees the rest.
+  package func shrink(_ held: [Slot], to sizes: [ResourceAmounts]) -> [Slot] {
+    for slot in held { allocator.release(slot) }
+    defer { distribute() }
+    return zip(held, sizes).map { allocator.take($0.claim.resized($1)) }
   }
 
   package func take(_ claim: SlotClaim) -> Slot {
@@ -90,7 +123,10 @@ package final class NodeSlots: @unchecked Sendable {
     guard !isReviewing, let timing else { return }
     isReviewing = true
     timing.tasks.start { [self, loop = timing.loop] in
-      while !needs.isEmpty, (try? await loop.sleep(for: Self.reviewInterval)) != nil { review(at: .now) }
+      while (try? await loop.sleep(for: Self.reviewInterval)) != nil {
+        review(at: .now)
+        if needs.isEmpty { break }
+      }
       isReviewing = false
     }
   }

@@ -20,6 +20,18 @@ package struct SlotClaim: Hashable, Sendable {
   }
 
   var milliCPUs: Int { size?.milliCPUs ?? 0 }
+
+  package func resized(_ size: ResourceAmounts) -> SlotClaim { SlotClaim(runner, clusterOwner: owner, size: size) }
+
+  /// The claim that keeps room for one job of any of these sizes.
+  package func covering(_ sizes: [ResourceAmounts]) -> SlotClaim {
+    var all = sizes.reduce(ResourceAmounts()) { $0.union($1) }
+    // A job that declares no CPUs counts as one.
+    if all.milliCPUs > 0, sizes.contains(where: { $0.milliCPUs == 0 }) {
+      all[ResourceAmounts.cpus] = max(all.milliCPUs, ResourceAmounts.oneCPU)
+    }
+    return resized(all)
+  }
 }
 
 /// What one job or copy holds until it is released.

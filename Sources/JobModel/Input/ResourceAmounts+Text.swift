@@ -86,5 +86,13 @@ extension ResourceAmounts: CustomStringConvertible {
     names.map { "\($0)=\(Self.text(json(of: $0), of: $0))" }.joined(separator: ", ")
   }
 
+  /// The command-line options that set exactly these amounts.
+  func options(_ flag: String) -> String {
+    names.map { name in
+      let unit = [(30, "GiB"), (20, "MiB")].first { name == Self.memory && self[name].trailingZeroBitCount >= $0.0 }
+      return "\(flag) \(name)=\(unit.map { "\(self[name] >> $0.0)\($0.1)" } ?? json(of: name).text)"
+    }.joined(separator: " ")
+  }
+
   package var description: String { isEmpty ? "no resources" : text(of: names) }
 }

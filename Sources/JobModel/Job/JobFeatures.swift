@@ -10,11 +10,12 @@ package struct JobFeatures: OptionSet, Hashable, Sendable {
   /// Standard input, inputs, artifacts and the results of other jobs.
   package static let files = JobFeatures(rawValue: 2)
   package static let secrets = JobFeatures(rawValue: 4)
+  package static let directory = JobFeatures(rawValue: 16)
   package static let strict = JobFeatures(rawValue: 32)
-  package static let all: JobFeatures = [.arguments, .files, .secrets, .strict]
+  package static let all: JobFeatures = [.arguments, .files, .secrets, .directory, .strict]
 
   private static let named: [(name: String, feature: JobFeatures)] = [
-    ("args", .arguments), ("files", .files), ("secrets", .secrets), ("strict", .strict),
+    ("args", .arguments), ("files", .files), ("secrets", .secrets), ("directory", .directory), ("strict", .strict),
   ]
 
   /// Ignores the names that only a newer version knows.
@@ -31,6 +32,7 @@ extension Job {
 extension JobOptions {
   package var features: JobFeatures {
     var features: JobFeatures = rules.isStrict ? .strict : []
+    if directory != nil { features.insert(.directory) }
     guard let given = rareAttachments.value else { return features }
     if !given.arguments.isEmpty { features.insert(.arguments) }
     if given.hasInputs || !given.artifacts.isEmpty { features.insert(.files) }

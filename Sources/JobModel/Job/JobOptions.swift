@@ -39,6 +39,9 @@ public struct JobOptions: Hashable, Sendable {
   public var trace: TraceContext?
   /// Overrides the runner's retry policy field by field.
   public var retry = RetryPolicy()
+  package var shape: JobShape?
+  /// Where the command starts, if not in its workspace.
+  package var directory: String?
   /// Stored in columns of their own, and so not part of `text`.
   var rareAttachments = Rare<JobAttachments>.none
   var rareMark = Rare<RunMark>.none
@@ -181,6 +184,8 @@ extension JobOptions {
     if rules != StepRules() { words.append("rules=\(rules.text)") }
     if let limit { words.append("limit=\(limit.concurrency),\(Self.encoded(limit.key.rawValue))") }
     if let rate = limit?.rate { words.append("limit_rate=\(rate.text)") }
+    if let shape { words += shape.words }
+    if let directory { words.append("directory=\(Self.encoded(directory))") }
     if let trace { words.append("trace=\(trace.text)") }
     if let runMark { words.append("template=\(runMark.text)") }
     if let runMark, runMark.generation != 0 { words.append("generation=\(runMark.generation)") }
@@ -240,6 +245,9 @@ extension JobOptions {
         guard words.count == 2, let number = Int(String(Substring(words[0]))) else { break }
         limit = ConcurrencyLimit(key: ExactText(Self.decoded(words[1])), concurrency: number)
       case "limit_rate": limit?.rate = StartRate(text: value)
+      case "resources": resources = ResourceAmounts(stored: Self.decoded(value.utf8))
+      case "require": required = Self.decoded(value.utf8).fields(separatedBy: ",").compactMap { NodeTerm($0) }
+      case "directory": directory = Self.decoded(value.utf8)
       case "trace": trace = TraceContext(value)
       case "template": runMark = RunMark(text: value)
       case "generation": runMark?.generation = Int64(value) ?? 0
@@ -342,6 +350,7 @@ public struct JobTiming: Hashable, Sendable {
   public package(set) var isBlocked: Bool
   /// What a worker must support to be offered the job.
   package let features: JobFeatures
+  package let shape: JobShape?
   /// Whether it is a closing job, which ends with its dependencies and never starts.
   package let closesRun: Bool
   /// `StepRules.always`.
@@ -355,7 +364,10 @@ public struct JobTiming: Hashable, Sendable {
 
   package init?(_ options: JobOptions?, notBefore: Timestamp?, unmet: [JobID]?, features: JobFeatures) {
     guard options != nil || notBefore != nil || !features.isEmpty else { return nil }
+    // A store reports only the features that have columns.
+    let features = features.union(options?.features ?? [])
     self.features = features
+    shape = options?.shape
     closesRun = options?.runMark?.role == .closing
     runsLast = options?.rules.always ?? false
     priority = options?.priority ?? 0
@@ -365,7 +377,9 @@ public struct JobTiming: Hashable, Sendable {
     onFailure = options?.onFailure ?? .fail
     limit = options?.limit
     isBlocked = !after.isEmpty
-    if priority == 0 && notBefore == nil && startBefore == nil && !isBlocked && limit == nil, features.isEmpty {
+    if priority == 0 && notBefore == nil && startBefore == nil && !isBlocked && limit == nil, features.isEmpty,
+      shape == nil
+    {
       return nil
     }
   }

@@ -17,6 +17,8 @@ public struct JobSettings: Sendable {
   package var slots: Int?
   /// What the node has for jobs and services. CPUs and memory are detected unless they are set.
   package var resources = NodeResources()
+  /// Whether a job that declares only other resources is told that it has none of the node's GPUs.
+  package var hidesUnrequestedGPUs = true
   /// Keeps low priorities from starving: once in this many starts, a queue takes its oldest waiting job, whatever its
   /// priority. 0 disables this.
   public var priorityAging = 20

@@ -5,6 +5,8 @@ package struct NodeResources: Hashable, Sendable {
   package var amounts: ResourceAmounts
   /// The resources whose units have names, such as GPUs. `amounts` has their counts.
   package var items: [String: [String]]
+  /// Whether the configuration gives only the number of GPUs, so that their names in `items` are presumed.
+  package var countsGPUs = false
 
   package init(_ amounts: ResourceAmounts = ResourceAmounts(), items: [String: [String]] = [:]) {
     self.amounts = amounts

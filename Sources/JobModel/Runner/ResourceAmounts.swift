@@ -10,40 +10,59 @@ package struct ResourceAmounts: Hashable, Sendable {
   package static let maximumNames = 16
   static let maximumAmount = 1 << 50
 
-  private var values: [String: Int]
+  // Apart from the others, so that common sizes are compared without hashing or allocating.
+  package private(set) var milliCPUs = 0
+  private var memoryBytes = 0
+  private var others: [String: Int] = [:]
 
-  package init(_ values: [String: Int] = [:]) { self.values = values.filter { $0.value > 0 } }
+  package init(_ values: [String: Int] = [:]) { for (name, amount) in values { self[name] = amount } }
 
   package subscript(name: String) -> Int {
-    get { values[name] ?? 0 }
-    set { values[name] = newValue > 0 ? newValue : nil }
+    get { name == Self.cpus ? milliCPUs : name == Self.memory ? memoryBytes : others[name] ?? 0 }
+    set {
+      switch name {
+      case Self.cpus: milliCPUs = max(newValue, 0)
+      case Self.memory: memoryBytes = max(newValue, 0)
+      default: others[name] = newValue > 0 ? newValue : nil
+      }
+    }
   }
 
-  package var isEmpty: Bool { values.isEmpty }
-  package var milliCPUs: Int { isEmpty ? 0 : self[Self.cpus] }
+  package var isEmpty: Bool { milliCPUs == 0 && memoryBytes == 0 && others.isEmpty }
   /// Rounded up.
   package var wholeCPUs: Int { (milliCPUs + Self.oneCPU - 1) / Self.oneCPU }
 
   /// `cpus` and `memory` come first.
-  package var names: [String] {
-    let first = [Self.cpus, Self.memory]
-    return first.filter { values[$0] != nil } + values.keys.filter { !first.contains($0) }.sorted()
+  package var names: [String] { [Self.cpus, Self.memory].filter { self[$0] > 0 } + others.keys.sorted() }
+
+  package func fits(in other: Self) -> Bool {
+    milliCPUs <= other.milliCPUs && memoryBytes <= other.memoryBytes
+      && (others.isEmpty || others.allSatisfy { $0.value <= other[$0.key] })
   }
 
-  package func fits(in other: Self) -> Bool { values.allSatisfy { $0.value <= other[$0.key] } }
-  package func without(_ name: String) -> Self { Self(values.filter { $0.key != name }) }
-  package func times(_ count: Int) -> Self { Self(values.mapValues { $0 * count }) }
-  package func adding(_ other: Self) -> Self { Self(values.merging(other.values) { $0 + $1 }) }
-  /// The larger amount of each.
-  package func union(_ other: Self) -> Self { Self(values.merging(other.values) { max($0, $1) }) }
-  /// The amounts of which `other` has too little.
-  package func exceeding(_ other: Self) -> Self { Self(values.filter { $0.value > other[$0.key] }) }
-
-  /// Stops at zero.
-  package func subtracting(_ other: Self) -> Self {
+  package func without(_ name: String) -> Self {
     var rest = self
-    for (name, amount) in other.values { rest[name] -= amount }
+    rest[name] = 0
     return rest
+  }
+
+  package func times(_ count: Int) -> Self { combined(with: self) { amount, _ in amount * count } }
+  package func adding(_ other: Self) -> Self { combined(with: other, by: +) }
+  /// The larger amount of each.
+  package func union(_ other: Self) -> Self { combined(with: other, by: max) }
+  /// The amounts of which `other` has too little.
+  package func exceeding(_ other: Self) -> Self { combined(with: other) { $0 > $1 ? $0 : 0 } }
+  /// Stops at zero.
+  package func subtracting(_ other: Self) -> Self { combined(with: other, by: -) }
+
+  /// - Parameter combine: must keep an amount that it combines with zero.
+  private func combined(with other: Self, by combine: (Int, Int) -> Int) -> Self {
+    var result = self
+    result.milliCPUs = max(combine(milliCPUs, other.milliCPUs), 0)
+    result.memoryBytes = max(combine(memoryBytes, other.memoryBytes), 0)
+    if other.others.isEmpty { return result }
+    for (name, amount) in other.others { result[name] = combine(self[name], amount) }
+    return result
   }
 }
 

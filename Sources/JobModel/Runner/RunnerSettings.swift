@@ -38,12 +38,16 @@ public struct RunnerSettings: Hashable, Sendable {
   public var rate: StartRate?
   /// What each job needs on a node.
   package var resources = ResourceAmounts()
+  /// The most that a job may ask for, where that exceeds `resources`.
+  package var maxResources = ResourceAmounts()
   /// `resources`, or `nil` if no node executes the jobs.
   package var size: ResourceAmounts? { workers == .remote ? nil : resources }
   /// The placement constraints on node labels.
   public var nodes = NodeDemand()
   /// Whether the labels of the current owner do not satisfy `nodes.required`, in which case the runner starts no jobs.
   public var isMisplaced = false
+  /// The labels of the current owner, which a cluster runner compares with those that its jobs require.
+  package var ownerLabels = NodeLabels()
 
   /// Creates settings without placement constraints. The values are not validated.
   public init(

@@ -75,3 +75,48 @@ extension WorkOffer {
     size = try reader.value(ResourceAmounts?.self)
   }
 }
+
+/// Like `WorkOffer`, for jobs of several sizes. No sizes withdraw an earlier offer.
+struct RunnerOffer: WireValue {
+  let runner: RunnerName
+  let offer: SizeOffer
+}
+
+extension RunnerOffer {
+  init(_ single: WorkOffer) { self.init(runner: single.runner, offer: SizeOffer(single.size.map { [$0] } ?? [])) }
+
+  /// For a node of protocol 7, beside which no job has a size of its own.
+  var single: WorkOffer { WorkOffer(runner: runner, size: offer.sizes.first) }
+
+  func encode(into writer: inout WireWriter) {
+    writer.add(runner)
+    writer.add(offer)
+  }
+
+  init(from reader: inout WireReader) throws(MalformedWire) {
+    (runner, offer) = (try reader.value(), try reader.value())
+  }
+}
+
+/// The response to an order that leaves the owner a choice of sizes.
+struct WorkDelivery: WireValue {
+  var jobs: [LeasedJob] = []
+  /// The runner's `resources`, which each job holds at least.
+  var floor = ResourceAmounts()
+  /// What the runner offers now.
+  var offer = SizeOffer()
+
+  var sizes: [ResourceAmounts] { jobs.map { floor.union($0.record.job.options?.resources ?? ResourceAmounts()) } }
+}
+
+extension WorkDelivery {
+  func encode(into writer: inout WireWriter) {
+    writer.add(jobs)
+    writer.add(floor)
+    writer.add(offer)
+  }
+
+  init(from reader: inout WireReader) throws(MalformedWire) {
+    self.init(jobs: try reader.value(), floor: try reader.value(), offer: try reader.value())
+  }
+}

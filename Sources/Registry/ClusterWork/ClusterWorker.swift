@@ -31,13 +31,16 @@ actor ClusterWorker {
   private let changes: Waiters
 
   private struct Owner {
-    /// The runners that have jobs for this node, and what each job needs.
-    var offered: [RunnerName: ResourceAmounts] = [:]
+    /// The runners that have jobs for this node.
+    var offered: [RunnerName: SizeOffer] = [:]
+    /// Whether it picks the node that reserves for a large job.
+    var picksNodes = false
     var wait: Task<Void, Never>?
   }
 
   private enum Order {
-    case collecting([Slot])
+    /// Each slot has room for any of `sizes`, which were chosen from `offer`.
+    case collecting([Slot], sizes: [ResourceAmounts], offer: SizeOffer)
     case sent
   }
 
@@ -95,7 +98,10 @@ actor ClusterWorker {
     while !Task.isCancelled {
       let seen = view.changeCount
       let wanted = takesWork ? view.ownership.workOwners : []
-      for name in owners.keys where !wanted.contains(name) { owners.removeValue(forKey: name)?.wait?.cancel() }
+      for name in owners.keys where !wanted.contains(name) {
+        for runner in owners[name]!.offered.keys { setOffer(SizeOffer(), of: runner, by: name) }
+        owners.removeValue(forKey: name)?.wait?.cancel()
+      }
       for name in wanted where owners[name] == nil {
         owners[name] = Owner()
         renewWait(at: name)
@@ -116,49 +122,73 @@ actor ClusterWorker {
 
   private func awaitOffers(of owner: NodeName, after delay: Duration?) async {
     if let delay { try? await loop.sleep(for: delay) }
-    while !Task.isCancelled, let me, let known = owners[owner]?.offered {
+    while !Task.isCancelled, let me, let offered = owners[owner]?.offered {
       let limit = WorkOffers.longestWait + ClusterSystem.defaultLimit
-      let capacity = slots.allocator.capacity.amounts
-      let knowsSizes = view.ownership.members[owner.member]?.supports(.resources) == true
-      let offers: [WorkOffer]? = try? await peers.ask(owner, within: limit, "work") {
-        (node) async throws -> [WorkOffer] in
+      let known = offered.map { RunnerOffer(runner: $0.key, offer: $0.value) }
+      let (capacity, room) = (slots.allocator.capacity.amounts, slots.allocator.room)
+      let member = view.ownership.members[owner.member]
+      let (knowsSizes, picksNodes) = (member?.supports(.resources) == true, member?.supports(.jobNeeds) == true)
+      owners[owner]?.picksNodes = picksNodes
+      let offers: [RunnerOffer]? = try? await peers.ask(owner, within: limit, "work") {
+        (node) async throws -> [RunnerOffer] in
+        if picksNodes { return try await node.call(Calls.awaitSizes, (me, capacity, room, known)) }
         guard knowsSizes else {
-          return try await node.call(Calls.awaitWork, (me, known: Array(known.keys))).map { WorkOffer($0) }
+          return try await node.call(Calls.awaitWork, (me, known: known.map(\.runner))).map {
+            RunnerOffer(WorkOffer($0))
+          }
         }
-        return try await node.call(
-          Calls.awaitOffers, (me, capacity: capacity, known: known.map { WorkOffer(runner: $0.key, size: $0.value) }))
+        return try await node.call(Calls.awaitOffers, (me, capacity: capacity, known: known.map(\.single))).map {
+          RunnerOffer($0)
+        }
       }
       if offers == nil { try? await loop.sleep(for: Self.retryDelay) }
-      for offer in offers ?? [] where !Task.isCancelled {
-        owners[owner]?.offered[offer.runner] = offer.size
-        reserveSlots(for: offer.runner, of: owner)
+      // An owner that does not respond could not end a reservation.
+      let unreserved = known.filter { $0.offer.reserved != nil }.map {
+        RunnerOffer(runner: $0.runner, offer: SizeOffer())
+      }
+      for change in offers ?? unreserved where !Task.isCancelled {
+        setOffer(change.offer, of: change.runner, by: owner)
+        reserveSlots(for: change.runner, of: owner)
       }
     }
   }
 
-  private func forgetOffer(of runner: RunnerName, by owner: NodeName, retryingAfter delay: Duration? = nil) {
-    if owners[owner]?.offered.removeValue(forKey: runner) != nil { renewWait(at: owner, after: delay) }
+  private func setOffer(_ offer: SizeOffer, of runner: RunnerName, by owner: NodeName) {
+    guard owners[owner] != nil else { return }
+    owners[owner]?.offered[runner] = offer.sizes.isEmpty ? nil : offer
+    slots.reserve(offer, for: SlotClaim(runner, clusterOwner: owner))
+  }
+
+  /// Records an offer that the open call does not know of.
+  private func replaceOffer(
+    of runner: RunnerName, by owner: NodeName, with offer: SizeOffer, retryingAfter delay: Duration?
+  ) {
+    guard offer.differs(from: owners[owner]?.offered[runner] ?? SizeOffer()) else { return }
+    setOffer(offer, of: runner, by: owner)
+    renewWait(at: owner, after: delay)
   }
 
   // MARK: Orders
 
   /// `nil` if the runner has no jobs for this node.
-  private func offeredClaim(of runner: RunnerName, by owner: NodeName) -> SlotClaim? {
-    guard takesWork, let size = owners[owner]?.offered[runner] else { return nil }
-    return SlotClaim(runner, clusterOwner: owner, size: size)
-  }
-
-  private nonisolated func isOffered(_ claim: SlotClaim, by owner: NodeName) -> Bool {
-    assumeIsolated { $0.offeredClaim(of: claim.runner, by: owner) == claim }
+  private nonisolated func offer(of runner: RunnerName, by owner: NodeName) -> SizeOffer? {
+    assumeIsolated { $0.takesWork ? $0.owners[owner]?.offered[runner] : nil }
   }
 
   private func reserveSlots(for runner: RunnerName, of owner: NodeName) {
-    guard let claim = offeredClaim(of: runner, by: owner) else { return }
-    while case .collecting(let held) = orders[claim] ?? .collecting([]), held.count < WorkOrder.maximum,
-      slots.mayTake(
-        claim, orWake: handler { $0.reserveSlots(for: runner, of: owner) }, while: { self.isOffered(claim, by: owner) })
+    guard let offer = offer(of: runner, by: owner) else { return }
+    let claim = SlotClaim(runner, clusterOwner: owner)
+    // Each start may change which jobs can pass a reservation.
+    let maximum = offer.reserved == nil ? WorkOrder.maximum : 1
+    while case .collecting(let held, let chosen, _) = orders[claim] ?? .collecting([], sizes: [], offer: offer),
+      held.count < maximum
     {
-      orders[claim] = .collecting(held + [slots.take(claim)])
+      let sizes = slots.sizesWithRoom(
+        in: offer, for: claim, reserves: owners[owner]?.picksNodes == false,
+        orWake: handler { $0.reserveSlots(for: runner, of: owner) },
+        while: { self.offer(of: runner, by: owner)?.sizes.contains($0) == true })
+      guard !sizes.isEmpty, held.isEmpty || sizes == chosen else { return }
+      orders[claim] = .collecting(held + [slots.take(claim.covering(sizes))], sizes: sizes, offer: offer)
       guard held.isEmpty else { continue }
       // The order is not attributed to the client whose call has freed a slot.
       ClusterSystem.$origin.withValue(nil) {
@@ -169,14 +199,29 @@ actor ClusterWorker {
 
   /// Sends an order. It is never cancelled, because its response may already carry leases.
   private func order(_ claim: SlotClaim, from owner: NodeName) async {
-    guard case .collecting(let held)? = orders.updateValue(.sent, forKey: claim), let me else { return }
-    let (order, requestedAt) = (WorkOrder(node: me, runner: claim.runner, count: held.count), ContinuousClock.now)
-    let leased = try? await peers.ask(owner, "jobs of runner \(claim.runner)") { (node) async throws -> [LeasedJob] in
-      guard let size = claim.size else { return try await node.call(Calls.takeWork, order) }
-      return try await node.call(Calls.takeSizedWork, (order, size: size))
+    guard case .collecting(let held, let sizes, let offer)? = orders.updateValue(.sent, forKey: claim), let me else {
+      return
     }
-    orders[claim] = nil
-    begin(leased, in: held, from: owner, requestedAt: requestedAt)
+    let (order, requestedAt) = (WorkOrder(node: me, runner: claim.runner, count: held.count), ContinuousClock.now)
+    let subject = "jobs of runner \(claim.runner)"
+    if let size = offer.onlySize {
+      let leased = try? await peers.ask(owner, subject) { (node) async throws -> [LeasedJob] in
+        if size.isEmpty { return try await node.call(Calls.takeWork, order) }
+        return try await node.call(Calls.takeSizedWork, (order, size: size))
+      }
+      orders[claim] = nil
+      begin(leased, in: held, from: owner, requestedAt: requestedAt)
+    } else {
+      let delivery = try? await peers.ask(owner, subject) {
+        try await $0.call(Calls.takeFittingWork, (order, sizes, offer))
+      }
+      let next = delivery?.offer ?? SizeOffer()
+      replaceOffer(of: claim.runner, by: owner, with: next, retryingAfter: delivery == nil ? Self.retryDelay : nil)
+      begin(delivery?.jobs, in: slots.shrink(held, to: delivery?.sizes ?? []), from: owner, requestedAt: requestedAt)
+      // The same order would get nothing again.
+      if delivery?.jobs.isEmpty == true, !next.differs(from: offer) { try? await loop.sleep(for: Self.retryDelay) }
+      orders[claim] = nil
+    }
     reserveSlots(for: claim.runner, of: owner)
     changes.resumeAll()
   }
@@ -190,7 +235,7 @@ actor ClusterWorker {
     }
     let unused = held.dropFirst(leased?.count ?? 0)
     guard let runner = unused.first?.claim.runner else { return }
-    forgetOffer(of: runner, by: owner, retryingAfter: leased == nil ? Self.retryDelay : nil)
+    replaceOffer(of: runner, by: owner, with: SizeOffer(), retryingAfter: leased == nil ? Self.retryDelay : nil)
     slots.release(all: unused)
   }
 
@@ -220,7 +265,9 @@ actor ClusterWorker {
   func vacateSlot(of lease: WorkLease, from owner: NodeName, after report: AttemptReport) -> (WorkOrder, Slot)? {
     guard case .executing(let slot)? = jobs.updateValue(.reporting, forKey: lease) else { return nil }
     if let obstacle = report.obstacle { execution.pauseClusterWork(after: obstacle, of: lease.job) }
-    guard takesWork, owners[owner] != nil, slots.allocator.mayKeep(slot.claim), let me else {
+    guard takesWork, owners[owner] != nil, owners[owner]?.offered[lease.runner]?.isPlain != false,
+      slots.allocator.mayKeep(slot.claim), let me
+    else {
       slots.release(slot)
       return nil
     }

@@ -18,13 +18,18 @@ actor WorkOffers {
   /// What each node could execute when it last called.
   private(set) var nodes: [NodeName: ExecutingNode] = [:]
   private var capacities: [NodeName: ResourceAmounts] = [:]
+  /// What the nodes that reserve on request have last reported, and until when that counts.
+  private var rooms: [NodeName: (room: NodeRoom, expiry: ContinuousClock.Instant)] = [:]
+  private var isReserving = false
 
   private struct Wait {
     let node: ExecutingNode
-    let known: Set<RunnerName>
-    let offer: Promise<[WorkOffer]>
+    let known: [RunnerName: SizeOffer]
+    let offer: Promise<[RunnerOffer]>
   }
 
+  /// How often a node that waits for resources reports its room.
+  private static var roomInterval: Duration { .seconds(2) }
   /// How long `wait` lasts without an offer.
   static var longestWait: Duration { .seconds(30) }
   /// How long nodes have to act on an offer before others get it too.
@@ -38,53 +43,101 @@ actor WorkOffers {
 
   /// Waits until runners have a job that the node could start, or a known offer with a size no longer holds.
   /// - Parameter known: the offers for which the node awaits a slot already.
-  func wait(_ node: ExecutingNode, capacity: ResourceAmounts, known: [WorkOffer]) async -> [WorkOffer] {
-    let offer = Promise<[WorkOffer]>(on: loop)
+  func wait(_ node: ExecutingNode, capacity: ResourceAmounts, room: NodeRoom? = nil, known: [RunnerOffer]) async
+    -> [RunnerOffer]
+  {
+    let offer = Promise<[RunnerOffer]>(on: loop)
     nodes[node.run.node] = node
     capacities[node.run.node] = capacity
-    waits.append(Wait(node: node, known: Set(known.map(\.runner)), offer: offer))
+    rooms[node.run.node] = room.map { ($0, ContinuousClock.now + Self.roomInterval * 3) }
+    waits.append(Wait(node: node, known: Dictionary(known.map { ($0.runner, $0.offer) }) { $1 }, offer: offer))
     defer { waits.removeAll { $0.offer === offer } }
     scheduleReview()
     // The node may be keeping resources idle for these.
-    let sized = known.filter { $0.size?.isEmpty == false }
-    let deadline = ContinuousClock.now + Self.longestWait
+    let sized = known.filter { !$0.offer.isPlain }
+    let deadline = ContinuousClock.now + Self.roomInterval
     repeat {
       let time = sized.isEmpty ? Self.longestWait : NodeSlots.reviewInterval
       if let offers = await offer.valueUnlessCancelled(atMost: time) { return offers }
-      let outdated = sized.filter { !holds($0, for: node) }
-      if !outdated.isEmpty { return outdated.map { WorkOffer(runner: $0.runner, size: nil) } }
+      let changed = sized.compactMap { old -> RunnerOffer? in
+        let new = currentOffer(of: old.runner, to: node)
+        return new.differs(from: old.offer) ? RunnerOffer(runner: old.runner, offer: new) : nil
+      }
+      if !changed.isEmpty { return changed }
     } while !sized.isEmpty && !Task.isCancelled && ContinuousClock.now < deadline
     return []
   }
 
-  private func holds(_ offer: WorkOffer, for node: ExecutingNode) -> Bool {
-    guard let runner = clusterRunner(offer.runner), runner.resources == offer.size, matches(node, runner) else {
-      return false
+  /// - Parameter shared: the runner's candidates, if the caller has them.
+  private func currentOffer(of name: RunnerName, to node: ExecutingNode, among shared: Candidates? = nil) -> SizeOffer {
+    guard let runner = clusterRunner(name), matches(node, runner) else { return SizeOffer() }
+    if runner.queue.assumeIsolated({ $0.offersSizes(to: .peer(node.run.node)) }) {
+      return (shared ?? runner.queue.assumeIsolated { $0.candidates(for: name) }).narrowed(
+        to: workNode(node, for: name)
+      ).offer
     }
-    let executors = node.executors(for: offer.runner)
-    return runner.queue.assumeIsolated { $0.hasJob(for: offer.runner, executors: executors, at: node.run.node) }
+    let executors = node.executors(for: name)
+    let hasJob = runner.queue.assumeIsolated { $0.hasJob(for: name, executors: executors, at: node.run.node) }
+    return SizeOffer(hasJob ? [runner.resources] : [])
   }
 
   /// Leases the jobs that can start now, and records them as started.
-  /// - Parameter size: what the node has reserved for each. It gets none if the runner declares something else.
+  /// - Parameter size: what the node has reserved for each. It gets none if the next job has another size.
   func take(_ order: WorkOrder, size: ResourceAmounts = ResourceAmounts()) async -> [LeasedJob] {
-    guard let runner = clusterRunner(order.runner), runner.resources == size, matches(order.node, runner) else {
-      return []
+    guard let runner = clusterRunner(order.runner), matches(order.node, runner) else { return [] }
+    if await runner.queue.hasShapes {
+      return await take(order, anyOf: [size], in: SizeOffer([size])).jobs
     }
+    return runner.resources == size ? await lease(order, of: runner, room: .withoutShape) : []
+  }
+
+  /// Leases the first jobs that have one of some sizes.
+  /// - Parameter known: the offer from which the node chose them. It gets no job if it might choose differently now.
+  func take(_ order: WorkOrder, anyOf sizes: [ResourceAmounts], in known: SizeOffer) async -> WorkDelivery {
+    var delivery = WorkDelivery()
+    let deadline = ContinuousClock.now + .seconds(1)
+    while let runner = clusterRunner(order.runner), matches(order.node, runner) {
+      let jobs = await runner.queue.candidates(for: order.runner).narrowed(
+        to: workNode(order.node, for: order.runner))
+      let offer = jobs.offer
+      guard offer.reservesLike(known), let first = offer.sizes.firstIndex(where: sizes.contains),
+        offer.sizes[..<first].allSatisfy(known.sizes.contains)
+      else { break }
+      delivery.floor = runner.resources
+      delivery.jobs = await lease(order, of: runner, room: jobs.room(for: sizes))
+      // Jobs that are only in the store are read now that a node has room for them.
+      guard delivery.jobs.isEmpty, ContinuousClock.now < deadline, await runner.queue.awaitPage() else { break }
+    }
+    delivery.offer = currentOffer(of: order.runner, to: order.node)
+    return delivery
+  }
+
+  private func lease(_ order: WorkOrder, of runner: Runner, room: Backlog.Room) async -> [LeasedJob] {
     var request = WorkRequest(runner: order.runner, worker: WorkerName(trusted: order.node.run.node.rawValue))
     (request.executors, request.limit) = (order.node.executors(for: order.runner), order.count)
-    return (try? await runner.lease(request, to: order.node.run)) ?? []
+    return (try? await runner.lease(request, to: order.node.run, room: room)) ?? []
   }
 
   /// Notes that a runner has waiting jobs that this node did not start.
   func noteWork(of runner: RunnerName) {
     candidates.insert(runner)
     scheduleReview()
+    if !exchange(&isReserving, with: true) { tasks.start { await self.reviewReservations() } }
   }
 
-  /// Returns the peers that have the labels and the executor for a job.
+  /// Returns the peers that have the labels, the resources and the executor for a job.
   func nodes(for job: Backlog.Needs, of runner: Runner) -> [NodeName] {
-    nodes.filter { matches($1, runner) && $1.executors(for: runner.name).contains(job.executor) }.map(\.key)
+    nodes.filter { matches($1, runner) && workNode($1, for: runner.name).suits(job) }.map(\.key)
+  }
+
+  private func workNode(_ node: ExecutingNode, for runner: RunnerName) -> WorkNode {
+    WorkNode(.peer(node.run.node), executors: node.executors(for: runner), labels: labels(of: node))
+  }
+
+  private func labels(of node: ExecutingNode) -> NodeLabels {
+    var labels = NodeLabels(node.labels)
+    labels.resources = capacities[node.run.node] ?? ResourceAmounts()
+    return labels
   }
 
   private func clusterRunner(_ name: RunnerName) -> Runner? {
@@ -93,11 +146,7 @@ actor WorkOffers {
 
   /// The runners of a queue execute each other's jobs, so a node needs the labels of all of them.
   private func matches(_ node: ExecutingNode, _ runner: Runner) -> Bool {
-    runner.queue.assumeIsolated { $0.demands }.values.allSatisfy { demand in
-      var labels = NodeLabels(node.labels)
-      labels.resources = capacities[node.run.node] ?? ResourceAmounts()
-      return demand.isMet(by: labels)
-    }
+    runner.queue.assumeIsolated { $0.demands }.values.allSatisfy { $0.isMet(by: labels(of: node)) }
   }
 
   /// Waits for the next turn, so that a node that reports a job gets the next one before others are woken.
@@ -110,7 +159,7 @@ actor WorkOffers {
   /// Offers each runner to at most as many nodes as it has jobs to start.
   private func review() {
     isReviewDue = false
-    var offers: [Int: [WorkOffer]] = [:]
+    var offers: [Int: [RunnerOffer]] = [:]
     for name in candidates {
       guard let runner = clusterRunner(name), case var rest = runner.queue.assumeIsolated({ $0.startable(by: name) }),
         rest > 0
@@ -118,16 +167,16 @@ actor WorkOffers {
         candidates.remove(name)
         continue
       }
-      for (index, wait) in waits.enumerated() where !wait.known.contains(name) && matches(wait.node, runner) {
+      let shared = runner.queue.assumeIsolated { $0.hasShapes ? $0.candidates(for: name) : nil }
+      for (index, wait) in waits.enumerated()
+      where (shared != nil || wait.known[name] == nil) && matches(wait.node, runner) {
         guard rest > 0 else {
           scheduleRetry()
           break
         }
-        let executors = wait.node.executors(for: name)
-        guard runner.queue.assumeIsolated({ $0.hasJob(for: name, executors: executors, at: wait.node.run.node) }) else {
-          continue
-        }
-        offers[index, default: []].append(WorkOffer(runner: name, size: runner.resources))
+        let offer = currentOffer(of: name, to: wait.node, among: shared)
+        guard offer.adds(to: wait.known[name] ?? SizeOffer()) else { continue }
+        offers[index, default: []].append(RunnerOffer(runner: name, offer: offer))
         rest -= 1
       }
     }
@@ -144,5 +193,41 @@ actor WorkOffers {
     guard (try? await loop.sleep(for: Self.patience)) != nil else { return }
     isRetryDue = false
     scheduleReview()
+  }
+
+  // MARK: Reservations
+
+  /// Lets the queues pick the nodes that reserve, for as long as jobs wait.
+  private func reviewReservations() async {
+    var queues: [QueueName: JobQueue] = [:]
+    while !candidates.isEmpty || !queues.isEmpty {
+      guard (try? await loop.sleep(for: NodeSlots.reviewInterval)) != nil else { return }
+      for name in candidates {
+        if let queue = clusterRunner(name)?.queue, await queue.startable(by: name) > 0 {
+          queues[queue.name] = queue
+        } else {
+          candidates.remove(name)
+        }
+      }
+      let room = local.execution.slots.allocator.room
+      queues = queues.filter { _, queue in
+        queue.assumeIsolated {
+          $0.reviewReservation(ownRoom: room, patience: Allocator.patience, peers: self.reservablePeers)
+        }
+      }
+    }
+    isReserving = false
+  }
+
+  private nonisolated func reservablePeers(for name: RunnerName) -> [(node: WorkNode, room: NodeRoom)] {
+    assumeIsolated { offers in
+      guard let runner = offers.clusterRunner(name) else { return [] }
+      var peers: [(node: WorkNode, room: NodeRoom)] = []
+      for (peer, report) in offers.rooms.sorted(by: { $0.key < $1.key }) where ContinuousClock.now < report.expiry {
+        guard let node = offers.nodes[peer], offers.matches(node, runner) else { continue }
+        peers.append((offers.workNode(node, for: name), report.room))
+      }
+      return peers
+    }
   }
 }

@@ -48,7 +48,7 @@ actor HealthRouting: NodeActor, SiteDirectory {
     var sites = Set(workers(for: work, of: runner).map(WorkSite.worker))
     guard runner.workers != .remote else { return sites }
     let hasExecutor = runner.executors.contains(work.executor)
-    if hasExecutor, local.execution.slots.total > 0, fits(node, runner) { sites.insert(.owner) }
+    if hasExecutor, local.execution.slots.total > 0, fits(node, runner), fits(node, work) { sites.insert(.owner) }
     if runner.workers == .cluster {
       sites.formUnion(capablePeers(for: work, of: runner).map(WorkSite.peer))
     } else if runner.workers == .local && !hasExecutor || hasExecutor && !ownHealth.mayStart(work) {
@@ -75,6 +75,10 @@ actor HealthRouting: NodeActor, SiteDirectory {
     runner.queue.assumeIsolated { $0.demands }.values.allSatisfy { $0.isMet(by: local.labels[name]) }
   }
 
+  private nonisolated func fits(_ name: NodeName, _ work: WorkKind) -> Bool {
+    work.shape?.isMet(by: local.labels[name]) != false
+  }
+
   /// The peers that take work, and have the labels for a queue.
   nonisolated func fittingPeers(of runner: Runner) -> [NodeName] {
     let ownership = view.ownership
@@ -87,7 +91,7 @@ actor HealthRouting: NodeActor, SiteDirectory {
   /// A peer that has not told a new owner its executors yet is presumed to have this one, unless it might never call.
   private nonisolated func capablePeers(for work: WorkKind, of runner: Runner) -> [NodeName] {
     let presumption = view.ownership.allPresentSupport(.health)
-    return fittingPeers(of: runner).filter { hasExecutor($0, for: work) ?? presumption }
+    return fittingPeers(of: runner).filter { fits($0, work) && hasExecutor($0, for: work) ?? presumption }
   }
 
   private nonisolated func hasExecutor(_ peer: NodeName, for work: WorkKind) -> Bool? {

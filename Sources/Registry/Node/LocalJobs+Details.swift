@@ -48,7 +48,8 @@ extension LocalJobs {
     if let time = record.notBefore, time > services.store.time.now {
       return "\(record.attempt == 0 ? "until" : "in retry backoff until") \(time)"
     }
-    let needs = Backlog.Needs(executor: record.job.executor, features: record.job.features)
+    let needs = Backlog.Needs(record.job)
+    if let found = await unmetShape(of: needs, at: runner) { return "\(found.cause); \(found.remedy)" }
     if let reason = await missingWorker(for: needs, runner) { return reason }
     if let reason = await missingNode(for: needs, runner) { return reason }
     switch await runner.queue.blockingKey(of: record) {
@@ -73,12 +74,14 @@ extension LocalJobs {
       return "waiting for another node or worker, since \(cause); \(place)"
     }
     guard await runner.lacksCapacity else { return "\(place), \(limit)" }
-    if !runner.resources.isEmpty {
+    let size = runner.resources.union(needs.shape?.resources ?? ResourceAmounts())
+    if !size.isEmpty {
       let site = runner.workers == .cluster ? "no suitable node has" : "node \(node) has no"
-      return "waiting for capacity: \(site) room for \(runner.resources); \(place)"
+      return "waiting for capacity: \(site) room for \(size); \(place)\(await reservationNote(for: record, of: runner))"
     }
     let nodes = runner.workers == .cluster ? "no suitable node has a" : "node \(node) has no"
-    return "waiting for capacity: \(nodes) free slot (jobs.slots); \(place)"
+    return
+      "waiting for capacity: \(nodes) free slot (jobs.slots); \(place)\(await reservationNote(for: record, of: runner))"
   }
 
   /// Explains why a runner's queue starts nothing on this node.
@@ -94,13 +97,15 @@ extension LocalJobs {
     guard runner.workers == .cluster else { return nil }
     let demands = await runner.queue.demands.values
     if local.execution.slots.total > 0, runner.executors.contains(job.executor),
-      demands.allSatisfy({ $0.isMet(by: local.labels[node]) })
+      demands.allSatisfy({ $0.isMet(by: local.labels[node]) }), job.shape?.isMet(by: local.labels[node]) != false
     {
       return nil
     }
     let capable = await offers?.nodes(for: job, of: runner) ?? []
     if capable.contains(where: { view.ownership.takesRunners($0.member) }) { return nil }
-    let labels = demands.isEmpty ? "" : " and the labels \(demands.map(\.text).sorted().joined(separator: ", "))"
+    let terms = demands.map(\.text).sorted() + (job.shape?.required.map(\.text) ?? [])
+    var labels = terms.isEmpty ? "" : " and the labels \(terms.joined(separator: ", "))"
+    if let size = job.shape?.resources, !size.isEmpty { labels += " and \(size)" }
     return "waiting for capacity: no node with slots has executor \"\(job.executor)\"\(labels)"
   }
 

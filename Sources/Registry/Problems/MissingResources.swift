@@ -11,12 +11,51 @@ extension LocalJobs {
       let hasBusyWorker = await runner.running.values.contains { $0.lease != nil }
       if await runner.queue.hasFetcher(of: runner.name) || hasBusyWorker { return nil }
     }
+    return missingRoom(for: size, of: runner, on: await availableNodes(for: runner), isJob: false)
+  }
+
+  /// Explains why a job's own resources or labels keep it from starting, however long it waits.
+  func unmetShape(of needs: Backlog.Needs, at runner: Runner) async -> (cause: String, remedy: String)? {
+    guard let shape = needs.shape else { return nil }
+    for settings in [
+      await local.runners[needs.runner ?? runner.name]?.settings, runner.workers == .cluster ? nil : runner.settings,
+    ] {
+      if let (field, cause, remedy) = settings?.refusal(of: shape) { return ("a job's \(field) \(cause)", remedy) }
+    }
+    let all = await availableNodes(for: runner)
+    let nodes = all.filter { name in shape.required.allSatisfy { $0.isMet(by: local.labels[name]) } }
+    guard all.isEmpty || !nodes.isEmpty else {
+      let terms = shape.required.map(\.text).joined(separator: ", ")
+      return (
+        "a job requires \(terms), which no available node of runner \(runner.name) has",
+        "start or undrain such a node, or stop the job"
+      )
+    }
+    return missingRoom(for: runner.resources.union(shape.resources), of: runner, on: nodes, isJob: true)
+  }
+
+  /// Names the node that a waiting job's queue has reserved, to end its reason for waiting.
+  func reservationNote(for record: JobRecord, of runner: Runner) async -> String {
+    guard let (site, isOwn) = await runner.queue.reservation(seenBy: record) else { return "" }
+    let name = if case .peer(let peer) = site { peer } else { node }
+    return "; node \(name) is reserved for \(isOwn ? "this job" : "the first job that waits for resources")"
+  }
+
+  /// The nodes that take jobs and have the labels of a runner's queue.
+  private func availableNodes(for runner: Runner) async -> [NodeName] {
     let ownership = view.ownership
     let terms = await runner.queue.demands.values.flatMap { $0.required }
-    var nodes = ownership.present(with: .resources).filter { name in
+    return ownership.present(with: .resources).filter { name in
       let takesJobs = ownership.takesRunners(name.member) && ownership.health(of: name.member).hasSlots
       return (takesJobs || name == node) && terms.allSatisfy { $0.isMet(by: local.labels[name]) }
     }
+  }
+
+  private func missingRoom(for size: ResourceAmounts, of runner: Runner, on available: [NodeName], isJob: Bool) -> (
+    cause: String, remedy: String
+  )? {
+    var nodes = available
+    let (subject, kind) = isJob ? ("a job", "job") : ("runner \(runner.name)", "runner")
     // Then the labels are the cause.
     if nodes.isEmpty { return nil }
     let capacities = nodes.map { local.labels[$0].resources }
@@ -25,18 +64,18 @@ extension LocalJobs {
       let lacking = size.exceeding(most).names
       let detail = lacking.isEmpty ? "" : " (at most \(most.text(of: lacking)))"
       return (
-        "runner \(runner.name) needs \(size), which no available node has\(detail)",
-        "lower the runner's resources, or start or undrain a node that has them (jobs.resources)"
+        "\(subject) needs \(size), which no available node has\(detail)",
+        "lower the \(kind)'s resources, or start or undrain a node that has them (jobs.resources)"
       )
     }
     nodes.removeAll { !size.fits(in: local.labels[$0].resources) || (runner.workers != .cluster && $0 != node) }
-    let held = ServicePacking(ownership: ownership, local: local).held
+    let held = ServicePacking(ownership: view.ownership, local: local).held
     let hasRoom = nodes.contains { size.adding(held[$0] ?? ResourceAmounts()).fits(in: local.labels[$0].resources) }
     if nodes.isEmpty || hasRoom { return nil }
     let names = nodes.sorted().map(\.rawValue).joined(separator: ", ")
     return (
-      "runner \(runner.name) needs \(size), but services leave less on \(names)",
-      "lower the resources of the runner or the services, or run them on different nodes"
+      "\(subject) needs \(size), but services leave less on \(names)",
+      "lower the resources of the \(kind) or the services, or run them on different nodes"
     )
   }
 }

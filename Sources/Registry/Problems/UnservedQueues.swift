@@ -18,12 +18,18 @@ extension LocalJobs {
         active.append(runner)
       }
       // The runners of a queue execute each other's jobs, so one that is able suffices.
+      let unseen =
+        await runners[0].queue.hasUnseenJobs
+        ? "; later jobs are not considered while \(SizeOffer.maximumSizes) or more combinations of resources and labels wait"
+        : ""
       for needs in await runners[0].queue.waitingNeeds {
         var found: [Problem] = []
         for runner in active {
           guard let (cause, remedy) = await obstacle(to: needs, at: runner) else { break }
           found.append(
-            Problem(.queueUnserved, subject: runner.name.rawValue, runner: runner.name, cause: cause, remedy: remedy))
+            Problem(
+              .queueUnserved, subject: runner.name.rawValue, runner: runner.name, cause: cause + unseen, remedy: remedy)
+          )
         }
         guard found.count == active.count else { continue }
         problems += found
@@ -41,6 +47,7 @@ extension LocalJobs {
     if let reason = await missingLabels(of: runner) {
       return (reason, "start a node with these labels, or change the runner's requirement")
     }
+    if let found = await unmetShape(of: needs, at: runner) { return found }
     if runner.workers == .local, local.execution.slots.limit == 0 {
       return ("node \(node) has no slots", "raise jobs.slots, or move the runner")
     }

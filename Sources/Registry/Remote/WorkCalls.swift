@@ -22,6 +22,10 @@ extension Calls {
   static let awaitWork = Call<(ExecutingNode, [RunnerName]), [RunnerName]>("work.await")
   /// Like `awaitWork`, but includes the runners that declare resources.
   static let awaitOffers = Call<(ExecutingNode, ResourceAmounts, [WorkOffer]), [WorkOffer]>("work.offers")
+  /// Like `awaitOffers`, with several sizes for a runner. The caller reserves only what an offer tells it to.
+  static let awaitSizes = Call<(ExecutingNode, ResourceAmounts, NodeRoom, [RunnerOffer]), [RunnerOffer]>("work.sizes")
+  /// Like `takeSizedWork`, for a caller that has room for any of some sizes of an offer.
+  static let takeFittingWork = Call<(WorkOrder, [ResourceAmounts], SizeOffer), WorkDelivery>("work.takeFitting")
   /// Like `takeWork`, for a caller that has reserved `size` for each job.
   static let takeSizedWork = Call<(WorkOrder, ResourceAmounts), [LeasedJob]>("work.takeSized")
   /// Leases jobs to the caller, without waiting for any.
@@ -54,10 +58,17 @@ extension LocalJobs {
     calls.serve(Calls.giveBack) { lease in try await jobs.finish(lease, AttemptReport(.released)) }
     calls.serve(Calls.workers) { runners in await jobs.workers(of: runners) }
     calls.serve(Calls.awaitWork) { node, known in
-      await clusterWork.offers.wait(node, capacity: ResourceAmounts(), known: known.map { WorkOffer($0) }).map(\.runner)
+      await clusterWork.offers.wait(node, capacity: ResourceAmounts(), known: known.map { RunnerOffer(WorkOffer($0)) })
+        .map(\.runner)
     }
     calls.serve(Calls.awaitOffers) { node, capacity, known in
-      await clusterWork.offers.wait(node, capacity: capacity, known: known)
+      await clusterWork.offers.wait(node, capacity: capacity, known: known.map { RunnerOffer($0) }).map(\.single)
+    }
+    calls.serve(Calls.awaitSizes) { node, capacity, room, known in
+      await clusterWork.offers.wait(node, capacity: capacity, room: room, known: known)
+    }
+    calls.serve(Calls.takeFittingWork) { order, sizes, known in
+      await clusterWork.offers.take(order, anyOf: sizes, in: known)
     }
     calls.serve(Calls.takeSizedWork) { order, size in await clusterWork.offers.take(order, size: size) }
     calls.serve(Calls.takeWork) { order in await clusterWork.offers.take(order) }

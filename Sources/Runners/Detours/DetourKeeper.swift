@@ -120,7 +120,7 @@ package actor DetourKeeper {
 
   /// Why a waiting job is kept from some sites.
   package func cause(for job: Job, of runner: Runner) -> String? {
-    let work = WorkKind(runner: runner.name, executor: job.executor, features: job.features)
+    let work = WorkKind(job, takenBy: runner.name)
     let entry = entries[ObjectIdentifier(runner.queue)]
     return entry?.declined.cause(for: job.id) ?? entry?.detours.cause(for: job.id, work)
   }
@@ -159,7 +159,7 @@ package actor DetourKeeper {
     if let lease = record.lease, lease.holder?.node != node {
       site = lease.holder.map { WorkSite.peer($0.node) } ?? .worker(lease.worker)
     }
-    let work = WorkKind(runner: runner.name, executor: record.job.executor, features: record.job.features)
+    let work = WorkKind(record.job, takenBy: runner.name)
     return Detours.Place(site: site, work: work)
   }
 

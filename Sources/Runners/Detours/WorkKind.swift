@@ -4,8 +4,14 @@ package struct WorkKind: Hashable, Sendable {
   package let runner: RunnerName
   package let executor: ExecutorName
   package var features: JobFeatures = []
+  package var shape: JobShape?
 
   package init(runner: RunnerName, executor: ExecutorName, features: JobFeatures = []) {
     (self.runner, self.executor, self.features) = (runner, executor, features)
+  }
+
+  init(_ job: Job, takenBy runner: RunnerName) {
+    self.init(runner: runner, executor: job.executor, features: job.features)
+    shape = job.options?.shape
   }
 }

@@ -183,9 +183,15 @@ extension Runner {
   /// Validates a submitted job and returns its executor, or `nil` if only a peer or remote worker could run it.
   package func check(_ job: Job) throws(SupervisorError) -> Executor? {
     if job.steps != nil { return nil }
+    if let shape = job.options?.shape, let (field, cause, remedy) = settings.refusal(of: shape) {
+      throw .invalidJob(field: field, reason: "\(cause); \(remedy)")
+    }
     if mayLease(job.executor), !mayUse(job.executor) || execution.executors[job.executor] == nil { return nil }
     guard mayUse(job.executor), let executor = execution.executors[job.executor] else {
       throw .executorNotAllowed(job.executor, name, allowed: executors)
+    }
+    if case .echo = executor, job.features.contains(.directory) {
+      throw .invalidJob(field: "directory", reason: "needs an executor that starts a process, not \"\(job.executor)\"")
     }
     if case .echo = executor, !job.features.isSubset(of: .secrets) {
       throw .invalidJob(field: "executor", reason: "\"\(job.executor)\" takes no arguments or files")

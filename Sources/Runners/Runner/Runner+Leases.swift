@@ -14,13 +14,15 @@ extension Runner {
   }
 
   /// - Parameter holder: the node that asks; `nil` for a remote worker.
-  package func lease(_ request: WorkRequest, to holder: NodeRun?, until hangUp: HangUp? = nil)
+  package func lease(
+    _ request: WorkRequest, to holder: NodeRun?, room: Backlog.Room = .withoutShape, until hangUp: HangUp? = nil
+  )
     async throws(SupervisorError)
     -> [LeasedJob]
   {
     var wanted = request
     if holder != nil { wanted.features = .all }
-    guard let (tickets, hasWaited) = await queue.fetch(wanted, by: holder?.node, until: hangUp) else {
+    guard let (tickets, hasWaited) = await queue.fetch(wanted, by: holder?.node, room: room, until: hangUp) else {
       throw .runnerNotFound(name)
     }
     let granted =

@@ -16,6 +16,16 @@ extension Runner {
     return execution.slots.mayTake(wanted, orWake: wake, while: { self.hasJob(for: wanted) })
   }
 
+  package nonisolated func sizesWithRoom(in offer: SizeOffer, orWake wake: @escaping @Sendable () -> Void)
+    -> [ResourceAmounts]
+  {
+    let runner = SlotClaim(name, clusterOwner: execution.settings.node)
+    execution.slots.reserve(offer, for: runner)
+    return execution.slots.sizesWithRoom(in: offer, for: runner, orWake: wake) { [queue, name] size in
+      queue.assumeIsolated { $0.ownOffers[name]?.sizes.contains(size) == true }
+    }
+  }
+
   private nonisolated func hasJob(for wanted: SlotClaim) -> Bool {
     wanted == claim && workers != .remote && queue.assumeIsolated { $0.hasLocalJob(for: name) }
   }
@@ -31,7 +41,7 @@ extension Runner {
 
   /// Takes a slot for a dequeued job, and has it executed.
   func execute(_ ticket: Backlog.Ticket) {
-    let slot = execution.slots.take(claim)
+    let slot = execution.slots.take(ticket.shape.map { claim.resized(resources.union($0.resources)) } ?? claim)
     hold(ticket, Attempt(of: name, executor: ticket.executor, resources: slot.resources), in: slot)
   }
 

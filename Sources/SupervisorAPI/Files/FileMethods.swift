@@ -13,7 +13,7 @@ extension SupervisorAPI {
         _ = try authenticator.admit(params, call)
         let limits = registry.files.limits
         return [
-          "features": JSON(strings: JobFeatures.all.names),
+          "features": JSON(strings: JobFeatures.all.names + ["resources"]),
           "max_file_bytes": .int(Int64(limits.bytes)),
           "max_files": .int(Int64(limits.count)), "file_metadata": .bool(registry.files.keepsMetadata),
           "retry_timeout": .bool(registry.jobs.raisesTimeouts),

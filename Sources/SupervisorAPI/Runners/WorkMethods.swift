@@ -173,6 +173,7 @@ extension JSON {
     let plain = job(record)
     guard !record.job.features.isEmpty, var object = plain.objectValue else { return plain }
     if record.job.rules.isStrict { object["strict"] = true }
+    if let directory = record.job.options?.directory { object["directory"] = .string(directory) }
     return .object(JSONObject(members: object.members + record.job.attachments.members))
   }
 }

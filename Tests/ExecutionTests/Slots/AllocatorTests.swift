@@ -54,6 +54,60 @@ import Testing
     }
   }
 
+  @Test(arguments: 0..<12)
+  func `orders for several sizes overbook nothing, and a reserved size starts`(seed: Int) {
+    var random = SplitMix(state: UInt64(seed))
+    let slots = NodeSlots(limit: nil, capacity: node)
+    let (runner, whole) = (claim("r", [:]), node.amounts)
+    let small: [[String: Int]] = [[:], ["cpus": 500], ["gpus": 1], ["cpus": 3000, "memory": 6]]
+    var offer = SizeOffer([whole] + small.map { ResourceAmounts($0) })
+    var (running, wholeStarts) = ([Slot](), 0)
+    for step in 0..<200 {
+      if step % 40 == 10 { offer.reserved = whole }
+      slots.reserve(offer, for: runner)
+      while case let sizes = slots.sizesWithRoom(in: offer, for: runner, orWake: {}, while: { _ in true }),
+        let size = offer.reserved == nil ? sizes.randomElement(using: &random) : sizes.first
+      {
+        running += slots.shrink([slots.take(runner.covering(sizes))], to: [size])
+        if size == offer.reserved { (offer.reserved, wholeStarts) = (nil, wholeStarts + 1) }
+      }
+      let shares = running.compactMap { $0.resources }
+      let sum = shares.reduce(ResourceAmounts()) { $0.adding($1.amounts) }
+      let gpus = Set(shares.flatMap { $0.items["gpus"] ?? [] })
+      #expect(sum.fits(in: whole) && sum == slots.allocator.declared && gpus.count == sum["gpus"])
+      slots.release(running.removeFirst())
+    }
+    #expect(wholeStarts == 5)
+  }
+
+  @Test func `only the sizes that come first pass what an owner has reserved`() {
+    var allocator = Allocator(limit: nil, capacity: node)
+    let (runner, sizes) = (claim("r", [:]), [2000, 8000, 1000].map { ResourceAmounts(["cpus": $0]) })
+    func room() -> [Bool] {
+      (sizes.map(runner.resized) + [claim("other", ["cpus": 2000])]).map { allocator.hasRoom(for: $0) }
+    }
+    _ = allocator.take(runner)
+    allocator.wait(runner.resized(sizes[1]), at: nil)
+    allocator.advance(to: start + .seconds(60))
+    #expect(room() == [true, false, true, true])
+    allocator.reserve(SizeOffer(sizes, reserved: sizes[1]), for: runner)
+    allocator.advance(to: start + .seconds(61))
+    #expect(room() == [true, false, false, false])
+    allocator.reserve(SizeOffer(sizes), for: runner)
+    #expect(room() == [true, false, true, true])
+  }
+
+  @Test func `counted GPUs are those that the node may see`() {
+    var counted = node
+    counted.countsGPUs = true
+    let cases: [String: [String]] = ["4,5,6": ["4", "5"], "GPU-a, 7": ["GPU-a", "7"], "3,3,-1,2": ["3"], "": []]
+    for (visible, expected) in cases {
+      let limited = counted.limited(toVisibleGPUs: visible)
+      #expect(limited.items["gpus"] == expected && limited.amounts["gpus"] == expected.count)
+      #expect(node.limited(toVisibleGPUs: visible) == node)
+    }
+  }
+
   @Test func `a reservation begins after ten seconds, and ends with the wait`() {
     var allocator = Allocator(limit: nil, capacity: node)
     let (large, small) = (claim("large", ["cpus": 8000]), claim("small", [:]))

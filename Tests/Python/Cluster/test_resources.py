@@ -1,7 +1,7 @@
 """Runners and services that declare CPUs, memory, GPUs and other resources."""
 
-import itertools
 import json
+import re
 
 import pytest
 from harness import SHORT_DELAYS, Cluster, settled
@@ -72,10 +72,10 @@ def test_a_local_runner_moves_to_where_it_fits(shared, node, gates):
     gates.wait_for_start("s1")
     wait_for("the reason", lambda: "node n2 has no room for seats=1" in waiting(node, "s2"))
     gates.open("s1")
-    assert output(node, "s2") == "n2 no no"
+    assert output(node, "s2") == "n2 no"
 
 
-def test_a_large_job_reserves_until_it_starts(shared, node, gates):
+def test_a_large_job_reserves_one_node_until_it_starts(shared, node, gates):
     for name in ("n1", "n2"):
         shared.runner(name, node, workers="cluster", require=[f"node={name}"])
         submit(node, gates.job(f"long-{name}", name))
@@ -84,10 +84,10 @@ def test_a_large_job_reserves_until_it_starts(shared, node, gates):
     shared.runner("huge", node, workers="cluster", resources={"memory": "2G"})
     submit(node, job("huge", "huge", "echo $HERO_MEMORY"), gates.job("large", "large"))
 
-    # Small jobs keep the second CPU of n2 busy, until the reservation holds them back.
-    submit(node, *[job(f"small-{number}", "n2", "sleep 1") for number in range(200)])
-    idle = itertools.count()
-    wait_for("the reservation", lambda: node.call("cluster.slots")[1]["used"] == 1 and next(idle) > 10)
+    reserved = wait_for("the reservation", lambda: re.search("node (n.) is reserved", waiting(node, "large")))[1]
+    other = {"n1": "n2", "n2": "n1"}[reserved]
+    submit(node, job("unreserved", other, SHOW))
+    assert output(node, "unreserved") == f"{other} no no"
     gates.open("long-n1")
     gates.wait_for_start("large")
     submit(node, job("resumed", "n2", SHOW, priority=9))

@@ -24,6 +24,9 @@ private final class Consumer: QueueConsumer {
 
   var needsSlots: Bool { false }
   func hasSlot(orWake wake: @escaping @Sendable () -> Void) -> Bool { true }
+  func sizesWithRoom(in offer: SizeOffer, orWake wake: @escaping @Sendable () -> Void) -> [ResourceAmounts] {
+    offer.sizes
+  }
 
   func handle(_ event: QueueEvent) {
     if case .dequeued(let ticket) = event { positions.withLock { $0.append(ticket.position) } }

@@ -127,11 +127,18 @@ class Job(_JobBase):
     always: Optional[bool] = None
     #: Completes with an empty result if its last attempt fails.
     allow_failure: Optional[bool] = None
+    #: What the job needs on its node, such as `{"cpus": 4, "memory": "8GiB"}`. Needs `workers="cluster"`.
+    resources: Optional[Mapping[str, Union[float, str]]] = None
+    #: Labels that its node must have, such as `["gpu", "node=n2"]`. Needs `workers="cluster"`.
+    require: Optional[Sequence[str]] = None
+    #: The absolute path in which its command starts.
+    directory: Optional[str] = None
 
     def to_json(self) -> dict[str, Any]:
         """Returns the ten required fields, plus the optional ones that are set."""
         given = {name: _plain(value) for name in _readers(Job) if (value := getattr(self, name)) is not None}
-        for name in "args", "inputs", "artifacts", "input_from", "secret_env", "strict", "always", "allow_failure":
+        collections = "args", "inputs", "artifacts", "input_from", "secret_env", "resources", "require"
+        for name in (*collections, "strict", "always", "allow_failure"):
             if not given.get(name):
                 given.pop(name, None)  # An empty field needs no support from the node.
         return {**given, "env_vars": dict(self.env_vars), "created_at": "", "updated_at": ""}
@@ -229,6 +236,9 @@ class JobDetails(Record):
     failed_step: Optional[Mapping[str, Any]] = None
     #: Set only by `Client.get`: why the last attempt failed, if the job completed only by `allow_failure`.
     allowed_failure: Optional[str] = None
+    resources: Optional[Mapping[str, float]] = None
+    require: Optional[Sequence[str]] = None
+    directory: Optional[str] = None
 
 
 @dataclass(frozen=True)

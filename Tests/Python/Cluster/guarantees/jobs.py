@@ -38,6 +38,25 @@ class Unique(Feature):
         self.complete("third", unique={"key": "k"})
 
 
+class Needs(Feature):
+    title = "A job's resources, labels and directory"
+    settings = {"workers": "cluster", "max_resources": {"memory": 1 << 30}}
+    needs = {"resources": {"memory": 1 << 28}, "require": ["!spot"], "directory": "/usr"}
+
+    def arrange(self):
+        self.call("runner.pause", name=self.runner)
+        self.submit("nowhere", require=["spot"])
+        self.submit("job", payload="echo $HERO_MEMORY $PWD", **self.needs)
+
+    def check(self):
+        assert self.call("runner.get", name=self.runner).items() >= self.settings.items()
+        self.call("runner.resume", name=self.runner)
+        self.wait("job")
+        assert self.get("job").items() >= (self.needs | {"result": {"success": f"{1 << 28} /usr\n"}}).items()
+        assert self.get("nowhere")["status"] == "queued"
+        self.call("job.stop", job_id=self.id("nowhere"))
+
+
 class Atomic(Feature):
     title = "Atomic submissions"
 

@@ -16,6 +16,9 @@ from .streams import offload
 
 #: The feature that each job field needs. A node without it would ignore the field.
 _FEATURES = {
+    "resources": "resources",
+    "require": "resources",
+    "directory": "directory",
     "args": "args",
     "secret_env": "secrets",
     **dict.fromkeys(["stdin", "inputs", "artifacts", "input_from"], "files"),

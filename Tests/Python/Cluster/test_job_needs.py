@@ -1,0 +1,192 @@
+"""Jobs with their own resources, labels and directory, and `--each-node`."""
+
+import itertools
+import json
+import time
+
+import pytest
+from harness import SHORT_DELAYS, Cluster, settled
+from live_nodes import BINARY, KEY, STORES, Node, Sandbox, job, wait_for
+
+from hero_supervisor import Client, Job
+
+GPUS = 'echo "[${CUDA_VISIBLE_DEVICES-unset}]"'
+on_both_stores = pytest.mark.parametrize("shared", STORES, indirect=True)
+on_sqlite = pytest.mark.parametrize("shared", ["sqlite"], indirect=True)
+
+
+@pytest.fixture(scope="module")
+def shared(request, new_store):
+    with Sandbox() as sandbox:
+        config = {"jobs": {"resources": {"cpus": 4, "memory": "4GiB", "gpus": 2}}}
+        cluster = Cluster(sandbox, new_store(request.param), 0, config, SHORT_DELAYS | {"CUDA_VISIBLE_DEVICES": "4,5"})
+        second = {"cluster": {"labels": ["fast"]}, "jobs": {"hide_unrequested_gpus": False}}
+        cluster.start(cluster.add(), cluster.add(config=second))
+        yield cluster
+
+
+@pytest.fixture
+def node(shared):
+    node = shared.nodes[0]
+    shared.runner("default", node, workers="cluster")
+    yield node
+    settled(node, "remove_runner", actor_id="default")
+    wait_for("idle nodes", lambda: not any(row["used"] for row in node.call("cluster.slots")))
+
+
+def submit(node, *jobs):
+    assert not [outcome for outcome in settled(node, "jobs.submit", jobs=list(jobs)) if "error" in outcome]
+
+
+def output(node, job_id):
+    return settled(node, "job.result", job_id=job_id)["success"].strip()
+
+
+def wait_for_reason(node, job_id, text):
+    def reason():
+        return settled(node, "job.get", job_id=job_id).get("waiting") or ""
+
+    wait_for(lambda: f"{text!r} in {reason()!r}", lambda: text in reason())
+
+
+@on_both_stores
+@pytest.mark.parametrize("site", ["n1", "n2"])
+def test_all_sizes_have_one_order(node, gates, site):
+    settled(node, "runner.pause", name="default")
+    # No two of them fit together, and the first fits nowhere.
+    for number, (cpus, priority) in enumerate([(5, 100), (4, -50), (3, 0), (4, 0), (2.5, 100), (3, 0)]):
+        fields = {"resources": {"cpus": cpus}, "require": [f"node={site}"], "priority": priority}
+        submit(node, gates.job(f"{site}-{number}", "default", held=False, **fields))
+    settled(node, "runner.resume", name="default")
+    output(node, f"{site}-1")
+    assert gates.starts() == [f"{site}-{number}" for number in (4, 2, 3, 5, 1)]
+    cause = "a job needs cpus=5, which no available node has (at most cpus=4)"
+    wait_for_reason(node, f"{site}-0", cause)
+
+
+@on_sqlite
+@pytest.mark.parametrize("site", ["n1", "n2"])
+def test_only_higher_priorities_pass_a_reservation(node, gates, site):
+    def add(name, gpus, held=False, **fields):
+        fields |= {"resources": {"gpus": gpus}, "require": [f"node={site}"]}
+        submit(node, gates.job(f"{site}-{name}", "default", held, **fields))
+        return f"{site}-{name}"
+
+    def small_job_waits():
+        small = add(f"small-{next(numbers)}", 1)
+        time.sleep(0.5)
+        output(node, add(f"urgent-{next(numbers)}", 1, priority=1))
+        return small not in gates.starts() and small
+
+    numbers = itertools.count()
+    gates.wait_for_start(add("long", 1, held=True))
+    large = add("large", 2)
+    wait_for_reason(node, large, f"node {site} is reserved for this job")
+    small = wait_for("the reservation to hold back a job", small_job_waits)
+    settled(node, "job.stop", job_id=large)
+    assert output(node, small) == small
+
+
+@on_sqlite
+def test_a_job_sees_only_its_gpus(node):
+    def seen(*flags):
+        return node.cli("job", "run", *flags, GPUS).stdout
+
+    assert seen("--resource", "gpus=2") == "[4,5]\n"
+    assert seen("--resource", "cpus=1", "--require", "!fast") == "[]\n"
+    assert seen("--resource", "cpus=1", "--require", "fast") == "[unset]\n"
+
+
+@on_sqlite
+def test_a_job_stays_within_its_runner(node):
+    settled(node, "runner.update", name="default", workers="local", resources={"cpus": 2})
+    command = ["job", "run", "--resource", "cpus=1", "--resource", "memory=1G", "echo $HERO_CPUS $HERO_MEMORY"]
+    remedy = node.cli(*command, check=False).stderr.split("`")[1]
+    assert remedy == "hero-supervisor runner set default --workers cluster --max-resource memory=1GiB"
+    node.cli(*remedy.split()[1:], "--require", "fast")
+    assert node.cli(*command).stdout == f"2 {1 << 30}\n"
+
+    settled(node, "runner.pause", name="default")
+    submit(node, job("outside", "default", require=["node=n1"]), job("over", "default", resources={"memory": "1G"}))
+    node.cli("runner", "set", "default", "--max-resource", "memory=512MiB")
+    settled(node, "runner.resume", name="default")
+    assert node.cli("job", "run", "echo $HERO_NODE").stdout == "n2\n"
+    wait_for_reason(node, "over", "must be at most memory=512.0 MiB")
+    node.cli("runner", "set", "default", "--max-resource", "memory=2G")
+    assert output(node, "over") == ""
+    wait_for("the problem", lambda: "a job requires node=n1" in str(node.call("cluster.problems")))
+
+    for bad in {"resources": {"cpu": 1}}, {"require": "a"}, {"directory": "a"}, {"directory": "/\0"}:
+        error = node.respond("jobs.create", {"job": job("bad", "default", **bad)})["error"]
+        assert error["code"] == -32602 and next(iter(bad)) in error["message"]
+
+
+@on_sqlite
+def test_directory(node):
+    home = node.sandbox.path / "a priority=9 %20"
+    home.mkdir()
+    (node.sandbox.path / "in").write_text("text")
+    script = 'pwd; cp "$HERO_WORKSPACE/in" "$HERO_WORKSPACE/out"'
+    command = ["job", "run", "--directory", str(home), "--input", "in", "--artifact", "out", script]
+    assert node.cli(*command, "--require", "fast").stdout == f"{home}\n"
+    assert (node.sandbox.path / "out").read_text() == "text"
+    for flags in [], ["--require", "fast"]:
+        failed = node.cli("job", "run", "--directory", f"{home}/missing", *flags, "true", check=False)
+        assert f"cannot enter the directory {home}/missing" in failed.stderr
+
+    settled(node, "runner.update", name="default", workers="remote")
+    submit(node, job("remote", "default", "pwd", directory=str(home)))
+    assert settled(node, "work.fetch", runner="default", worker="old", features=["args", "files", "secrets"]) == []
+    node.call("service.create", name="w", runner="default", worker=True, payload=f"{BINARY} worker --runner default")
+    assert output(node, "remote") == str(home)
+
+
+@on_sqlite
+def test_definitions_and_the_client_take_the_fields(node):
+    fields = {"resources": {"cpus": 3}, "require": ["fast"], "directory": "/usr"}
+    fields |= {"payload": "echo $HERO_CPUS $HERO_NODE $PWD", "runner": "default"}
+    file = {
+        "name": "needs",
+        "schedules": [{"name": "yearly", "cron": "@yearly", "job": fields}],
+        "templates": [{"name": "sized", "steps": {"a": fields}}],
+    }
+    (node.sandbox.path / "hero.yaml").write_text(json.dumps(file))
+    (node.sandbox.path / "steps.yaml").write_text(json.dumps({"steps": {"a": fields}}))
+    node.cli("apply", "-f", "hero.yaml")
+    for source in ["--template", "sized"], ["--pipeline", "steps.yaml"]:
+        assert node.cli("job", "run", *source).stdout == "3 n2 /usr\n"
+    assert output(node, node.cli("schedule", "trigger", "yearly").stdout.strip()) == "3 n2 /usr"
+    with Client(node.address, KEY) as client:
+        client.run(Job(id="python", **fields))
+        assert client.get("python").resources == {"cpus": 3}
+    assert output(node, "python") == "3 n2 /usr"
+
+
+@on_sqlite
+def test_each_node(shared, node):
+    def run(*words):
+        return node.cli("job", "run", "--each-node", *words, check=False)
+
+    wait_for("both nodes", lambda: run("echo $HERO_NODE; printf x").stdout == "n1: n1\nn1: x\nn2: n2\nn2: x\n")
+    done = run("--require", "!fast", "--json", "exit 3")
+    assert done.returncode == 1 and json.loads(done.stdout)["node"] == "n1" and "skipping node n2" in done.stderr
+    done = run("--resource", "gpus=3", "true")
+    assert done.returncode == 1 and "n1: it has less than gpus=3" in done.stderr
+    shared.stop(shared.nodes[1])
+    wait_for("the notice", lambda: "skipping node n2: it is down" in run("true").stderr)
+    shared.start(shared.nodes[1])
+
+
+def test_a_lone_node_finds_a_small_job_behind_a_page_of_large_ones(sandbox):
+    node = Node(sandbox, BINARY, "n1", {"runners": [{"name": "r", "workers": "cluster"}]})
+    node.start()
+    node.call("runner.pause", name="r")
+    submit(node, *[job(f"large-{number}", "r", resources={"gpus": 1 + number % 3}) for number in range(1000)])
+    submit(node, job("small", "r", "pwd", resources={"cpus": 0.5}, directory="/usr"))
+    node.stop()
+    node.cli("store", "export", "--output", "backup")
+    # Release 0.3.0 refuses this form, instead of dropping the options.
+    assert '"options":{"v4":' in (sandbox.path / "backup").read_text()
+    node.start()
+    node.call("runner.resume", name="r")
+    assert output(node, "small") == "/usr"
