@@ -103,11 +103,8 @@ class _JobBase(Record):
 
 
 @dataclass(frozen=True)
-class Job(_JobBase):
-    """What is to be run, and where.
-
-    The ID makes submission idempotent: a job that is submitted twice runs once. It defaults to a random UUID.
-    """
+class _JobOptions(_JobBase):
+    """The options that precede `workspace` in the arguments of `LeasedJob`. Add new ones to `Job`."""
 
     #: The program's arguments. No shell interprets them.
     args: Optional[Sequence[str]] = None
@@ -121,6 +118,15 @@ class Job(_JobBase):
     input_from: Optional[Mapping[str, str]] = None
     #: `{VARIABLE: SECRET}` sets a variable to one of the runner's secrets.
     secret_env: Optional[Mapping[str, str]] = None
+
+
+@dataclass(frozen=True)
+class Job(_JobOptions):
+    """What is to be run, and where.
+
+    The ID makes submission idempotent: a job that is submitted twice runs once. It defaults to a random UUID.
+    """
+
     #: Fails a shell script at its first failed command, also in a pipe.
     strict: Optional[bool] = None
     #: Runs however the jobs in `after` end, with `HERO_RUN_STATUS` and `HERO_FAILED_STEPS`. `stop_matching` spares it.
@@ -453,11 +459,14 @@ class _LeaseFields(_JobBase):
 
 
 @dataclass(frozen=True)
-class LeasedJob(Job, _LeaseFields):
-    """What an executor of a `Worker` gets. Its `env_vars` include its secrets."""
-
+class _Workspace(_JobOptions, _LeaseFields):
     #: The temporary directory with the inputs, from which artifacts are collected. `None` if the job has no files.
     workspace: Optional[Path] = None
+
+
+@dataclass(frozen=True)
+class LeasedJob(Job, _Workspace):
+    """What an executor of a `Worker` gets. Its `env_vars` include its secrets."""
 
     def write(self, text: Union[str, bytes], *, stream: str = "stdout") -> None:
         """Appends to the job's `stdout` or `stderr`, which clients can read while the job runs. Thread-safe.
