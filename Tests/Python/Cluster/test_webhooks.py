@@ -217,8 +217,9 @@ def test_chat_gets_a_paced_summary_and_programs_get_every_event(node, inbox):
     dependents = [job(f"burst{n}", "r", "true", after=["first"]) for n in range(39)]
     node.call("jobs.submit", jobs=[job("first", "r", "exit 1"), *dependents])
     wait_for("the deliveries", lambda: [hook["delivered"] for hook in node.call("webhook.list")] == [40, 40])
-    summaries = [re.match(r"(\d+) jobs failed \(runner r\)", message["text"]) for message in inbox.accepted["limited"]]
-    assert sum(int(summary[1]) if summary else 1 for summary in summaries) == 40
+    summaries = [message["text"].partition(" (runner r")[0] for message in inbox.accepted["limited"]]
+    for verb, count in ("failed", 1), ("not run", 39):
+        assert sum(int(number or 1) for number in re.findall(rf"(?:(\d+) jobs? )?{verb}", str(summaries))) == count
     assert len(summaries) < 10 and not inbox.refused
     assert len(set(inbox.jobs("json"))) == 40
 
