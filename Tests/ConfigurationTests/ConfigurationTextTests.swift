@@ -58,7 +58,8 @@ struct ConfigurationTextTests {
       {"name": "r", "concurrency": 7, "executors": ["greet"], "on_node_loss": "fail", "max_attempts": 9,
        "retry_on": ["timeout", 75], "backoff": {"kind": "constant", "seconds": "1h"}, "workers": "remote",
        "default_timeout_seconds": "1500ms", "lease_seconds": "2min", "rate": {"starts": 5, "seconds": "1m"},
-       "require": ["gpu"], "prefer": ["!spot"], "resources": {"cpus": 0.5, "memory": "8GiB"}}
+       "require": ["gpu"], "prefer": ["!spot"], "resources": {"cpus": 0.5, "memory": "8GiB"},
+       "max_resources": {"cpus": 4}}
       """
     let fields = try #require(try JSON.parse(runner).objectValue)
     #expect(Set(fields.keys) == Set(RunnerOverrides.fields + ["name"]))
