@@ -272,7 +272,8 @@ def test_a_program_that_crashes_or_hangs_leaves_nothing(sandbox, new_store, kind
     # A second process would not get the lock while the first one lives.
     lock = "exec 9>{0}; flock -n 9 || echo overlap >>{1}".format
     s.begin("job", before=lock(sandbox.path / "job", s.gates.log))
-    s.call("service.create", name="one", runner="own", payload=s.payload("one", lock(sandbox.path / "one", s.gates.log)))
+    payload = s.payload("one", lock(sandbox.path / "one", s.gates.log))
+    s.call("service.create", name="one", runner="own", payload=payload)
     s.gates.wait_for_start("one")
     pids = [s.pid("job"), s.pid("one")]
     s.installed.script(start)
@@ -326,6 +327,6 @@ def test_the_handover_has_the_recorded_version(sandbox, new_store):
     wait_for_state(s.node, "web")
     path = Path(os.environ.get("HERO_RECORD_HANDOVER", sandbox.path / "handover"))
     descriptor = "int(os.environ['_HERO_HANDOVER'].split(':')[1])"
-    s.installed.script(f"with open({str(path)!r}, 'w') as file: print(os.pread({descriptor}, 1 << 20, 0).hex(), file=file)")
+    s.installed.script(f"with open({str(path)!r}, 'w') as f: print(os.pread({descriptor}, 1 << 20, 0).hex(), file=f)")
     s.restart()
     assert (ROOT / f"Tests/OldData/handover-{int(path.read_text()[:16], 16)}.txt").exists()
