@@ -44,10 +44,10 @@ export function actionButton(method, text, run, {danger = false, label} = {}) {
   }, text);
 }
 
-export async function stopJob(id) {
-  if (await ask(`Stop ${id}?`, {text: "The job will fail with the error “stopped”.", action: "Stop", danger: true})) {
-    return perform("job.stop", {job_id: id}, `${id} stopped.`);
-  }
+export async function stopJob(id, isRun) {
+  const fields = isRun ? [h("label", {}, h("input", {type: "checkbox", name: "force"}), " Also stop its steps with “always”")] : [];
+  const answer = await ask(`Stop ${id}?`, {text: "The job will fail with the error “stopped”.", fields, action: "Stop", danger: true});
+  if (answer) return perform("job.stop", {job_id: id, ...answer.force && {force: true}}, `${id} stopped.`);
 }
 
 export const retryJob = (id, changes = {}) => perform("job.retry", {job_id: id, ...changes}, `${id} queued for retry.`);
@@ -73,16 +73,25 @@ export async function deleteJob(id, isRun) {
 }
 
 /** Calls a method for each of some jobs, a few at a time, and sums up. */
-export async function performAll(method, ids, done) {
+export async function performAll(method, ids, done, isSpared = async () => false) {
   const errors = [];
+  let changed = 0;
   const rest = [...ids];
   const worker = async () => {
     for (let id = rest.shift(); id !== undefined; id = rest.shift()) {
-      await connection.call(method, {job_id: id}).catch(error => errors.push(error));
+      try {
+        if (await isSpared(id)) continue;
+        await connection.call(method, {job_id: id});
+        changed += 1;
+      } catch (error) {
+        errors.push(error);
+      }
     }
   };
   await Promise.all(Array.from({length: 8}, worker));
   if (errors.some(error => error.code === UNAUTHORIZED)) session.refuse(method);
-  if (ids.length > errors.length) notify(`${count(ids.length - errors.length, "job")} ${done}.`);
+  const spared = ids.length - changed - errors.length;
+  if (changed) notify(`${count(changed, "job")} ${done}.`);
+  if (spared) notify(`${count(spared, "step")} with “always” not ${done}.`);
   if (errors.length) notify(`${count(errors.length, "job")} not ${done}: ${errors[0].message}`, true);
 }

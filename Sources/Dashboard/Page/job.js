@@ -114,7 +114,7 @@ function actions(id, {status, isTimed, run}, refresh) {
     isTimed && actionButton("job.start", "Start now", then(() =>
       perform("job.start", {job_id: id, now: true}, `${id} queued to start now.`))),
     status === "created" && actionButton("job.start", "Start", then(startJob)),
-    !hasEnded && actionButton("job.stop", "Stop …", then(() => stopJob(id)), {danger: true}),
+    !hasEnded && actionButton("job.stop", "Stop …", then(() => stopJob(id, run?.role === "closing")), {danger: true}),
     hasEnded && actionButton("job.retry", "Retry", then(() => retryJob(id))),
     status === "timeout" && actionButton("job.retry", "Retry with more time …", then(async () => {
       const changes = await askRetry(`Retry ${id} with a longer timeout?`, null, {needsTimeout: true});

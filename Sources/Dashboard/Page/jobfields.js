@@ -31,6 +31,8 @@ export function jobFields(job, runners, timing = []) {
     field("Executor", h("input", {name: "executor", required: true, list: "executors", value: job.executor ?? "shell"})),
     h("datalist", {id: "executors"}, ["shell", "python", "echo"].map(value => h("option", {value}))),
     field("Payload", h("textarea", {name: "payload", rows: 8, spellcheck: "false"}, job.payload ?? "")),
+    h("label", {}, h("input", {type: "checkbox", name: "strict", checked: job.strict === true}),
+      " Strict: fail a shell script at its first failed command"),
     h("fieldset", {}, h("legend", {}, "Environment"), variables,
       h("button", {type: "button", onclick: () => addVariable().firstChild.focus()}, "Add a variable")),
     h("fieldset", {class: "pairs"},
@@ -52,7 +54,7 @@ export const keptNote = kept => Object.keys(kept).length > 0 &&
 
 /** The fields of a job that `jobFields` has no controls for. */
 export const otherFields = job => Object.fromEntries(Object.entries(job).filter(([name]) =>
-  ![...TEXTS, "timeout", "env_vars", "priority", "max_attempts", "retry_on", "resources", "require", "directory"].includes(name)));
+  ![...TEXTS, "timeout", "env_vars", "priority", "max_attempts", "retry_on", "resources", "require", "directory", "strict"].includes(name)));
 
 /** The job that a form with these fields describes, without its id. */
 export function readJob(data) {

@@ -7,7 +7,7 @@ import {jobFields, keptNote, onSubmit, readJob} from "./jobfields.js";
 import {timeFields} from "./options.js";
 
 const INHERITED = [
-  "backoff", "args", "stdin", "inputs", "artifacts", "input_from", "secret_env", "strict", "allow_failure",
+  "backoff", "args", "stdin", "inputs", "artifacts", "input_from", "secret_env", "allow_failure",
 ];
 const inherited = job => Object.fromEntries(Object.entries(job).filter(([name]) => INHERITED.includes(name)));
 

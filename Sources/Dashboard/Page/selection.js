@@ -1,6 +1,7 @@
 // Several jobs at once.
 
 import {actionButton, performAll} from "./actions.js";
+import {connection} from "./connection.js";
 import {ask, notify} from "./dialog.js";
 import {h} from "./dom.js";
 import {count, someOf} from "./format.js";
@@ -65,11 +66,18 @@ export class Selection {
   }
 
   async #act(method, verb, done) {
-    const ids = await Promise.all([...this.#chosen].map(this.#expand)).then(lists => lists.flat(), error => notify(error.message, true));
-    if (!ids) return;
+    const rows = await Promise.all([...this.#chosen].map(this.#expand)).catch(error => notify(error.message, true));
+    if (!rows) return;
+    const ids = rows.flat();
+    // As with `job stop`, a pipeline still cleans up, unless that step itself is chosen.
+    const members = new Set(method === "job.stop" ? rows.filter(Array.isArray).flat() : []);
+    const isSpared = async id => {
+      const job = members.has(id) && await connection.call("job.get", [id]);
+      return job.always && job.status !== "created";
+    };
     const options = {text: someOf(ids), action: verb, danger: method !== "job.retry"};
     if (!await ask(`${verb} ${count(ids.length, "job")}?`, options)) return;
-    await performAll(method, ids, done);
+    await performAll(method, ids, done, isSpared);
     this.#chosen.clear();
     for (const box of this.#boxes.values()) box.checked = false;
     this.#show();

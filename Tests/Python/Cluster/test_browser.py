@@ -2,6 +2,7 @@
 
 import base64
 import hashlib
+import json
 import os
 import subprocess
 from datetime import datetime
@@ -475,3 +476,32 @@ def test_a_restart_shows_a_failed_check_and_outlasts_the_connection(page, node):
     assert [entry for entry in page.browser.get_log("browser") if entry["source"] != "network"] == []
     # The notice of the failure would cover other tests' buttons.
     page.load()
+
+
+def test_a_new_job_takes_its_needs_and_strict(page, node):
+    page.go("#/new")
+    page.fill(id="careful", payload="echo $HERO_CPUS $PWD >&2; false; true", resources="cpus=1", directory="/usr")
+    page.find("//select[@name='runner']/option[.='default']").choose()
+    page.find("//input[@name='strict']").click()
+    page.click("Run")
+    page.sees("exit status 1: 1 /usr")
+    assert node.call("job.get", job_id="careful")["strict"]
+
+
+def test_a_stop_spares_the_clean_up_unless_it_is_forced(page, node):
+    steps = {"work": {"payload": "sleep 600"}, "last": {"payload": "echo $HERO_RUN_STATUS", "always": True}}
+    (node.sandbox.path / "tidy.yaml").write_text(json.dumps({"steps": steps}))
+    node.cli("job", "submit", "--pipeline", str(node.sandbox.path / "tidy.yaml"), "--id", "tidy")
+    page.go("#/jobs")
+    page.find("//input[starts-with(@aria-label, 'Select') and contains(@aria-label, 'tidy')]").click()
+    page.click("Stop …")
+    page.confirm("Stop")
+    assert node.call("job.result", job_id="tidy.last") == {"success": "stopped\n"}
+
+    node.call("template.set", name="abrupt", steps=steps)
+    node.call("template.run", name="abrupt", id="abrupt")
+    page.go("#/job/abrupt")
+    page.click("Stop …")
+    page.find("//input[@name='force']").click()
+    page.confirm("Stop")
+    assert node.call("job.result", job_id="abrupt.last") == {"error": "stopped"}
