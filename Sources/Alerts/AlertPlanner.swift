@@ -127,6 +127,7 @@ struct AlertPlanner {
 
   private func problems(in situation: Situation, for hook: Webhook, stored: [Key: StoredAlert]) -> [Key: Matter] {
     guard var problems = situation.survey?.problems, hook.takesProblems else { return [:] }
+    if hook.isForPeople { problems = Self.bySchedule(problems) }
     if hook.tellsPeopleOfProblems, let own = isolation.problem {
       problems.append((OpenProblem(problem: own, since: situation.now, reporters: [node]), [node.member]))
     }
@@ -149,6 +150,22 @@ struct AlertPlanner {
       if let notice = alert.notice { matters[name] = matters[hook.noticeKey(notice.kind, notice.subject)] }
     }
     return matters
+  }
+
+  /// Keeps one lost or returned run of each schedule, under the schedule's name. A node can fail with a long backlog.
+  private static func bySchedule(_ problems: [(OpenProblem, [MemberName])]) -> [(OpenProblem, [MemberName])] {
+    var seen: [Problem.Kind: Set<ScheduleName>] = [:]
+    return problems.compactMap { open, witnesses in
+      let run = open.problem
+      guard run.kind == .runLost || run.kind == .runOutOfOrder,
+        let (schedule, _) = Schedule.firing(of: JobID(trusted: run.subject))
+      else { return (open, witnesses) }
+      guard seen[run.kind, default: []].insert(schedule).inserted else { return nil }
+      let problem = Problem(
+        run.kind, subject: schedule.rawValue, runner: run.runner, cause: "\(run.subject): \(run.cause)",
+        remedy: "\(run.remedy); `cluster status` lists all such runs")
+      return (OpenProblem(problem: problem, since: open.since, reporters: open.reporters), witnesses)
+    }
   }
 
   /// Problems of nodes concern every webhook, like `node.failed`.

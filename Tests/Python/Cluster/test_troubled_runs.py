@@ -121,3 +121,19 @@ def test_a_slow_run_is_found_when_its_node_returns(sandbox, gates):
     cluster.start(n2)
     expect(n1, ("schedule_slow", "s"))
     gates.open("gate")
+
+
+def test_chat_gets_one_message_about_a_lost_backlog(sandbox, inbox):
+    hooks = [inbox.hook("chat", format="slack", events=EVENTS), inbox.hook("json", secret="s" * 32, events=EVENTS)]
+    cluster = Cluster(sandbox, sandbox.store("sqlite"), 2, {"webhooks": hooks}, SHORT_DELAYS)
+    n1, n2 = cluster.nodes
+    chat, signed = inbox.accepted.values()
+    cluster.runner("r", n2)
+    n2.call("schedule.create", name="s", cron="@yearly", job={"runner": "r", "payload": "sleep 600"})
+    runs = set()
+    wait_for("three runs", lambda: runs.add(n2.call("schedule.trigger", name="s")) or len(runs) == 3)
+    cluster.kill(n2)
+    wait_for("each run's alert", lambda: runs <= {message["data"].get("subject") for message in signed})
+    wait_for("the schedule's alert", lambda: "Problem with s (run lost" in str(chat))
+    assert str(chat).count("(run lost") == 1
+    assert {("run_lost", run) for run in runs} <= set(problems(n1))
