@@ -104,7 +104,7 @@ public struct SWIM: Sendable {
   /// Returns since when a present member has not responded to direct probes, which indicates packet loss between it and
   /// this member. Returns `nil` unless it has missed several in a row.
   public func unansweredSince(_ target: MemberName) -> Duration? {
-    context.members[target].flatMap(detector.unansweredSince)
+    context.excused.contains(target) ? nil : context.members[target].flatMap(detector.unansweredSince)
   }
 
   /// The full replicated state, for a push-pull.

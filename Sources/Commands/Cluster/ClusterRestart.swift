@@ -8,10 +8,10 @@ struct ClusterRestart: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "restart", abstract: "Restart nodes in place, without stopping their jobs and services.",
     discussion: """
-      Each node checks the installed program and its configuration, and then runs them.
+      Each node checks the installed program and its configuration, then runs them.
       Nodes restart one at a time, and the command stops at the first that fails.
-      It exits with 1 if the check or the restart fails, and with 4 if the change needs
-      a full restart. Requires an admin key.
+      It exits with 1 if the check or the restart fails, and with 4 if the change
+      needs a full restart. Requires an admin key.
 
       EXAMPLES
         hero-supervisor cluster restart node-2

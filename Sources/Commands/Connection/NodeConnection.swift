@@ -74,8 +74,13 @@ struct NodeConnection: Sendable {
   func answer(
     to method: String, _ params: JSON, timeout: Duration? = nil
   ) async throws(CommandFailure) -> SupervisorClient.Answer {
-    do throws(ClientError) { return try await client.answer(to: method, params, timeout: timeout) } catch {
-      throw failure(error, calling: method)
+    // A node that restarts in place cuts off long polls, and keeps new connections waiting.
+    var repeats = ["job.logs", "events.list"].contains(method) && params["wait_seconds"]?.isNull == false ? 5 : 0
+    while true {
+      do throws(ClientError) { return try await client.answer(to: method, params, timeout: timeout) } catch {
+        guard case .connectionLost = error, repeats > 0 else { throw failure(error, calling: method) }
+        repeats -= 1
+      }
     }
   }
 

@@ -77,6 +77,8 @@ actor InquiryRounds: NodeActor {
     for member in view.ownership.members.values where member.name != node.member {
       if member.isPresent, silent[member.nodeName] != member.incarnation {
         asked.append(member)
+      } else if member.isPresent, await isRestarting(member) {
+        asked.append(member)
       } else {
         findings.unchecked.insert(member.nodeName)
       }
@@ -100,18 +102,21 @@ actor InquiryRounds: NodeActor {
 
   private func inquire(_ member: Member, _ claims: [NameClaim]) async throws(SupervisorError) -> NameReply {
     let inquiry = NameInquiry(asker: node, since: marks[member.nodeName], claims: claims)
+    var limit = Self.timeout
     while true {
       do throws(SupervisorError) {
-        return try await peers.ask(member.nodeName, within: Self.timeout, "a check of job ids") {
+        return try await peers.ask(member.nodeName, within: limit, "a check of job ids") {
           try await $0.call(Calls.inquire, inquiry)
         }
       } catch {
-        // A peer that restarts in place is about to respond.
-        guard !Task.isCancelled, await view.cluster?.restarting[member.name] != nil else { throw error }
+        // A peer that restarts in place is about to respond, but is busy at first.
+        guard !Task.isCancelled, await isRestarting(member) else { throw error }
+        limit = .seconds(10)
       }
     }
   }
 
+  private func isRestarting(_ member: Member) async -> Bool { await view.cluster?.restarting[member.name] != nil }
   // MARK: Silent peers
 
   private func noteSilence(of member: Member) {
