@@ -212,7 +212,7 @@ struct WebSocketConnectionTests {
       await gate.wait()
       await connection.echo()
     }
-    configuration.bodyTimeout = .seconds(1)
+    configuration.bodyTimeout = .seconds(4)
     try await ServerFixture.run(configuration) { fixture in
       let (client, slow) = (try fixture.client(), try fixture.client())
       try await client.open()
