@@ -54,7 +54,12 @@ actor ScheduleMonitor {
       let problem = await registry.problem(of: schedule)?.shortened(toBytes: 1000)
       problems[schedule.name] = problem
       if problem != former[schedule.name], !schedule.isPaused { log(problem, of: schedule) }
-      if registry.isOwner(of: schedule.job.runner) { await publish(problem, of: schedule.name) }
+      if registry.isOwner(of: schedule.job.runner) {
+        await publish(problem, of: schedule.name)
+      } else {
+        // It would count again when the runner returns, whatever has fired since.
+        registry.schedules.setFiringError(nil, of: name)
+      }
     }
     guard problems != former else { return }
     registry.schedules.problems = problems

@@ -137,3 +137,18 @@ def test_chat_gets_one_message_about_a_lost_backlog(sandbox, inbox):
     wait_for("the schedule's alert", lambda: "Problem with s (run lost" in str(chat))
     assert str(chat).count("(run lost") == 1
     assert {("run_lost", run) for run in runs} <= set(problems(n1))
+
+
+def test_a_former_owner_forgets_why_its_firing_failed(sandbox):
+    cluster = Cluster(sandbox, sandbox.store("sqlite"), 2, variables=SHORT_DELAYS)
+    n1, n2 = cluster.nodes
+    cluster.runner("r", n1)
+    n1.call("template.set", name="t", runner="r", job={"payload": "true"})
+    n1.call("schedule.create", name="s", every_seconds=3, template="t")
+    n1.call("runner.update", name="r", executors=["echo"])
+    wait_for("the refusal", lambda: ("schedule_failing", "s") in problems(n1))
+    cluster.move("r", n2)
+    n2.call("runner.update", name="r", executors=["shell"])
+    wait_for("the recovery", lambda: ("schedule_failing", "s") not in problems(n1))
+    cluster.move("r", n1)
+    assert n1.call("schedule.get", name="s")["state"] == "active"
