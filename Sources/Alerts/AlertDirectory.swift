@@ -29,7 +29,9 @@ package final class AlertDirectory: Sendable {
   package func learn(_ record: Record) {
     events.learn(record)
     let old = notices[record.name.rawValue]
-    guard notices.learn(record), let old, let new = notices[record.name.rawValue] else { return }
-    if old.notice?.isResolved == false, old.notice?.id != new.notice?.id { displaced.withLock { $0.append(old) } }
+    guard notices.learn(record), let old, old.notice?.isResolved == false else { return }
+    // The other opening may be over already.
+    let other = record.isRemoved ? record.body : notices[record.name.rawValue]?.tombstone ?? []
+    if !other.isEmpty, other != old.tombstone { displaced.withLock { $0.append(old) } }
   }
 }

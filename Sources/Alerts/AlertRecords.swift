@@ -17,6 +17,7 @@ package struct AlertRecords: Sendable {
 
   /// Does nothing if the record has changed meanwhile. Without content, removes it.
   func replace(_ alert: StoredAlert, with content: StoredAlert.Content?) async {
-    await keeper.replace(alert.record, of: alert.record.subject, with: content?.body(for: alert.webhook))
+    await keeper.replace(
+      alert.record, of: alert.record.subject, with: content?.body(for: alert.webhook), tombstone: alert.tombstone)
   }
 }

@@ -67,6 +67,9 @@ struct StoredAlert: Sendable {
     }
   }
 
+  /// The body of its removal, which tells a returning node whose announcement has ended.
+  var tombstone: [UInt8] { Array((notice?.id ?? "").utf8) }
+
   /// The failed member that a notice or a pending event is about.
   var absentee: MemberName? {
     if let notice { return notice.kind == .nodeDown ? MemberName(notice.subject) : nil }

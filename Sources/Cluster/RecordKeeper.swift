@@ -133,9 +133,11 @@ public actor RecordKeeper {
   /// Replaces a record unless it has changed meanwhile; `nil` stands for none or a tombstone.
   ///
   /// This takes effect even if the disk is full or the database is down. Both then catch up in the background.
-  package func replace(_ expected: Record?, of subject: Record.Subject, with body: [UInt8]?) async {
+  package func replace(_ expected: Record?, of subject: Record.Subject, with body: [UInt8]?, tombstone: [UInt8] = [])
+    async
+  {
     let known = map[subject]
-    let record = nextVersion(subject, body ?? [], isRemoved: body == nil)
+    let record = nextVersion(subject, body ?? tombstone, isRemoved: body == nil)
     guard (known?.isRemoved == true ? nil : known) == expected, merge(record) else { return }
     do throws(RecordsUnwritable) { try await write() } catch { scheduleWrite() }
     await announce([record])

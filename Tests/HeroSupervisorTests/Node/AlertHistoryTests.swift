@@ -136,6 +136,23 @@ private struct History {
 }
 
 struct AlertHistoryTests {
+  @Test(arguments: [("theirs", ["ours"]), ("ours", []), ("", [])])
+  func `an open notice outlives the removal of another side's`(removed: String, displaced: [String]) throws {
+    func record(_ body: [UInt8], isRemoved: Bool = false) -> Record {
+      Record(
+        kind: .problemNotice, name: StoredAlert.hash(["p"]), version: 1, author: MemberName("a"), isRemoved: isRemoved,
+        body: body)
+    }
+    func opening(_ id: String) -> Record {
+      let notice = ProblemNotice(witness: MemberName("a"), isPending: false, data: ["problem": .string(id)])
+      return record(StoredAlert.Content.notice(notice).body(for: "json"))
+    }
+    let (directory, ended) = (AlertDirectory(), try #require(StoredAlert(opening(removed))))
+    directory.learn(opening("ours"))
+    directory.learn(record(ended.tombstone, isRemoved: true))
+    #expect(directory.takeDisplaced().compactMap { $0.notice?.id } == displaced)
+  }
+
   @Test(arguments: [false, true])
   func `a partition is announced once and resolved after it, despite restarts and failed deliveries`(isShared: Bool) {
     for seed in TestSeed.values(10) {
