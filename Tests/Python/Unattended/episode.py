@@ -5,10 +5,12 @@ import time
 
 # What any node may report while another is away, or shortly after.
 OF_ABSENCE = {"sqlite": {"run_lost", "run_out_of_order"}, "postgres": set()}
+# What a node may report that has no database.
+OF_OUTAGE = {"database_unavailable", "lease_too_short", "schedule_failing"}
 # What a node may report that reaches nobody.
 OF_ISOLATION = {
-    "sqlite": {"node_down", "node_alone", "queue_unserved"},
-    "postgres": {"node_down", "node_alone", "database_unavailable", "lease_too_short"},
+    "sqlite": {"node_down", "node_alone", "queue_unserved", "webhook_failing"},
+    "postgres": {"node_down", "node_alone", "webhook_failing", *OF_OUTAGE},
 }
 
 

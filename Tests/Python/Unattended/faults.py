@@ -4,6 +4,7 @@ import signal
 import time
 import uuid
 
+from episode import OF_OUTAGE
 from live_nodes import job, wait_for
 from machines import DATABASE, OFFICE
 
@@ -120,6 +121,8 @@ def restart_on_full_disk(scene):
     problems = [("disk_low", machine.name)]
     with scene.filling(machine):
         scene.expect_alerts([*problems, ("node_unhealthy", machine.name)])
+        # The node cannot write the script of its worker service.
+        scene.site.episode.true_problems.add(("service_failing", "workers"))
         machine.stop()
         machine.start()
         yield problems
@@ -155,7 +158,7 @@ def receiver_unreachable(scene):
 
 def database_outage(scene):
     """The database is silent for longer than every lease."""
-    scene.site.episode.true_problems.add("lease_too_short")
+    scene.site.episode.true_problems.update(OF_OUTAGE)
     for machine in scene.site.machines:
         machine.cut_off([DATABASE])
     scene.expect_alerts([("database_unavailable", "database")])
@@ -166,7 +169,7 @@ def database_outage(scene):
 
 
 def database_crash(scene):
-    scene.site.episode.true_problems.add("lease_too_short")
+    scene.site.episode.true_problems.update(OF_OUTAGE)
     scene.site.database("kill")
     scene.expect_alerts([("database_unavailable", "database")])
     time.sleep(scene.random.uniform(0, 20))
