@@ -491,7 +491,7 @@ def test_a_new_job_takes_its_needs_and_strict(page, node):
 def test_a_stop_spares_the_clean_up_unless_it_is_forced(page, node):
     steps = {"work": {"payload": "sleep 600"}, "last": {"payload": "echo $HERO_RUN_STATUS", "always": True}}
     (node.sandbox.path / "tidy.yaml").write_text(json.dumps({"steps": steps}))
-    node.cli("job", "submit", "--pipeline", str(node.sandbox.path / "tidy.yaml"), "--id", "tidy")
+    node.run("job", "submit", "--pipeline", str(node.sandbox.path / "tidy.yaml"), "--id", "tidy")
     page.go("#/jobs")
     page.find("//input[starts-with(@aria-label, 'Select') and contains(@aria-label, 'tidy')]").click()
     page.click("Stop …")
