@@ -139,6 +139,10 @@ package actor WorkLoop {
   {
     let end = declinedAt.map { max($0, lapse) + term.length } ?? lapse + Self.longestHold
     if end <= .now { return await lose(lease) }
+    await freeSlot(of: lease, at: source)
+  }
+
+  private func freeSlot(of lease: WorkLease, at source: any WorkSource) async {
     guard slotless.count < Self.maximumSlotless, await !execution.isExecuting(lease), terms[lease] != nil else {
       return
     }
@@ -195,7 +199,8 @@ package actor WorkLoop {
 
   /// Repeats a call after transient errors, for as long as the lease is in force or its report is held.
   private func insist(
-    _ lease: WorkLease, _ failure: Logger.Message, _ call: @Sendable () async throws(WorkSourceError) -> Void
+    _ lease: WorkLease, at source: any WorkSource, _ failure: Logger.Message,
+    _ call: @Sendable () async throws(WorkSourceError) -> Void
   ) async throws(WorkSourceError) {
     while let term = terms[lease] {
       do throws(WorkSourceError) { return try await call() } catch {
@@ -205,6 +210,8 @@ package actor WorkLoop {
           level: isTransient && term.lapsedAt != nil ? .debug : .warning, failure,
           metadata: ["job": "\(lease.job)", "reason": "\(error)"])
         guard isTransient else { throw error }
+        // The runner's next owner may have other jobs.
+        await freeSlot(of: lease, at: source)
         try? await loop.sleep(for: term.retryDelay)
       }
     }
@@ -226,14 +233,14 @@ package actor WorkLoop {
     }
 
     func keep(_ pieces: [OutputPiece]) async throws(WorkSourceError) {
-      try await work.insist(lease, "cannot upload job output") { () async throws(WorkSourceError) in
+      try await work.insist(lease, at: base, "cannot upload job output") { () async throws(WorkSourceError) in
         try await base.keep(pieces)
       }
     }
 
     func finish(_ report: AttemptReport) async throws(WorkSourceError) {
       await work.endPolling(lease)
-      try await work.insist(lease, "cannot finish or release a job") { () async throws(WorkSourceError) in
+      try await work.insist(lease, at: base, "cannot finish or release a job") { () async throws(WorkSourceError) in
         try await base.finish(report)
       }
     }

@@ -116,6 +116,7 @@ class Holders:
 
     def add_runners(self, holders, slots, suffix="", **settings):
         """Creates a runner for each holder, named like it, and starts the workers."""
+        settings = {"lease_seconds": JOB_LEASE} | settings
         endpoints = ",".join(node.address for node in self.cluster.nodes[1:])
         variables = {"HERO_ENDPOINTS": endpoints, "HERO_SECRET": KEY}
         variables["PYTHONPATH"] = f"{Path(__file__).parent}:{ROOT / 'clients/python'}"
@@ -126,7 +127,7 @@ class Holders:
         for holder in holders:
             name, workers = holder + suffix, {"owner": "local", "peer": "cluster"}.get(holder, "remote")
             owner = self.cluster.nodes[1] if holder == "owner" else self.owner
-            self.cluster.runner(name, owner, workers=workers, concurrency=slots, lease_seconds=JOB_LEASE, **settings)
+            self.cluster.runner(name, owner, workers=workers, concurrency=slots, **settings)
             if holder in programs:
                 command = [*programs[holder], "--runner", name, "--concurrency", str(slots)]
                 self.sandbox.spawn(name, command, **variables)

@@ -38,6 +38,21 @@ def test_an_owner_that_returns_after_the_lease_gets_the_results(sandbox, new_sto
         assert holders.call("job.logs", job_id=job.id, attempt=1)["data"] == "before\n", job.id
 
 
+def test_a_result_that_waits_for_its_owner_leaves_the_worker_free(sandbox, new_store):
+    holders, workers = Holders(sandbox, new_store("sqlite")), ("worker", "python")
+    holders.add_runners(workers, slots=1, lease_seconds=3600)
+    first = holders.submit(workers, "first")
+    wait_for_starts(first)
+    holders.cluster.kill(holders.owner)
+    finish(first)
+    wait_for("new owners", lambda: all(holders.cluster.owner(name) not in (None, holders.owner) for name in workers))
+    second = holders.submit(workers, "second")
+    wait_for_starts(second)
+    release(second)
+    holders.cluster.start(holders.owner)
+    expect((first + second, completed()))
+
+
 def test_nothing_stops_in_an_outage_within_the_node_lease(sandbox, new_store):
     store = postgres(new_store, 60)
     holders = Holders(sandbox, store)

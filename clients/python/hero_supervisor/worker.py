@@ -25,7 +25,7 @@ from ._output import DEFAULT_LIMIT, Output
 from ._reports import Reports
 from ._rotation import Rotation
 from ._workspace import Workspace
-from .errors import HeroError, InvalidParams, NotFound, RPCError, WrongState, is_permanent
+from .errors import HeroError, InvalidParams, NotFound, OwnerUnreachable, RPCError, WrongState, is_permanent
 from .types import LeasedJob
 
 log = logging.getLogger("hero_supervisor.worker")
@@ -451,8 +451,8 @@ class _Work:
         self._has_ended = True
         self._hold_if_due()
 
-    def _hold_if_due(self) -> None:
-        if self._has_ended and self._has_expired and not (self._is_held or self._is_lost):
+    def _hold_if_due(self, is_owner_down: bool = False) -> None:
+        if self._has_ended and (self._has_expired or is_owner_down) and not (self._is_held or self._is_lost):
             self._is_held = True
             log.warning("keeping the outcome of job %s until a node can store it", self.job.id)
             self.give_up_after(_HOLD_SECONDS)
@@ -673,6 +673,8 @@ class _Work:
                     log.error("discarding the outcome of job %s, which may run again: %s", self.job.id, error)
                     self._is_lost = True
                     break
+                # The runner's next owner may have other jobs for this slot.
+                self._hold_if_due(isinstance(error, OwnerUnreachable))
                 if not self._has_expired:
                     log.warning("%s failed for job %s: %s; retrying", method, self.job.id, error)
             await asyncio.sleep(_PAUSE)
