@@ -79,23 +79,23 @@ def test_a_store_that_fills_its_volume_can_be_shrunk(sandbox):
     assert node.start().call("job.result", job_id="j0") == kept
 
 
+def end_without_room(node, gates, *names):
+    failures = gauge(node, "hero_store_failed_commits_total")
+    gates.open(*names)
+    wait_for("failed commits", lambda: gauge(node, "hero_store_failed_commits_total") > failures + 1)
+
+
 def test_the_reserve_records_ends_and_deletions_when_others_fill_the_disk(sandbox, gates):
     node, volume = on_volume(sandbox, 8, jobs=NO_GRACE)
     complete(node, job("old", "r", "true"))
-    jobs = {name: gates.job(name, "r") for name in ("small", "large", "stuck")}
+    jobs = {name: gates.job(name, "r") for name in ("small", "large")}
     jobs["small"]["payload"] += "; seq 20000"
-    for name in ("large", "stuck"):
-        jobs[name]["payload"] += "; seq 130000"
+    jobs["large"]["payload"] += "; seq 130000"
     jobs["file"] = gates.job("file", "r", artifacts=["out"])
     jobs["file"]["payload"] = "head -c 1000000 /dev/urandom >out; " + jobs["file"]["payload"]
     for name, new in jobs.items():
         assert submit(node, new) is None
         gates.wait_for_start(name)
-
-    def end_without_room(*names):
-        failures = gauge(node, "hero_store_failed_commits_total")
-        gates.open(*names)
-        wait_for("failed commits", lambda: gauge(node, "hero_store_failed_commits_total") > failures + 1)
 
     volume.fill()
     wait_for("the refusal", lambda: disk(node)["full"])
@@ -103,16 +103,23 @@ def test_the_reserve_records_ends_and_deletions_when_others_fill_the_disk(sandbo
     assert submit(node, jobs["small"]) is None, "a repeated call is no new work"
     gates.open("small")
     wait_for("the end", lambda: status(node, "small") == "completed")
-    end_without_room("file", "large")
+    end_without_room(node, gates, "file", "large")
     node.call("job.delete", job_id="old")
     assert status(node, "file") == status(node, "large") == "running"
     volume.free()
     wait_for("the results", lambda: status(node, "file") == status(node, "large") == "completed")
     assert sorted(gates.starts()) == sorted(jobs)
 
-    wait_for("the workspaces to go", lambda: not list(node.data.glob("work/*/out")))
+
+def test_a_node_stops_although_an_end_does_not_fit(sandbox, gates):
+    # The log of a new store has no space that it could use again.
+    node, volume = on_volume(sandbox, 8, jobs=NO_GRACE)
+    stuck = gates.job("stuck", "r")
+    stuck["payload"] += "; seq 130000; seq 130000 >&2"
+    assert submit(node, stuck) is None
+    gates.wait_for_start("stuck")
     volume.fill()
-    end_without_room("stuck")
+    end_without_room(node, gates, "stuck")
     node.stop()
 
 
