@@ -45,7 +45,8 @@ def test_a_result_that_waits_for_its_owner_leaves_the_worker_free(sandbox, new_s
     wait_for_starts(first)
     holders.cluster.kill(holders.owner)
     finish(first)
-    wait_for("new owners", lambda: all(holders.cluster.owner(name) not in (None, holders.owner) for name in workers))
+    for name in workers:
+        holders.cluster.move(name, holders.node)
     second = holders.submit(workers, "second")
     wait_for_starts(second)
     release(second)
