@@ -191,6 +191,8 @@ package actor WorkLoop {
       }
       guard term.end > .now else { return await lapse(lease, at: source) }
       logger.warning("cannot renew a lease, trying again", metadata: ["job": "\(lease.job)", "reason": "\(error)"])
+      // Its artifacts may be waiting. Once a worker has stopped polling, its report may bring a job for the slot.
+      if terms[lease]?.poll != nil || !source.pollsForStops { await freeSlot(of: lease, at: source) }
       try? await loop.sleep(for: min(term.end - .now, term.retryDelay))
     }
   }
