@@ -36,6 +36,7 @@ class Episode:
 
     def explains_repeat(self, end):
         """A result is lost with the process that holds it, or if the owner has given up on its holder."""
-        if self.isolated and (self.store == "sqlite" or end.node in self.isolated):
+        is_fired_on_both_sides = self.isolated and self.store == "sqlite" and "@" in end.job
+        if is_fired_on_both_sides or end.node in self.isolated:
             return True
         return abs(self.kills.get(end.node, math.inf) - end.time) < 2
