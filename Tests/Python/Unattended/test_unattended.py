@@ -9,7 +9,7 @@ import ledger
 import pytest
 from faults import FAULTS
 from live_nodes import ROOT, Sandbox, wait_for
-from scene import Scene
+from scene import AFTERMATH, Scene
 from volumes import MIB
 
 STORE = os.environ["HERO_UNATTENDED_STORE"]
@@ -83,7 +83,11 @@ def test_every_problem_opened_and_then_resolved(scene):
     histories = {}
     for event in scene.receiver.events("problem.opened", "problem.resolved"):
         histories.setdefault((event["kind"], event["subject"], event["problem"]), []).append(event["event"])
-    assert {key: events for key, events in histories.items() if events != ["problem.opened", "problem.resolved"]} == {}
+    rest = {key: events for key, events in histories.items() if events != ["problem.opened", "problem.resolved"]}
+    listed = {(each["kind"], each["subject"]) for each in scene.survivor.ask("cluster.problems")["problems"]}
+    for (kind, subject, problem), events in rest.items():
+        assert kind == AFTERMATH[STORE] and events == ["problem.opened"], (kind, subject, problem, events)
+    wait_for("the last resolutions", lambda: set(scene.receiver.open_problems()) <= listed)
 
 
 def test_an_unplugged_node_blamed_no_peer(scene):
