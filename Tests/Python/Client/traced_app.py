@@ -29,7 +29,7 @@ def export_spans():
 
 @app.task
 async def outer():
-    return (await inner.options(timeout=0.2).asubmit()).id
+    return (await inner.options(timeout=8).asubmit()).id
 
 
 @app.task
