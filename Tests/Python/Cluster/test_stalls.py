@@ -152,7 +152,7 @@ def test_a_search_for_artifacts_delays_no_other_job_and_can_be_stopped(node):
 
 
 def test_a_search_for_artifacts_ends_with_the_timeout(node):
-    submit(node, endless_search("slow-search", timeout=2))
+    submit(node, endless_search("slow-search", timeout=6))
     assert "patterns exceeds the job's timeout" in node.call("job.result", job_id="slow-search")["error"]
 
 
