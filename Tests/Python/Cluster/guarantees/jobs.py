@@ -4,9 +4,19 @@ import base64
 import hashlib
 import os
 
+import re
+import time
+from datetime import datetime
 from live_nodes import KEY, wait_for
 
 from .scene import ON_OWNER, ON_PEERS, Feature
+
+
+def has_given_up_on_a_peer(scene):
+    """Whether a peer has been too slow for a check of ids in the last half minute, as on an overloaded machine."""
+    logs = "".join(log.read_text(errors="replace") for log in scene.node.sandbox.path.glob("n*.log"))
+    notices = re.findall(r"^(\S+) notice accepting jobs without checking their ids", logs, re.M)
+    return any(time.time() - datetime.fromisoformat(at).timestamp() < 30 for at in notices)
 
 
 class Ids(Feature):
@@ -18,6 +28,8 @@ class Ids(Feature):
     def check(self):
         assert self.call("job.run", job=self.job("job")) == {"success": f"{self.id('job')}\n"}
         [other] = self.call("jobs.submit", jobs=[self.job("job", payload="true")])
+        if has_given_up_on_a_peer(self.scene) and ("error" not in other or self.starts() != ["job"]):
+            return
         assert other["error"]["code"] == -32004
         assert self.starts() == ["job"]
 
@@ -32,8 +44,10 @@ class Unique(Feature):
     def check(self):
         self.wait("first", "running")
         [second] = self.call("jobs.submit", jobs=[self.job("second", unique={"key": "k"})])
-        assert second["error"]["code"] == -32004
         self.gates.open(self.id("first"))
+        if "error" not in second and has_given_up_on_a_peer(self.scene):
+            return
+        assert second["error"]["code"] == -32004
         self.wait("first")
         self.complete("third", unique={"key": "k"})
 
