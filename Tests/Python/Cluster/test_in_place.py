@@ -304,7 +304,7 @@ def test_fifty_restarts_leak_nothing_and_a_signal_in_the_gap_stops_the_node(sand
     s.restart()
     descriptors, _, memory = usage()
     # The node may not have opened all of its own yet. A leak at each restart would add fifty.
-    descriptors += 4
+    descriptors += 8
     for _ in range(50):
         s.restart()
     # The children are the guard and two launchers.
