@@ -25,6 +25,7 @@ package struct NameFindings: Sendable {
 actor InquiryRounds: NodeActor {
   /// A peer that takes longer counts as unreachable until it replies again.
   private static let timeout = Duration.seconds(1)
+  private static let timeoutAfterRestart = Duration.seconds(20)
   /// The most claims in a round, which keeps a peer's work far below the timeout.
   private static let capacity = 512
 
@@ -40,6 +41,8 @@ actor InquiryRounds: NodeActor {
   /// The peers that are not asked, with the incarnation that failed to reply. A restart ends that at once.
   private var silent: [NodeName: Incarnation] = [:]
 
+  /// Until when each peer that was found restarting gets the longer timeout.
+  private var settling: [NodeName: ContinuousClock.Instant] = [:]
   init(_ services: NodeServices) { self.services = services }
 
   func ask(_ claims: [NameClaim]) async -> NameFindings {
@@ -102,8 +105,9 @@ actor InquiryRounds: NodeActor {
 
   private func inquire(_ member: Member, _ claims: [NameClaim]) async throws(SupervisorError) -> NameReply {
     let inquiry = NameInquiry(asker: node, since: marks[member.nodeName], claims: claims)
-    var limit = Self.timeout
     while true {
+      let isSettling = settling[member.nodeName].map { ContinuousClock.now < $0 } == true
+      let limit = isSettling ? Self.timeoutAfterRestart : Self.timeout
       do throws(SupervisorError) {
         return try await peers.ask(member.nodeName, within: limit, "a check of job ids") {
           try await $0.call(Calls.inquire, inquiry)
@@ -111,7 +115,7 @@ actor InquiryRounds: NodeActor {
       } catch {
         // A peer that restarts in place is about to respond, but is busy at first.
         guard !Task.isCancelled, await isRestarting(member) else { throw error }
-        limit = .seconds(10)
+        settling[member.nodeName] = .now + Self.timeoutAfterRestart * 2
       }
     }
   }
