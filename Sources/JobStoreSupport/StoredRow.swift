@@ -70,13 +70,12 @@ extension WaitingJob {
   public init(_ row: some StoredRow) {
     let notBefore = row.time(4).map(Timestamp.init(milliseconds:))
     let unmet = row.text(7).map([JobID].init(text:))
-    let options = row.text(5).map(JobOptions.init(text:))
     self.init(
       id: JobID(trusted: row.text(0)!), runner: RunnerName(trusted: row.text(1)!),
       executor: ExecutorName(trusted: row.text(2)!), position: row.int(3) ?? 0,
       timing: JobTiming(
-        options, notBefore: notBefore, unmet: unmet,
-        features: JobFeatures(rawValue: UInt8(row.int(8) ?? 0)).union(options?.features ?? [])),
+        row.text(5).map(JobOptions.init(text:)), notBefore: notBefore, unmet: unmet,
+        features: JobFeatures(rawValue: UInt8(row.int(8) ?? 0))),
       callerID: row.encodedText(6)!)
   }
 }
