@@ -3,10 +3,10 @@
 import base64
 import hashlib
 import os
-
 import re
 import time
 from datetime import datetime
+
 from live_nodes import KEY, wait_for
 
 from .scene import ON_OWNER, ON_PEERS, Feature
@@ -15,8 +15,10 @@ from .scene import ON_OWNER, ON_PEERS, Feature
 def has_given_up_on_a_peer(scene):
     """Whether a peer has been too slow for a check of ids in the last half minute, as on an overloaded machine."""
     logs = "".join(log.read_text(errors="replace") for log in scene.node.sandbox.path.glob("n*.log"))
-    notices = re.findall(r"^(\S+) notice accepting jobs without checking their ids", logs, re.M)
-    return any(time.time() - datetime.fromisoformat(at).timestamp() < 30 for at in notices)
+    notices = re.findall(r"^(\S+) notice accepting jobs without checking their ids.* node=(\S+)$", logs, re.M)
+    # The event itself silences the owner, which is no excuse.
+    times = [datetime.fromisoformat(at).timestamp() for at, peer in notices if peer != scene.owner.name]
+    return time.time() - max(times, default=0) < 30
 
 
 class Ids(Feature):
