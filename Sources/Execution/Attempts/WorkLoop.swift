@@ -16,7 +16,7 @@ package actor WorkLoop {
   private let logger: Logger
   /// The leases that are in force or have lapsed.
   private var terms: [WorkLease: Term] = [:]
-  /// The lapsed leases that take no slot.
+  /// The leases that only wait to be reported, and take no slot.
   private var slotless: Set<WorkLease> = []
   /// When this process began to stop.
   private var declinedAt: ContinuousClock.Instant?
