@@ -23,10 +23,7 @@ package final class RunOutcomeRequests: Sendable {
     if case .terminated = continuation.yield((job, answer)) { return record }
     let variables = await answer.valueUnlessCancelled() ?? [:]
     var informed = record
-    informed.fields.job = Job(
-      id: job.id, callerID: job.callerID, contextID: job.contextID, payload: job.payload, runner: job.runner,
-      executor: job.executor, timeoutSeconds: job.timeoutSeconds,
-      environment: job.environment.merging(variables) { $1 }, options: job.options)
+    informed.fields.job = job.with(environment: job.environment.merging(variables) { $1 })
     return informed
   }
 }

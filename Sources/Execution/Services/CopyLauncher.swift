@@ -43,7 +43,7 @@ struct CopyLauncher: Sendable {
       throw Failure(reason: "runner \(job.runner) may not use executor \(job.executor)")
     }
     if program.stopsOnlyMainProcess, executor.configuration.runsShellScripts {
-      job = job.replacingPayload(with: PlainCommand.withExec(job.payload))
+      job = job.with(payload: PlainCommand.withExec(job.payload))
     }
     var assignment = Assignment(job)
     if let refusal = assignment.loadSecrets(from: settings.secrets) {
@@ -116,7 +116,7 @@ struct CopyLauncher: Sendable {
     let job = program.job
     guard let executor = executors.checker(of: job, allowed: program.allowedExecutors()) else { return nil }
     if executor == job.executor { return await execute(check, setup) }
-    program.job = job.replacingPayload(with: "", executor: executor)
+    program.job = job.with(payload: "", executor: executor)
     do throws(Failure) {
       let separate = try await prepare(program, credentials: nil, holding: nil)
       let end = await execute(check, separate)
@@ -171,13 +171,5 @@ struct CopyLauncher: Sendable {
       maxOutputBytes: 1000, killGrace: grace, on: workspaces.loop, mask: setup.mask)
     processes.assumeIsolated { isExclusive ? $0.add(process.pid) : $0.addExempt(process.pid) }
     return process
-  }
-}
-
-extension Job {
-  fileprivate func replacingPayload(with payload: String, executor other: ExecutorName? = nil) -> Job {
-    Job(
-      id: id, callerID: callerID, contextID: contextID, payload: payload, runner: runner, executor: other ?? executor,
-      timeoutSeconds: timeoutSeconds, environment: environment, options: options)
   }
 }

@@ -60,9 +60,7 @@ extension Job {
 extension JobRecord {
   /// This record under its job's `derivedID`.
   package var renamed: JobRecord {
-    let copy = Job(
-      id: job.derivedID, callerID: job.callerID, contextID: job.contextID, payload: job.payload, runner: job.runner,
-      executor: job.executor, timeoutSeconds: job.timeoutSeconds, environment: job.environment, options: job.options)
+    let copy = job.with(id: job.derivedID)
     var record = JobRecord(
       job: copy, status: status, attempt: attempt, createdAt: createdAt, updatedAt: updatedAt, startedAt: startedAt,
       completedAt: completedAt, result: result, process: process, position: position, notBefore: notBefore,

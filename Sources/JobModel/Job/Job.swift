@@ -63,9 +63,18 @@ public final class Job: Hashable, Sendable {
   package func retried(timeoutSeconds: Double) -> Job {
     var options = options ?? .plain
     options.submittedTimeout = .some(submittedTimeout)
-    return Job(
-      id: id, callerID: callerID, contextID: contextID, payload: payload, runner: runner, executor: executor,
-      timeoutSeconds: timeoutSeconds, environment: environment, options: options)
+    return with(timeoutSeconds: timeoutSeconds, options: options)
+  }
+
+  /// Returns a copy in which the given fields are replaced.
+  package func with(
+    id: JobID? = nil, payload: String? = nil, executor: ExecutorName? = nil, timeoutSeconds: Double? = nil,
+    environment: [VariableName: String]? = nil, options: JobOptions? = nil
+  ) -> Job {
+    Job(
+      id: id ?? self.id, callerID: callerID, contextID: contextID, payload: payload ?? self.payload, runner: runner,
+      executor: executor ?? self.executor, timeoutSeconds: timeoutSeconds ?? self.timeoutSeconds,
+      environment: environment ?? self.environment, options: options ?? self.options)
   }
 
   /// Strips the trace context for comparison: a call retried in another span or trace is still the same job.

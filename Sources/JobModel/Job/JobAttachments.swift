@@ -123,8 +123,6 @@ extension Job {
   package func reading(from runners: Set<RunnerName>?) -> Job {
     guard let runners, var options, !options.attachments.inputFrom.isEmpty else { return self }
     options.attachments.inputRunners = runners.sorted()
-    return Job(
-      id: id, callerID: callerID, contextID: contextID, payload: payload, runner: runner, executor: executor,
-      timeoutSeconds: timeoutSeconds, environment: environment, options: options)
+    return with(options: options)
   }
 }

@@ -40,8 +40,6 @@ extension Job {
     guard let trace, options?.trace == nil else { return self }
     var options = options ?? JobOptions()
     options.trace = trace
-    return Job(
-      id: id, callerID: callerID, contextID: contextID, payload: payload, runner: runner, executor: executor,
-      timeoutSeconds: timeoutSeconds, environment: environment, options: options)
+    return with(options: options)
   }
 }

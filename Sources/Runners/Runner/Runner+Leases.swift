@@ -131,10 +131,7 @@ extension JobRecord {
   fileprivate func leased(timeoutSeconds: Double) -> JobRecord {
     var environment = job.environment
     if environment["TRACEPARENT"] == nil { environment["TRACEPARENT"] = job.options?.trace?.text }
-    let started = Job(
-      id: job.id, callerID: job.callerID, contextID: job.contextID, payload: job.payload, runner: job.runner,
-      executor: job.executor, timeoutSeconds: timeoutSeconds, environment: environment, options: job.options)
-    return with(started)
+    return with(job.with(timeoutSeconds: timeoutSeconds, environment: environment))
   }
 
   /// Returns the record with the number of its last attempt as `max_attempts`, given how many attempts count.
