@@ -49,15 +49,9 @@ extension NodeCopies: WireValue {
 }
 
 extension NodeCopies.Delay: WireValue {
-  package func encode(into writer: inout WireWriter) {
-    writer.add(service)
-    writer.add(reason)
-    writer.add(isLasting)
-  }
+  package func encode(into writer: inout WireWriter) { writer.add(each: service, reason, isLasting) }
 
   package init(from reader: inout WireReader) throws(MalformedWire) {
-    service = try reader.value()
-    reason = try reader.value()
-    isLasting = try reader.value()
+    (service, reason, isLasting) = try reader.values()
   }
 }

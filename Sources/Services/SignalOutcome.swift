@@ -15,16 +15,9 @@ package struct SignalOutcome: Hashable, Sendable {
 }
 
 extension SignalOutcome: WireValue {
-  package func encode(into writer: inout WireWriter) {
-    writer.add(node)
-    for number in [replica, pid] { writer.add(number) }
-    writer.add(refusal)
-  }
+  package func encode(into writer: inout WireWriter) { writer.add(each: node, replica, pid, refusal) }
 
   package init(from reader: inout WireReader) throws(MalformedWire) {
-    node = try reader.value()
-    replica = try reader.value(Int?.self)
-    pid = try reader.value(Int?.self)
-    refusal = try reader.value(String?.self)
+    (node, replica, pid, refusal) = try reader.values()
   }
 }

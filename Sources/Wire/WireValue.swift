@@ -217,3 +217,15 @@ public struct WireBytes: WireValue, Hashable {
     bytes = Array(try reader.raw(Int(try reader.integer(UInt32.self))))
   }
 }
+
+extension WireWriter {
+  package mutating func add<each Value: WireValue>(each values: repeat each Value) {
+    for value in repeat each values { add(value) }
+  }
+}
+
+extension WireReader {
+  package mutating func values<each Value: WireValue>() throws(MalformedWire) -> (repeat each Value) {
+    (repeat try (each Value)(from: &self))
+  }
+}

@@ -1,4 +1,3 @@
-import Glibc
 import JobModel
 import Wire
 
@@ -9,11 +8,7 @@ struct OutputClock: Hashable, Sendable {
   private var recorded = OutputTimes()
   private var hasOutput = false
 
-  private static var now: Int {
-    var time = timespec()
-    clock_gettime(CLOCK_BOOTTIME, &time)
-    return time.tv_sec * 1000 + time.tv_nsec / 1_000_000
-  }
+  private static var now: Int { Int(GuardProcess.nowMilliseconds) }
 
   /// Accounts for the time between the attempt's start and its launch.
   mutating func backdate(by delay: Duration) { start -= Int(delay / .milliseconds(1)) }
@@ -29,16 +24,9 @@ struct OutputClock: Hashable, Sendable {
 }
 
 extension OutputClock: WireValue {
-  func encode(into writer: inout WireWriter) {
-    writer.add(start)
-    writer.add(spacing)
-    writer.add(recorded)
-    writer.add(hasOutput)
-  }
+  func encode(into writer: inout WireWriter) { writer.add(each: start, spacing, recorded, hasOutput) }
 
   init(from reader: inout WireReader) throws(MalformedWire) {
-    self.init(
-      start: try reader.value(), spacing: try reader.value(), recorded: try reader.value(),
-      hasOutput: try reader.value())
+    (start, spacing, recorded, hasOutput) = try reader.values()
   }
 }

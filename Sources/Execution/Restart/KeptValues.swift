@@ -50,15 +50,3 @@ extension Slot: WireValue {
       resources: size.map { NodeResources($0, items: Dictionary(zip(names, items)) { $1 }) })
   }
 }
-
-extension WireWriter {
-  package mutating func add<each Value: WireValue>(each values: repeat each Value) {
-    for value in repeat each values { add(value) }
-  }
-}
-
-extension WireReader {
-  package mutating func values<each Value: WireValue>() throws(MalformedWire) -> (repeat each Value) {
-    (repeat try (each Value)(from: &self))
-  }
-}
