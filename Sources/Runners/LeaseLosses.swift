@@ -2,8 +2,6 @@
 package struct LeaseLosses {
   /// Long enough for alerts and for an operator who looks after the outage.
   private static var reportingTime: Duration { .seconds(300) }
-  /// The largest `lease_seconds` that the configuration allows.
-  private static var longestLease: Int { 600 }
 
   private var lastRenewal: ContinuousClock.Instant?
   private var hasKilledWork = false
@@ -30,9 +28,9 @@ package struct LeaseLosses {
     let share = PeerLease.workingTime(of: .seconds(1))
     let needed = Int(((gap + PeerLease.longestRenewalInterval) / share).rounded(.up))
     let remedy =
-      needed <= Self.longestLease
+      needed <= PeerLease.maximumSeconds
       ? "store.postgres.lease_seconds of \(needed) would have kept it running, but delays the recovery from a silent host"
-      : "no store.postgres.lease_seconds (at most \(Self.longestLease)) covers this; shorten the database's failover"
+      : "no store.postgres.lease_seconds (at most \(PeerLease.maximumSeconds)) covers this; shorten the database's failover"
     let cause = "running work was killed because a node could not renew its lease for \(gap.components.seconds) s"
     return [Problem(.leaseTooShort, subject: "database", cause: cause, remedy: remedy)]
   }

@@ -38,6 +38,8 @@ public struct PeerLease: Hashable, Sendable {
   public static func workingTime(of length: Duration) -> Duration { length - length / 5 }
 
   package static let longestRenewalInterval = Duration.seconds(5)
+  /// The largest `lease_seconds` that a node may be configured with.
+  package static let maximumSeconds = 600
 
   /// What an observer should do about a lease.
   public enum Verdict: Sendable {
