@@ -84,9 +84,8 @@ final class RetentionSweeper {
       let (unneeded, before) = (kept.isEmpty ? ids : ids.filter { !kept.contains($0) }, expiredJobs)
       for first in stride(from: 0, to: unneeded.count, by: Self.batchSize) {
         let batch = Parameter.texts(unneeded[first...].prefix(Self.batchSize).map(\.rawValue))
-        guard !Task.isCancelled, let connection = pool.writer.connection,
-          case .success(let results) = await connection.run([Statement(sql: deletion, parameters: [parameter, batch])])
-        else { return }
+        guard !Task.isCancelled, let connection = pool.writer.connection else { return }
+        let results = try await connection.run([Statement(sql: deletion, parameters: [parameter, batch])]).get()
         expiredJobs += results[0].affected
       }
       spared += kept.count
