@@ -9,17 +9,17 @@ import Synchronization
 package actor ServiceKeeper {
   private nonisolated let loop: EventLoop
   package nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
-  private let node: NodeName
-  private let local: LocalNode
-  private let view: ClusterView
+  let node: NodeName
+  let local: LocalNode
+  let view: ClusterView
   private let peers: ServicePeers
-  private let lifecycle: NodeLifecycle
+  let lifecycle: NodeLifecycle
   private let tasks: BackgroundTasks
   private let logger: Logger
   /// Both are `nil` until `start`.
-  private var factory: CopyFactory?
-  private var records: RolloutRecords?
-  private var kept: [ServiceName: LocalService] = [:]
+  private(set) var factory: CopyFactory?
+  private(set) var records: RolloutRecords?
+  private(set) var kept: [ServiceName: LocalService] = [:]
   private var packing = ServicePacking()
   /// Whether the node has lost its lease at any time.
   private var wasFenced = false
@@ -43,7 +43,7 @@ package actor ServiceKeeper {
     self.logger = logger
   }
 
-  private var directory: ServiceDirectory { local.overrides.services }
+  var directory: ServiceDirectory { local.overrides.services }
   package var logs: ServiceLogs? { factory?.logs }
 
   // MARK: Lifecycle
@@ -161,7 +161,7 @@ package actor ServiceKeeper {
     }
   }
 
-  private func sites(of service: Service, heir: NodeName? = nil) -> ServiceSites {
+  func sites(of service: Service, heir: NodeName? = nil) -> ServiceSites {
     ServiceSites(
       service, ownership: view.ownership, local: local, held: packing.holdings(before: service.name), heir: heir)
   }
@@ -237,13 +237,7 @@ package actor ServiceKeeper {
     for copies in kept.values where lifecycle.isSuspended { await copies.waitForExclusiveCopies() }
   }
 
-  // MARK: Status
-
-  package func copyCount() async -> Int {
-    var count = 0
-    for copies in kept.values { count += await copies.copyCount }
-    return count
-  }
+  // MARK: Calls of peers
 
   func hasLeft(_ name: ServiceName, pinID: Int) async -> Bool {
     guard directory[name]?.pin.id == pinID, !isAdopted(name) else { return false }
@@ -257,103 +251,5 @@ package actor ServiceKeeper {
     return await kept[name]?.send(signal, replica: replica) ?? []
   }
 
-  func details(of names: [ServiceName], measuresMemory: Bool) async -> NodeCopies {
-    var details = NodeCopies(copies: await reports(of: names, measuresMemory: measuresMemory))
-    for name in names { if let delay = await kept[name]?.delay { details.delays.append(delay) } }
-    return details
-  }
-
   func occupies(_ name: ServiceName) async -> Bool { await kept[name]?.isOccupied ?? isAdopted(name) }
-
-  /// The services with confined copies here; `nil` if this node confines nothing.
-  package func confinedServices() async -> [ServiceName]? {
-    let confined = local.execution.executors.names(isolatedAs: .ofConfinement)
-    if confined.isEmpty { return nil }
-    var names: [ServiceName] = []
-    for service in directory.all where confined.contains(service.current.program.job.executor) {
-      if await occupies(service.name) { names.append(service.name) }
-    }
-    return names
-  }
-
-  package func reports(of names: [ServiceName], measuresMemory: Bool) async -> [CopyReport] {
-    var reports: [CopyReport] = []
-    for name in names { reports += await kept[name]?.reports(measuresMemory: measuresMemory) ?? [] }
-    return reports
-  }
-
-  /// - Parameter isDatabaseDown: whether this node cannot reach its shared store.
-  package func status(
-    of service: Service, copies: [CopyReport], delay: NodeCopies.Delay?, unreachable: [NodeName], isDatabaseDown: Bool
-  ) async -> ServiceStatus {
-    let halt = await records?.rollout(of: service).halt
-    let ownership = view.ownership
-    var facts = ServiceStatus.Circumstances(
-      sites: sites(of: service), isSettled: directory.isSettled(service), halt: halt, delay: delay)
-    facts.drained = Set(copies.map(\.node).filter { !ownership.takesRunners($0.member) })
-    if ownership.members.count > 1 { facts.site = directory.site(of: service) }
-    if service.isFloating, lifecycle.isSuspended, copies.isEmpty {
-      let reason = "it waits for the database; only a pinned service or one on all nodes runs without it"
-      facts.delay = NodeCopies.Delay(service: service.name, reason: reason, isLasting: true)
-    } else if service.nodes == .all, isDatabaseDown, !ownership.absent.isEmpty {
-      let names = ownership.absent.map(\.rawValue).joined(separator: ", ")
-      let reason = "copies on \(names) wait for the database, without which a node cannot start"
-      facts.delay = NodeCopies.Delay(service: service.name, reason: reason, isLasting: true)
-    }
-    return ServiceStatus(service, copies: copies, unreachable: unreachable, facts)
-  }
-
-  func log(of name: ServiceName, id: Int, replica: Int?, after cursor: Int?, tail: Int) async throws(SupervisorError)
-    -> NodeLogPage
-  {
-    guard let logs else { throw .joining }
-    let logName = Service.logName(name, id: id)
-    let page = await logs.read(service: logName, after: cursor.map { Int64($0) }, tail: tail, replica: replica)
-    return NodeLogPage(
-      node: node, lines: page.lines, next: Int(page.next), skippedBytes: Int(page.skippedBytes),
-      droppedBytes: await logs.droppedBytes(of: logName), tailStart: page.tailStart)
-  }
-
-  package func problems() async -> [Problem] {
-    var problems: [Problem] = []
-    for service in directory.all where service.shouldRun && service.count > 0 && !local.overrides.isHeld {
-      var found: [(kind: Problem.Kind, cause: String, remedy: String)] = []
-      let halt = await records?.rollout(of: service).halt
-      if let halt { found.append((.serviceHalted, halt.cause, "correct the service, or retry with `service restart`")) }
-      let copies = await reports(of: [service.name], measuresMemory: false)
-      if let bad = copies.first(where: { $0.isFailing && $0.restarts >= 2 && $0.revisionID != halt?.revisionID }) {
-        var remedy = "see `service logs \(service.name)`"
-        if service.nodes == .one, !service.isMovable, view.ownership.members.count > 1 {
-          remedy +=
-            "; if \(node) is at fault, copy the service's files and run `service update \(service.name) --node NAME`"
-        }
-        found.append((.serviceFailing, RolloutHalt(at: bad).cause, remedy))
-      }
-      let lost = Set(await kept[service.name]?.statuses().flatMap(\.lostPaths) ?? [])
-      if let first = lost.min() {
-        let files = lost.count == 1 ? "\(first), which was" : "\(first) and \(lost.count - 1) more, which were"
-        found.append(
-          (
-            .serviceAccessLost,
-            "its confined copies on \(node) cannot open \(files) replaced in a directory above a private path",
-            "run `service restart \(service.name)`, and move the node's private files to its data directory"
-          ))
-      }
-      if service.current.program.check != nil, !copies.isEmpty, let allowed = factory?.allowedExecutors,
-        let reason = local.execution.executors.checkRefusal(
-          of: service.current.program.job, allowed: allowed(service.runner))
-      {
-        found.append(
-          (.serviceFailing, "its check is skipped: \(reason)", "remove the check, or allow the executor shell"))
-      }
-      let (delay, shortage) = (await kept[service.name]?.delay?.reason, await kept[service.name]?.shortage)
-      if let cause = sites(of: service).obstacle ?? delay ?? shortage {
-        found.append((.serviceUnplaced, cause, "check its runner and nodes, or stop the service"))
-      }
-      problems += found.map {
-        Problem($0.kind, subject: service.name.rawValue, runner: service.runner, cause: $0.cause, remedy: $0.remedy)
-      }
-    }
-    return problems
-  }
 }
