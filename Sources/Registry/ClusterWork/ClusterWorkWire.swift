@@ -88,13 +88,10 @@ extension RunnerOffer {
   /// For a node of protocol 7, beside which no job has a size of its own.
   var single: WorkOffer { WorkOffer(runner: runner, size: offer.sizes.first) }
 
-  func encode(into writer: inout WireWriter) {
-    writer.add(runner)
-    writer.add(offer)
-  }
+  func encode(into writer: inout WireWriter) { writer.add(each: runner, offer) }
 
   init(from reader: inout WireReader) throws(MalformedWire) {
-    (runner, offer) = (try reader.value(), try reader.value())
+    (runner, offer) = try reader.values()
   }
 }
 
@@ -110,13 +107,9 @@ struct WorkDelivery: WireValue {
 }
 
 extension WorkDelivery {
-  func encode(into writer: inout WireWriter) {
-    writer.add(jobs)
-    writer.add(floor)
-    writer.add(offer)
-  }
+  func encode(into writer: inout WireWriter) { writer.add(each: jobs, floor, offer) }
 
   init(from reader: inout WireReader) throws(MalformedWire) {
-    self.init(jobs: try reader.value(), floor: try reader.value(), offer: try reader.value())
+    (jobs, floor, offer) = try reader.values()
   }
 }

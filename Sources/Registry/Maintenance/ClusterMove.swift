@@ -28,13 +28,10 @@ package struct MoveCall: Sendable {
 }
 
 extension MoveCall: WireValue {
-  package func encode(into writer: inout WireWriter) {
-    writer.add(step)
-    writer.add(url)
-    writer.add(attempt)
-  }
+  package func encode(into writer: inout WireWriter) { writer.add(each: step, url, attempt) }
+
   package init(from reader: inout WireReader) throws(MalformedWire) {
-    self.init(try reader.value(), url: try reader.value(), attempt: try reader.value())
+    (step, url, attempt) = try reader.values()
   }
 }
 
@@ -62,19 +59,11 @@ package struct MoveReport: Sendable {
 
 extension MoveReport: WireValue {
   package func encode(into writer: inout WireWriter) {
-    writer.add(database)
-    for count in [jobs, finishedJobs, retainedJobs, bytes, running, transfers] { writer.add(count) }
-    writer.add(isBound)
+    writer.add(each: database, jobs, finishedJobs, retainedJobs, bytes, running, transfers, isBound)
   }
+
   package init(from reader: inout WireReader) throws(MalformedWire) {
-    database = try reader.value()
-    jobs = try reader.value()
-    finishedJobs = try reader.value()
-    retainedJobs = try reader.value()
-    bytes = try reader.value()
-    running = try reader.value()
-    transfers = try reader.value()
-    isBound = try reader.value()
+    (database, jobs, finishedJobs, retainedJobs, bytes, running, transfers, isBound) = try reader.values()
   }
 }
 

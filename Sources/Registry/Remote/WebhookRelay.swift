@@ -93,16 +93,9 @@ extension WebhookRequest: WireValue {
 }
 
 extension WebhookResponse: WireValue {
-  package func encode(into writer: inout WireWriter) {
-    writer.add(status)
-    writer.add(retryAfterSeconds)
-    writer.add(error)
-    writer.add(accepted)
-  }
+  package func encode(into writer: inout WireWriter) { writer.add(each: status, retryAfterSeconds, error, accepted) }
 
   package init(from reader: inout WireReader) throws(MalformedWire) {
-    self.init(
-      status: try reader.value(), retryAfterSeconds: try reader.value(), error: try reader.value(),
-      accepted: try reader.value())
+    (status, retryAfterSeconds, error, accepted) = try reader.values()
   }
 }

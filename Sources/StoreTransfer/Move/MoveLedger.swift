@@ -122,19 +122,10 @@ extension MoveLedger: WireValue {
 
 extension MoveLedger.Member: WireValue {
   package func encode(into writer: inout WireWriter) {
-    writer.add(node)
-    for count in [jobs, copied, renamed] { writer.add(count) }
-    writer.add(problem)
-    writer.add(stage)
-    writer.add(moved)
+    writer.add(each: node, jobs, copied, renamed, problem, stage, moved)
   }
+
   package init(from reader: inout WireReader) throws(MalformedWire) {
-    node = try reader.value()
-    jobs = try reader.value()
-    copied = try reader.value()
-    renamed = try reader.value()
-    problem = try reader.value()
-    stage = try reader.value()
-    moved = try reader.value()
+    (node, jobs, copied, renamed, problem, stage, moved) = try reader.values()
   }
 }
