@@ -26,7 +26,7 @@ extension Webhooks: WebhookTester {
     let nodes = [relay.node] + relay.carriers
     let others = relay.members.filter { !nodes.contains($0) }
     // Chat services accept about one message a second.
-    let spacing = Duration.milliseconds(hook.summaryInterval == nil ? 50 : 1200)
+    let spacing = Duration.milliseconds(hook.isForPeople ? 1200 : 50)
     let trials = await Array(nodes.indices).concurrentMap(on: loop) { [loop] index -> WebhookTrial in
       let node = nodes[index]
       do {

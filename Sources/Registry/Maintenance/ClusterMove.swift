@@ -107,11 +107,7 @@ package actor ClusterMove: NodeActor {
 
   /// The runners that peers own, each with that peer as its `newOwner`.
   package var runnersOfPeers: [RegisteredRunner] {
-    view.ownership.claims.filter { $0.value.ownerName != node }.map { name, claim in
-      RegisteredRunner(
-        name: name, queue: claim.queueName, isStopped: claim.state == .stopped, epoch: claim.epoch,
-        newOwner: claim.ownerName)
-    }
+    view.ownership.claims.filter { $0.value.ownerName != node }.map { RegisteredRunner(releasedTo: $0.value, $0.key) }
   }
 
   /// Carries out a step at a node, which may be this one.

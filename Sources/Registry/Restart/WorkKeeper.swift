@@ -78,7 +78,7 @@ package actor WorkKeeper: NodeActor {
       $0.keepGuard(of: attempts + peerJobs.map(\.attempt), replicas.map(\.copy), until: .now + ClusterRestarts.limit)
     }
     return KeptWork(
-      runNumber: work.run.number, isDrained: view.ownership.isDrained, hasPeers: !view.ownership.peers.isEmpty,
+      runNumber: work.run.number, isDrained: view.ownership.isDrained, hasPeers: view.ownership.hasPeers,
       guarding: guarding, attempts: attempts, stops: own.flatMap(\.stops), peerJobs: peerJobs, replicas: replicas)
   }
 

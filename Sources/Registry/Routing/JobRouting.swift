@@ -1,7 +1,7 @@
 import Cluster
 
 /// Finds the node for a call about a job, which depends on where jobs are stored: on their runner's owner
-/// (`EmbeddedRouting`) or in one store for all nodes (`SharedRouting`). The calls are those of `RunnerRegistry`.
+/// (`EmbeddedRouting`) or in one store for all nodes (`SharedRouting`).
 package protocol JobRouting: Sendable {
   /// Whether this node's store has the jobs and event logs of all nodes.
   var storeHasAllJobs: Bool { get }

@@ -48,8 +48,8 @@ actor SummaryBatches {
   private func sendOldest() async {
     let batch = unsent.removeFirst()
     let answer = await Result.of { () async throws(SupervisorError) in
-      try await peers.ask(batch.peer, "status lookup") { supervisor -> [JobSummary?] in
-        do { return try await supervisor.call(Calls.summaries, batch.ids) } catch ClusterError.callFailed, ClusterError
+      try await peers.ask(batch.peer, "status lookup") { peer -> [JobSummary?] in
+        do { return try await peer.call(Calls.summaries, batch.ids) } catch ClusterError.callFailed, ClusterError
           .cancelled
         {
           // The peer could not carry out the batch, or this node is shutting down. Single calls may still succeed.

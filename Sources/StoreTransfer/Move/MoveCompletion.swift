@@ -46,7 +46,7 @@ package final class MoveCompletion {
       do {
         if try await advance() { break }
       } catch {
-        let reason = (error as? JobStoreError)?.explanation ?? (error as? CommandFailure)?.message ?? "\(error)"
+        let reason = (error as? CommandFailure)?.message ?? "\(error)"
         log(.error, "cannot continue the move to PostgreSQL, trying again", "reason", reason)
         _ = try? await ledger { $0.report(of: note.node) { $0.problem = reason } }
         try? await loop.sleep(for: Self.retryInterval)

@@ -105,7 +105,7 @@ actor MoveMember {
       report.jobs = try await store.census(of: JobStatus.allCases)
       report.finishedJobs = try await store.countFinished()
     } catch {
-      throw refusal(error.explanation)
+      throw refusal(error.description)
     }
     report.retainedJobs = configuration.retention.maximumJobs
     MoveCrashPoint.checked.pass()
@@ -120,7 +120,7 @@ actor MoveMember {
         (table) async throws(JobStoreError) in try await table.ledger(of: call.attempt)
       }
     } catch {
-      throw refusal(error.explanation)
+      throw refusal(error.description)
     }
     guard let ledger else { throw refusal("the connection string leads it to another database") }
     var report = try await cluster.activity()
@@ -181,7 +181,7 @@ actor MoveMember {
         }
       } catch {
         let message: Logger.Message = "cannot learn whether the store moves; no job starts until the database responds"
-        if !hasWarned { logger.warning(message, metadata: ["reason": "\(error.explanation)"]) }
+        if !hasWarned { logger.warning(message, metadata: ["reason": "\(error)"]) }
         hasWarned = true
       }
     }
