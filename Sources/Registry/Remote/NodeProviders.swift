@@ -1,0 +1,27 @@
+import Cluster
+import EventLoop
+
+/// What the parts above the registry contribute to a node's calls.
+actor NodeProviders {
+  private nonisolated let loop: EventLoop
+  nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
+  private var exports: ExportCall.Handler = { _ async throws(SupervisorError) in
+    throw .nodeUnavailable(nil, "this node serves no exports")
+  }
+  private var moves: MoveCall.Handler = { _ async throws(SupervisorError) in
+    throw .nodeUnavailable(nil, "this node cannot move its store")
+  }
+  private var webhookStatuses: @Sendable () async -> [WebhookStatus] = { [] }
+  private(set) weak var carrier: (any WebhookCarrier)?
+
+  init(on loop: EventLoop) { self.loop = loop }
+
+  func provideExports(by handler: @escaping ExportCall.Handler) { exports = handler }
+  func provideMoves(by handler: @escaping MoveCall.Handler) { moves = handler }
+  func provideWebhooks(by statuses: @escaping @Sendable () async -> [WebhookStatus]) { webhookStatuses = statuses }
+  func provideCarrier(_ carrier: any WebhookCarrier) { self.carrier = carrier }
+
+  func export(_ call: ExportCall) async throws -> WireBytes { WireBytes(try await exports(call).wireBytes) }
+  func move(_ call: MoveCall) async throws -> MoveReport { try await moves(call) }
+  func webhooks() async -> [WebhookStatus] { await webhookStatuses() }
+}
