@@ -64,7 +64,7 @@ package actor JobControl: NodeActor {
   /// - Parameter force: whether a run's `always` steps are stopped too.
   package func stop(_ id: JobID, of scope: JobScope = .all, force: Bool = false) async throws(SupervisorError) {
     let target = try await ChangeTarget { () async throws(SupervisorError) in
-      do throws(SupervisorError) { try await routing.stop(id, of: scope) } catch {
+      do throws(SupervisorError) { try await runControl.stop(job: id, of: scope) } catch {
         if force { throw error }
         try await runControl.stop(unreachable: id, of: scope, after: error)
       }

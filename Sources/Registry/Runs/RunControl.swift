@@ -123,7 +123,21 @@ package struct RunControl: Sendable {
 
   package func stop(steps: [JobRecord], of scope: JobScope) async throws(SupervisorError) {
     try await forEach(steps, .dependentsFirst) { (step) async throws(SupervisorError) in
-      try await unlessDone { () async throws(SupervisorError) in try await routing.stop(step, of: scope) }
+      try await unlessDone { () async throws(SupervisorError) in try await stop(job: step, of: scope) }
+    }
+  }
+
+  /// Stops a step or a single job, even if its node restarts in place during the grace period.
+  func stop(job id: JobID, of scope: JobScope) async throws(SupervisorError) {
+    var calls = 0
+    do throws(SupervisorError) {
+      try await router.outlastingRestarts { () async throws(SupervisorError) in
+        calls += 1
+        try await routing.stop(id, of: scope)
+      }
+    } catch {
+      // The restart has kept the first call's stop, which may have ended the job by now.
+      guard calls > 1, case .store(.wrongState) = error else { throw error }
     }
   }
 
