@@ -42,7 +42,7 @@ package struct RecordWriter: Sendable {
   /// Removes a definition that its directory lacks, because its record cannot be read. It may be any runner's.
   /// - Parameter kinds: the definition's kind, followed by those of its notes.
   /// - Returns: whether there was one that the key may remove.
-  package func removeUnreadable(_ kinds: [RecordKind], _ name: String, _ access: any CatalogAccess)
+  func removeUnreadable(_ kinds: [RecordKind], _ name: String, _ access: any CatalogAccess)
     async throws(JSONRPCError) -> Bool
   {
     guard access.allowsAllRunners, await keeper?.record(kinds[0], name)?.isRemoved == false else { return false }

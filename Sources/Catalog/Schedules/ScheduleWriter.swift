@@ -17,6 +17,7 @@ package struct ScheduleWriter: Sendable {
   }
 
   static let maximumSchedules = 2000
+  private static let noteKinds: [RecordKind] = [.lastFiring, .scheduleOwner, .failureStreak] + ScheduleNotes.kinds
 
   let host: any CatalogHost
   private let records: RecordWriter
@@ -58,6 +59,7 @@ package struct ScheduleWriter: Sendable {
       case .api where isRepeat, .configuration where isRepeat: return nil
       case .api: try Self.admit(schedule.name, over: known, isNew: new.contains(subject.name), among: all)
       case .apply(let access):
+        try DefinitionKind.schedule.requireAccess(to: known, isReadable: present != nil, access)
         for runner in present.map(host.schedules.bound)?.runners ?? [] { try access.require(runner) }
       case .configuration: break
       }
@@ -107,8 +109,13 @@ package struct ScheduleWriter: Sendable {
   package func delete(_ schedules: [Schedule]) async throws(JSONRPCError) {
     // The owner goes later, so that an interruption leaves nothing that cannot be pruned.
     try await records.remove([.schedule], each: schedules.map(\.key))
-    let rest: [RecordKind] = [.lastFiring, .scheduleOwner, .failureStreak] + ScheduleNotes.kinds
-    try await records.remove(rest, each: schedules.map(\.key))
+    try await records.remove(Self.noteKinds, each: schedules.map(\.key))
+  }
+
+  /// - Returns: whether there was an unreadable schedule that the key may delete.
+  package func deleteUnreadable(_ name: ScheduleName, _ access: any CatalogAccess) async throws(JSONRPCError) -> Bool {
+    guard host.schedules[name] == nil else { return false }
+    return try await records.removeUnreadable([RecordKind.schedule] + Self.noteKinds, name.rawValue, access)
   }
 
   /// Throws if a schedule could not fire once a template is replaced or, for `nil`, deleted.

@@ -20,11 +20,7 @@ extension SupervisorAPI {
       "schedule.resume": pauseMethod(isPaused: false),
       "schedule.delete": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let (grant, name) = try authorizeChange(params, call)
-        if registry.schedules[name] == nil,
-          try await catalog.records.removeUnreadable([.schedule, .lastFiring, .scheduleOwner], name.rawValue, grant)
-        {
-          return .null
-        }
+        if try await catalog.schedules.deleteUnreadable(name, grant) { return .null }
         try await catalog.schedules.delete([try schedule(name, grant).schedule])
         return .null
       },
