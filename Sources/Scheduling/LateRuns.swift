@@ -63,7 +63,7 @@ actor LateRuns {
     let name = entry.schedule.name
     var watch = watches[name] ?? Watch()
     defer { watches[name] = watch }
-    let times = [entry.last?.jobTime ?? Firing.noJob] + registry.schedules.notes(of: name).triggers
+    let times = registry.runTimes(of: entry)
     if times != watch.times { (watch.times, watch.isIdle) = (times, false) }
     if times == [Firing.noJob], watch.finding == nil { watch.isIdle = true }
     if watch.isIdle { return }

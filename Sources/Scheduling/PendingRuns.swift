@@ -75,14 +75,12 @@ actor PendingRuns {
   }
 
   private func noteFirings(at now: ContinuousClock.Instant) {
-    let definitions = registry.schedules.definitions
-    for name in changes.take(from: registry) ?? Set(definitions.keys).union(firings.keys) {
+    for name in changes.take(from: registry) ?? Set(registry.schedules.definitions.keys).union(firings.keys) {
       let former = firings.removeValue(forKey: name)
-      guard let schedule = definitions[name], let template = schedule.template, template.hasSteps,
-        registry.isOwner(of: schedule.job.runner)
+      guard let entry = registry.schedules[name], let template = entry.schedule.template, template.hasSteps,
+        registry.isOwner(of: entry.schedule.job.runner)
       else { continue }
-      firings[name] =
-        [registry.schedules[name]?.last?.jobTime ?? Firing.noJob] + registry.schedules.notes(of: name).triggers
+      firings[name] = registry.runTimes(of: entry)
       if firings[name] != former {
         polled[ExactText(TemplateRun.context(of: template.name))] = now + Self.pollingTime
       }

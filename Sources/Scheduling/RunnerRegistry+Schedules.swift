@@ -6,6 +6,11 @@ extension RunnerRegistry {
   /// Whether this node owns a runner, as far as it knows.
   nonisolated func isOwner(of name: RunnerName) -> Bool { view.claim(of: name)?.owner == node.member }
 
+  /// The times of a schedule's latest firing with a job, and of its triggers. They change with each new run.
+  nonisolated func runTimes(of entry: ScheduleDirectory.Entry) -> [Int64] {
+    [entry.last?.jobTime ?? Firing.noJob] + schedules.notes(of: entry.schedule.name).triggers
+  }
+
   /// Why a schedule cannot create or start jobs; `nil` if it can, or is paused.
   package func problem(of schedule: Schedule) async -> String? {
     guard !schedule.isPaused else { return nil }

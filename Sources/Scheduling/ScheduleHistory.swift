@@ -52,7 +52,7 @@ struct ScheduleHistory: Sendable {
           registry.schedules.setOverdue(.init(), of: name)
           continue
         }
-        let latest = latestTimes(of: entry)
+        let latest = registry.runTimes(of: entry)
         if settled[name] == latest { continue }
         times[name] = latest
         due.append(entry.schedule)
@@ -71,10 +71,6 @@ struct ScheduleHistory: Sendable {
       }
       previous = times
     }
-  }
-
-  private func latestTimes(of entry: ScheduleDirectory.Entry) -> [Int64] {
-    [entry.last?.jobTime ?? Firing.noJob] + registry.schedules.notes(of: entry.schedule.name).triggers
   }
 
   /// Records the firings after `former`, up to `last`, as missed.

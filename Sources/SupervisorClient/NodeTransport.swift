@@ -58,9 +58,8 @@ actor NodeTransport {
   private let onNotice: @Sendable (ClientNotice) -> Void
 
   init(
-    endpoints: [Endpoint], secret: String?, traceparent: String? = nil, tls: TLSContext?, loop: EventLoop,
-    limits: SupervisorClient.Limits,
-    onNotice: @escaping @Sendable (ClientNotice) -> Void
+    endpoints: [Endpoint], secret: String?, traceparent: String?, tls: TLSContext?, loop: EventLoop,
+    limits: SupervisorClient.Limits, onNotice: @escaping @Sendable (ClientNotice) -> Void
   ) {
     precondition(!endpoints.isEmpty, "the list of endpoints is empty")
     self.endpoints = endpoints

@@ -21,7 +21,7 @@ package func suggestion(for word: String, among candidates: [String]) -> String?
   for pair in pairs.sorted(by: { $0.a.count * $0.b.count < $1.a.count * $1.b.count }) {
     budget -= pair.a.count * pair.b.count
     if budget < 0 { break }
-    let found = (distance: editDistance(scalars: pair.a, pair.b), index: pair.index)
+    let found = (distance: editDistance(pair.a, pair.b), index: pair.index)
     if found.distance <= pair.allowed, best.map({ found < $0 }) ?? true { best = found }
   }
   return best.map { candidates[$0.index] }
@@ -37,11 +37,7 @@ package func didYouMean(_ word: String, among candidates: [String]) -> String? {
 }
 
 /// How many letters must be inserted, removed, replaced or swapped with their neighbour (optimal string alignment).
-package func editDistance(_ a: String, _ b: String) -> Int {
-  editDistance(scalars: Array(a.unicodeScalars), Array(b.unicodeScalars))
-}
-
-private func editDistance(scalars a: [Unicode.Scalar], _ b: [Unicode.Scalar]) -> Int {
+private func editDistance(_ a: [Unicode.Scalar], _ b: [Unicode.Scalar]) -> Int {
   var beforePrevious: [Int] = []
   var previous = Array(0...b.count)
   for i in 0..<a.count {

@@ -44,6 +44,6 @@ struct ConfigurationSchemaTests {
     #expect(suggestion(for: "listne", among: ["level", "listen"]) == "listen")
     #expect(suggestion(for: "LISTEN", among: ["listen"]) == "listen")
     #expect(suggestion(for: "entirely-else", among: ["listen"]) == nil)
-    #expect(editDistance("", "abc") == 3 && editDistance("ab", "ba") == 1 && editDistance("same", "same") == 0)
+    #expect(suggestion(for: "ab", among: ["ba"]) == "ba")
   }
 }

@@ -35,7 +35,7 @@ extension RunnerWriter: DefinitionWriter {
   }
 
   /// `cluster init` puts this runner into the configuration unasked, so a file may override its settings.
-  private static let initial = RunnerName(trusted: "default")
+  private static let initial = RunnerName.fallback
 
   func configured() async throws -> [ExactText] {
     try await host.configuredRunners().subtracting([Self.initial]).map { ExactText($0.rawValue) }

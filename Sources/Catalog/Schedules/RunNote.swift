@@ -36,7 +36,7 @@ package struct RunNote: Hashable, Sendable {
   package static let reportedSeconds: Int64 = 3600
 
   package init(_ state: State, run: JobID, runner: RunnerName, nodes: [NodeName] = [], at time: Int64) {
-    (self.state, self.run, self.runner, self.nodes, since) = (state, run, runner, nodes, time)
+    (self.state, self.run, self.runner, since) = (state, run, runner, time)
     // The note has to fit in a record.
     self.nodes = Array(nodes.prefix(4))
   }

@@ -23,16 +23,12 @@ extension Template {
   var hasSteps: Bool { if case .steps = work { true } else { false } }
 
   /// Checks the values of the parameters, and returns the jobs.
-  package func run(_ id: JobID, given: Params, caller: String, trace: TraceContext? = nil) throws(JSONRPCError)
-    -> TemplateRun
-  {
-    try run(id, variables: variables(for: given), caller: caller, trace: trace)
+  package func run(_ id: JobID, given: Params, caller: String) throws(JSONRPCError) -> TemplateRun {
+    try run(id, variables: variables(for: given), caller: caller, trace: nil, options: RunOptions())
   }
 
   /// Like `run`, but expands a large run off the loop.
-  package func expand(
-    _ id: JobID, given: Params, caller: String, trace: TraceContext? = nil, options: RunOptions = RunOptions()
-  )
+  package func expand(_ id: JobID, given: Params, caller: String, trace: TraceContext?, options: RunOptions)
     async throws(JSONRPCError) -> TemplateRun
   {
     let values = try variables(for: given)
@@ -44,10 +40,8 @@ extension Template {
     }
   }
 
-  private func run(
-    _ id: JobID, variables: JSONObject, caller: String, trace: TraceContext?, options: RunOptions = RunOptions()
-  ) throws(JSONRPCError)
-    -> TemplateRun
+  private func run(_ id: JobID, variables: JSONObject, caller: String, trace: TraceContext?, options: RunOptions)
+    throws(JSONRPCError) -> TemplateRun
   {
     try size.check(with: variables, caller: caller, field: "params.caller_id")
     try size.check(with: variables, id: id.rawValue, caller: caller, field: "params.id")

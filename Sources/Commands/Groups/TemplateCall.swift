@@ -129,11 +129,9 @@ struct TemplateCall {
     if ErrorCause(of: refusal.json) == .duplicateID { failure.hints = [JobGroup.resumeHint] }
     guard let (path, remark) = refusal.fault else { return failure }
     let field = path.trimmingPrefix("params.")
-    if field.hasPrefix("params.") {
-      failure.message = "--param \(field.trimmingPrefix("params."))\(remark)"
-    } else if RunOptions.fields.contains(String(field)) {
-      failure.message = "--\(String(field).replacing("_", with: "-"))\(remark)"
-    } else if field == "name" {
+    // The failure names the flags of these already.
+    if field.hasPrefix("params.") || RunOptions.fields.contains(String(field)) { return failure }
+    if field == "name" {
       failure.message = "--template\(remark)"
     } else if field != "id", field != "caller_id" {
       failure.message = "template \(name): \(field)\(remark)"
