@@ -11,7 +11,7 @@ package enum JobEndData {
     let event = logged.event
     let history: [JobEvent] = (try? await store.history(logged.job)) ?? []
     var attempt = history.attempts.last(where: { $0.end == event })
-    if event.kind != .completed, history.last(where: { $0.kind.status != nil }) == event,
+    if event.kind != .completed, history.lastTransition == event,
       let record = try? await store.record(logged.job)
     {
       var lines = record.errorLines(10)

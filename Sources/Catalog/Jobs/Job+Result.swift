@@ -37,8 +37,6 @@ extension Job {
     (options.onFailure, options.limit, options.unique, options.retry) = (plain.onFailure, nil, nil, plain.retry)
     options.submittedTimeout = .none
     options.after = Set(options.after).sorted()
-    return Job(
-      id: id, callerID: callerID, contextID: contextID, payload: payload, runner: runner, executor: executor,
-      environment: environment, options: options)
+    return with(timeoutSeconds: 0, options: options)
   }
 }

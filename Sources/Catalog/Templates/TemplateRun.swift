@@ -82,8 +82,6 @@ extension Job {
   package func changingOptions(_ change: (inout JobOptions) -> Void) -> Job {
     var options = options ?? JobOptions()
     change(&options)
-    return Job(
-      id: id, callerID: callerID, contextID: contextID, payload: payload, runner: runner, executor: executor,
-      timeoutSeconds: timeoutSeconds, environment: environment, options: options)
+    return with(options: options)
   }
 }

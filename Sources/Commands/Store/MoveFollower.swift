@@ -133,7 +133,7 @@ final class MoveFollower {
     guard ContinuousClock.now >= nextRead else { return nil }
     do throws(JobStoreError) { return try await table.ledger(of: nil) } catch {
       nextRead = .now + .seconds(10)
-      if committedAt != nil { warn("cannot show the progress: \(error.explanation)") }
+      if committedAt != nil { warn("cannot show the progress: \(error)") }
       return nil
     }
   }

@@ -159,6 +159,11 @@ extension JobResult {
   fileprivate var errorText: String? { if case .error(let text) = self { text } else { nil } }
 }
 
+extension [JobEvent] {
+  /// The latest event that changed the job's status.
+  package var lastTransition: JobEvent? { last { $0.kind.status != nil } }
+}
+
 // MARK: As text
 
 extension EndCause {

@@ -35,7 +35,7 @@ public actor JobFeed {
     // Get the cursor first, so that an event between the two reads is duplicated rather than lost.
     cursor = try await registry.events(after: nil, EventFilter(), limit: 1, waiting: .zero).cursor
     let details = try await registry.details(id, of: scope)
-    guard let last = details.history.last(where: { $0.kind.status != nil }) else { return }
+    guard let last = details.history.lastTransition else { return }
     let event = entry(last, of: details.record.job)
     if details.record.status.isFinal { end = event } else { updates = [.event(event)] }
   }

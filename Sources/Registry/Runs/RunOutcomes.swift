@@ -48,7 +48,7 @@ struct RunOutcomes: Sendable {
     let summary = try await routing.summary(id)
     if summary.status == .completed { return (.completed, false) }
     guard summary.status.isFinal else { return (.unknown, false) }
-    let cause = try? await routing.details(id, of: .all).history.last { $0.kind.status != nil }?.cause
+    let cause = try? await routing.details(id, of: .all).history.lastTransition?.cause
     return cause == .stopped ? (.stopped, summary.startedAt != nil) : (.failed, cause != .dependency)
   }
 

@@ -32,8 +32,3 @@ extension MoveTable {
     return nil
   }
 }
-
-extension JobStoreError {
-  /// The text of the error, without the name of its case.
-  package var explanation: String { if case .unavailable(let reason, _) = self { reason } else { "\(self)" } }
-}

@@ -140,7 +140,7 @@ extension JSON {
     members += details.record.job.options?.members ?? []
     if let run = job(details.record, .run) { members.append((key: "run", value: run)) }
     members.append((key: "node", value: .string(details.node.rawValue)))
-    if details.record.status.isFinal, let cause = details.history.last(where: { $0.kind.status != nil })?.cause {
+    if details.record.status.isFinal, let cause = details.history.lastTransition?.cause {
       members.append((key: "cause", value: .string(cause.rawValue)))
     }
     if details.record.status == .completed, let end = details.history.last(where: { $0.kind == .completed }),

@@ -25,7 +25,7 @@ package struct FailedStep: Sendable {
 
   package var json: JSON {
     var object: JSONObject = ["id": .string(record.job.id.rawValue), "status": .string(record.status.rawValue)]
-    if let end = history.last(where: { $0.kind.status != nil }) {
+    if let end = history.lastTransition {
       if let cause = end.cause { object["cause"] = .string(cause.rawValue) }
       object["reason"] = .string(end.reason)
     }
