@@ -95,10 +95,7 @@ extension RunnerRegistry: CatalogHost {
 
   /// Throws if a member could not read a schedule. Otherwise no such member can join from now on.
   package func requireSupport(for schedule: Schedule) async throws(SupervisorError) {
-    if schedule.template != nil { try await require(.templates) }
-    for feature in schedule.job.clusterFeatures { try await require(feature) }
-    if schedule.lateAfterSeconds != Schedule.defaultLateAfterSeconds { try await require(.lateRuns) }
-    if schedule.warnAfterSeconds != nil { try await require(.slowRuns) }
+    for feature in schedule.features { try await require(feature) }
   }
 
   /// Returns the firing to record before a paused schedule is resumed, so that the runner's owner runs only what the

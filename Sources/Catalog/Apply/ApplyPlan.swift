@@ -81,7 +81,7 @@ package struct ApplyPlan: Sendable {
     if changedRunners.contains(where: { $0.overrides.maxResources?.isEmpty == false }) {
       features.append(.sizeCeilings)
     }
-    features += Set(changes.flatMap { ($0.value as? Schedule)?.job.clusterFeatures ?? [] })
+    features += Set(changes.flatMap { ($0.value as? Schedule)?.features ?? [] })
     features += Set(changes.compactMap { ($0.value as? Template)?.jobFeatures }.joined())
     features += Set(changes.flatMap { ($0.value as? Service)?.features ?? [] })
     return features
