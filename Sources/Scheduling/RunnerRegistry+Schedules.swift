@@ -66,11 +66,6 @@ extension RunnerRegistry {
     view.claim(of: runner)?.state == .stopped || overrides.all[runner]?.isPaused == true
   }
 
-  /// Returns the jobs of a firing.
-  package nonisolated func run(of schedule: Schedule, at time: Int64) throws -> TemplateRun {
-    try schedule.run(at: time, of: overrides.templates)
-  }
-
   /// Stops a job of this runner, and its steps on any runner.
   func stop(scheduled id: JobID, of runner: RunnerName) async throws(SupervisorError) {
     let scope = JobScope(runners: [runner])

@@ -240,7 +240,8 @@ public actor Scheduler {
   /// Waits for the previous runs to end if the queue would not: a job has only one limit, and its own may admit several.
   /// - Returns: `false` if the schedule or its owner has changed meanwhile.
   private func waitForTurn(_ schedule: Schedule, after formerTime: Int64) async throws -> Bool {
-    let job = schedule.template?.hasSteps == true ? nil : try? registry.run(of: schedule, at: formerTime).root
+    if schedule.template?.hasSteps == true { return true }
+    let job = try? await schedule.run(at: formerTime, of: registry.overrides.templates).root
     guard let limit = job?.options?.limit, limit.concurrency > 1 else { return true }
     while try await !registry.unfinishedRuns(of: schedule, including: formerTime).isEmpty {
       try await registry.loop.sleep(for: .milliseconds(500))
@@ -272,7 +273,7 @@ public actor Scheduler {
     async throws -> FiringOutcome
   {
     let run: TemplateRun
-    do { run = try registry.run(of: schedule, at: time) } catch {
+    do { run = try await schedule.run(at: time, of: registry.overrides.templates) } catch {
       // `apply` writes a template shortly before its schedules. `ScheduleMonitor` reports a lasting mismatch.
       guard registry.scheduleTime - time < Self.mismatchSeconds else { return .refused }
       throw SupervisorError.nodeUnavailable(nil, CatalogWriters.reason(for: error))

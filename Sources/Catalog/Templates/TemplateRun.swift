@@ -22,12 +22,7 @@ package struct TemplateRun: Sendable {
 extension Template {
   var hasSteps: Bool { if case .steps = work { true } else { false } }
 
-  /// Checks the values of the parameters, and returns the jobs.
-  package func run(_ id: JobID, given: Params, caller: String) throws(JSONRPCError) -> TemplateRun {
-    try run(id, variables: variables(for: given), caller: caller, trace: nil, options: RunOptions())
-  }
-
-  /// Like `run`, but expands a large run off the loop.
+  /// Checks the values of the parameters, and returns the jobs. A large run is expanded off the loop.
   package func expand(_ id: JobID, given: Params, caller: String, trace: TraceContext?, options: RunOptions)
     async throws(JSONRPCError) -> TemplateRun
   {
@@ -40,7 +35,7 @@ extension Template {
     }
   }
 
-  private func run(_ id: JobID, variables: JSONObject, caller: String, trace: TraceContext?, options: RunOptions)
+  func run(_ id: JobID, variables: JSONObject, caller: String, trace: TraceContext?, options: RunOptions)
     throws(JSONRPCError) -> TemplateRun
   {
     try size.check(with: variables, caller: caller, field: "params.caller_id")

@@ -35,12 +35,12 @@ extension SupervisorAPI {
           let unfinished = try await registry.unfinishedRuns(of: schedule, including: nil)
           try await catalog.schedules.note(triggers: unfinished + [now], of: name)
         }
-        let (run, starts) = (try schedule.run(at: now, of: registry.overrides.templates), schedule.startsImmediately)
+        let run = try await schedule.run(at: now, of: registry.overrides.templates)
         try await changing(by: grant) { [schedule] () async throws(SupervisorError) in
           if schedule.overlap == .replace {
             try await registry.replaceRuns(of: schedule, including: registry.schedules[name]?.last?.jobTime, by: run)
           }
-          try await registry.runControl.submit(run: run, starts: starts)
+          try await registry.runControl.submit(run: run, starts: schedule.startsImmediately)
         }
         return .string(run.root.id.rawValue)
       },

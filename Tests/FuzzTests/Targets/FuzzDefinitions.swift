@@ -21,7 +21,9 @@ func readService(_ bytes: [UInt8]) -> Bool {
 func readTemplate(_ bytes: [UInt8]) -> Bool {
   guard let template = Template(record(.template, bytes)) else { return false }
   precondition(Template(record(.template, template.body))?.outline == template.outline, "\(template)")
-  _ = try? template.run(JobID(trusted: "run"), given: Params(JSONObject()), caller: "c")
+  _ = try? template.run(
+    JobID(trusted: "run"), variables: template.variables(for: Params(JSONObject())), caller: "c", trace: nil,
+    options: RunOptions())
   return true
 }
 
