@@ -169,7 +169,7 @@ extension SupervisorAPI {
         } while query.cursor != nil && selection.count < searchLimit
         if query.cursor != nil || selection.count > Self.maximumJobs { isComplete = false }
       }
-      if kind == .retry, isComplete { selection.addDependents(among: try await completedCleanUps(beside: query)) }
+      if kind == .retry, isComplete { try await addCleanUps(to: &selection, beside: query) }
       let stages = selection.stages(order, limit: Self.maximumJobs)
       var refused: [JSON] = []
       for stage in stages where !isDryRun {

@@ -13,11 +13,21 @@ extension SupervisorAPI {
     if details.record.job.rules.always { throw .unauthorized("a trigger-only key cannot stop a step with always") }
   }
 
-  /// Returns the completed `always` steps in the context of a query.
-  func completedCleanUps(beside filter: JobQuery) async throws(JSONRPCError) -> [JobRecord] {
+  /// Adds the completed `always` steps that follow the jobs of a retry.
+  /// - Throws: if such a step is running, since the jobs would run beside it and get no clean-up of their own.
+  func addCleanUps(to selection: inout JobSelection, beside filter: JobQuery) async throws(JSONRPCError) {
+    if let step = selection.dependents(among: try await cleanUps(in: .running, beside: filter)).first {
+      throw JSONRPCError(SupervisorError.store(.wrongState(step.job.id, .running)))
+    }
+    let completed = try await cleanUps(in: .completed, beside: filter)
+    selection.add(selection.dependents(among: completed))
+  }
+
+  /// Returns the `always` steps in the context of a query.
+  private func cleanUps(in status: JobStatus, beside filter: JobQuery) async throws(JSONRPCError) -> [JobRecord] {
     guard filter.contextID != nil else { return [] }
     var (query, found) = (filter, [JobRecord]())
-    (query.status, query.cursor) = (.completed, nil)
+    (query.status, query.cursor) = (status, nil)
     // Enough for any pipeline.
     for _ in 0..<3 {
       let page = try await mapErrors { () async throws(SupervisorError) in try await registry.query(query) }

@@ -20,9 +20,9 @@ struct JobSelection {
     }
   }
 
-  /// Adds those of these jobs that wait for a selected one.
-  mutating func addDependents(among records: [JobRecord]) {
-    add(records.filter { !ids.isDisjoint(with: $0.job.options?.after ?? []) })
+  /// Returns those of these jobs that wait for a selected one.
+  func dependents(among records: [JobRecord]) -> [JobRecord] {
+    records.filter { !ids.isDisjoint(with: $0.job.options?.after ?? []) }
   }
 
   /// Returns the first `limit` jobs in stages. The jobs of a stage may be handled concurrently, once the previous stage

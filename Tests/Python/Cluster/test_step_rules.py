@@ -65,6 +65,7 @@ def test_a_stop_spares_the_clean_up_and_a_retry_repeats_it(shared, kind):
     s.node.cli("job", "stop", run)
     assert s.call("jobs.stop", filter={"context_id": run})["ids"] == []
     assert s.node.cli("job", "retry", run, check=False).returncode == 4
+    assert f"{run}.last" in s.node.respond("jobs.retry", {"filter": {"context_id": run}})["error"]["message"]
     s.gates.open(f"{run}.last")
     assert report(s, f"{run}.last") == "stopped [work]"
     if kind == "template":
