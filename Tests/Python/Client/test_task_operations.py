@@ -21,6 +21,18 @@ handler = {"class": "logging.FileHandler", "filename": "errors.log"}
 logging.config.dictConfig({"version": 1, "handlers": {"file": handler}, "root": {"handlers": ["file"]}})
 os.chdir("/")
 """
+#: These force what the kernel does by chance: it gives the signals to another thread, or restarts the system call.
+BLOCKING = """
+import signal, socket, threading, time
+def sleep():
+    threading.Thread(target=time.sleep, args=[300], daemon=True).start()
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM, signal.SIGRTMAX])
+    print('started'); time.sleep(300)
+def receive():
+    signal.siginterrupt(signal.SIGRTMAX, False)
+    ends = socket.socketpair()
+    print('started'); ends[0].recv(1)
+"""
 
 
 class OperationTests(TaskCase):
@@ -50,6 +62,12 @@ class OperationTests(TaskCase):
             self.assertEqual(call.status(), "timeout")
             self.assertIn("cleaned up", call.logs())
             self.assertRegex(call.logs("stderr"), r"(?s)in (execute|switch).*TaskInterrupted")
+
+    def test_a_blocked_task_cleans_up(self):
+        group = execute.map(f"{BLOCKING}try: {name}()\nfinally: print('cleaned up')" for name in ("sleep", "receive"))
+        eventually(lambda: all(call.logs() for call in group.calls), "the tasks start")
+        group.stop()
+        self.assertEqual([call.logs() for call in group.calls], ["started\ncleaned up\n"] * 2)
 
     def test_a_group_stops_together_without_a_regular_renewal(self):
         self.client.update_runner("hooked", lease_seconds=3600)

@@ -17,11 +17,12 @@ from typing import Any, Optional
 
 from ._outcome import Outcome, log
 from ._output import Output
-from ._task_signals import INTERRUPT
+from ._task_signals import INTERRUPT, WAKE
 
 _READ_BYTES = 64 << 10
 #: The most that an unprivileged process can make a pipe hold.
 _PIPE_BYTES = 1 << 20
+_WAKE_SECONDS = 0.1
 
 
 def python_command(module: str, function: str, settings: Mapping[str, Any]) -> list[str]:
@@ -88,7 +89,13 @@ class TaskProcess(asyncio.BufferedProtocol):
         if self.is_usable and not self._response.done():
             self._signal(signal.SIGTERM)  # For its subprocesses; the child ignores it.
             os.kill(self._process.pid, INTERRUPT)
+            self._loop.call_later(_WAKE_SECONDS, self._keep_waking)
             self._retire()
+
+    def _keep_waking(self) -> None:
+        if not self._ended.is_set():
+            os.kill(self._process.pid, WAKE)
+            self._loop.call_later(_WAKE_SECONDS, self._keep_waking)
 
     def kill_after(self, seconds: float) -> None:
         self._loop.call_later(seconds, self._signal, signal.SIGKILL)

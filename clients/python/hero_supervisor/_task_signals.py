@@ -13,6 +13,9 @@ from .task_context import TaskInterrupted
 
 #: The worker's request to end the task. Applications rarely use real-time signals.
 INTERRUPT = getattr(signal, "SIGRTMAX", signal.SIGUSR2)
+#: Ends the main thread's system call, so that Python's handler for `INTERRUPT` can run. That signal may not end it:
+#: while SIGTERM is pending too, the kernel gives it to another thread, or restarts the call.
+WAKE = INTERRUPT - 1
 #: Called after every task. The public wrapper is slow, because it tries to turn the handler into an enum.
 _handler_of = getattr(signal, "_signal", signal).getsignal
 
@@ -39,7 +42,8 @@ class Interruption:
         #: Set once the signal has arrived. The process runs no further task.
         self.error: Optional[TaskInterrupted] = None
         signal.signal(INTERRUPT, self._on_signal)
-        signal.pthread_sigmask(signal.SIG_UNBLOCK, [INTERRUPT])
+        signal.signal(WAKE, _ignore)
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, [INTERRUPT, WAKE])
         # Prints the stack even if the task is stuck in C, where Python's handler cannot run.
         faulthandler.register(INTERRUPT, file=2, all_threads=False, chain=True)
 
@@ -63,6 +67,7 @@ class Interruption:
             self._future = None
 
     def _on_signal(self, number: int, frame: object) -> None:
+        signal.signal(WAKE, signal.SIG_IGN)  # The cleanup is left undisturbed.
         self.error = TaskInterrupted("the task timed out or was stopped")
         if not self._is_armed:
             return
