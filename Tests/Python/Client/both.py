@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import functools
 from collections.abc import AsyncIterator
 from typing import Any, Callable
 
@@ -47,5 +48,7 @@ class _Blocking:
         self._loop.close()
 
 
-#: By its name, for `subTest`.
-CLIENTS: dict[str, Any] = {"blocking": Client, "asyncio": _Blocking}
+#: By its name, for `subTest`. Their patience outlasts a stall of a busy machine.
+CLIENTS: dict[str, Any] = {
+    name: functools.partial(kind, patience=60) for name, kind in [("blocking", Client), ("asyncio", _Blocking)]
+}

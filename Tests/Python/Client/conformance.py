@@ -113,7 +113,6 @@ class Cases:
         self.assert_outcome(self.submit("hold()"), "timeout", error="timed out after 0.2 s")
 
     def test_live_output_and_stop(self):
-        self.client.update_runner(self.runner, lease_seconds=9)
         job = self.submit("out(b'so far'); hold()", retry_on=["failed"], **ONE_RETRY)
         self.wait_for_file("started")
         eventually(lambda: self.output(job) == b"so far", "the output arrives")

@@ -7,7 +7,7 @@ import time
 
 from hero_supervisor import App, Retry, current_task
 
-app = App("failing")
+app = App("failing", patience=60)
 
 
 @app.task

@@ -19,6 +19,15 @@ class Lost(Exception):
     """Raised by a method: the connection is closed without an answer."""
 
 
+class Clock:
+    """Replaces the worker's `time` module, so that a lease runs out only when a test moves `now`."""
+
+    now = 0.0
+
+    def monotonic(self) -> float:
+        return self.now
+
+
 class FakeNode:
     """Answers each method by a function that gets the parameters. `with` ends it."""
 

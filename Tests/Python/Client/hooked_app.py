@@ -6,7 +6,7 @@ import datetime
 
 from hero_supervisor import App, Retry, current_task
 
-app = App("hooked")
+app = App("hooked", patience=60)
 tenant = contextvars.ContextVar("tenant", default="none")
 events = []
 
@@ -38,6 +38,8 @@ async def switch(name, pause=0):
     previous = tenant.get()
     tenant.set(name)
     try:
+        if pause:
+            print("started")
         await asyncio.sleep(pause)
     finally:
         if pause:

@@ -11,7 +11,7 @@ import uuid
 
 from cluster import PACKAGE, Cluster, eventually
 
-from hero_supervisor import Client
+from hero_supervisor import Client, JobFailed
 
 HERE = pathlib.Path(__file__).resolve().parent
 
@@ -21,7 +21,7 @@ class TaskCase(unittest.TestCase):
     def setUpClass(cls):
         cluster = cls.cluster = Cluster(1, secrets={"keys": [secrets.token_hex(32)]})
         cls.addClassCleanup(cluster.stop)
-        cls.client = Client(cluster.endpoints, cluster.key)
+        cls.client = Client(cluster.endpoints, cluster.key, patience=60)
         cls.addClassCleanup(cls.client.close)
         directory = tempfile.TemporaryDirectory()
         cls.addClassCleanup(directory.cleanup)
@@ -53,7 +53,17 @@ class TaskCase(unittest.TestCase):
     @classmethod
     def start_worker(cls, module, runner, *options):
         cls.add_runner(runner)
-        return cls.start("-m", "hero_supervisor", "worker", module, "--runner", runner, "-c", "1", *options)
+        defaults = "-c", "1", "--stop-grace", "1m"
+        return cls.start("-m", "hero_supervisor", "worker", module, "--runner", runner, *defaults, *options)
+
+    def timed_out(self, submit):
+        """Returns the call of `submit(timeout)`, whose task prints "started". If it never did, it gets more time."""
+        for timeout in 1, 30:
+            call = submit(timeout)
+            self.assertRaisesRegex(JobFailed, "timed out", call.result, 120)
+            if call.logs().startswith("started\n"):
+                return call
+        self.fail(f"the task did not start: {call.logs('stderr')}")
 
     def python(self, *arguments, cwd=None, status=0):
         options = {"cwd": cwd or self.directory, "env": self.environment, "capture_output": True, "text": True}

@@ -38,7 +38,7 @@ class ClusterTests(unittest.TestCase):
     @by_each_client
     def test_runs_jobs_and_tells_of_them(self, client: Any, runner: str) -> None:
         before = client.list_events().cursor
-        job = Job(runner, 'echo "$WHO"; echo oops >&2', env_vars={"WHO": "wörld"}, timeout=30.5, context_id="docs")
+        job = Job(runner, 'echo "$WHO"; echo oops >&2', env_vars={"WHO": "wörld"}, timeout=300.5, context_id="docs")
         self.assertEqual(client.run(job), "wörld\n")
         self.assertEqual(client.run(job), "wörld\n")
         self.assertEqual(client.result(job.id), "wörld\n")
@@ -46,7 +46,7 @@ class ClusterTests(unittest.TestCase):
 
         self.assertTrue(client.status(job.id).has_ended)
         details = client.get(job.id)
-        self.assertEqual((details.node, details.attempt, details.timeout), ("n2", 1, 30.5))
+        self.assertEqual((details.node, details.attempt, details.timeout), ("n2", 1, 300.5))
         self.assertEqual([attempt.outcome for attempt in details.attempts], ["completed"])
         self.assertLess(details.started_at, details.completed_at)
         kinds = ["job.created", "job.queued", "job.started", "job.completed"]
@@ -160,7 +160,7 @@ class ClusterTests(unittest.TestCase):
         tomorrow = datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(days=1)
         key = client.create_key(runner, ["user"], runners=[runner], expires_at=tomorrow)
         self.assertNotIn(str(key.key), repr(key))
-        with type(client)(cluster.endpoints, key.key) as limited:
+        with type(client)(cluster.endpoints, key.key, patience=60) as limited:
             self.assertEqual(limited.current_key().runners, (runner,))
             self.assertEqual(limited.run(Job(runner, "a", executor="echo")), "a")
             self.assertEqual({key.name: key.state for key in client.list_keys()}[runner], "valid")

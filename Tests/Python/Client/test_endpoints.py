@@ -104,7 +104,7 @@ class KeyTests(unittest.TestCase):
         self.assertEqual(self.found("c:3", "mine", **variables), (["c:3"], "mine"))
 
     def test_a_key_is_sent_as_a_header_without_its_newline(self) -> None:
-        with FakeNode({"list_runners": lambda params: []}) as node, Client(node.endpoint, "key\n") as client:
+        with FakeNode({"list_runners": lambda _: []}) as node, Client(node.endpoint, "key\n", patience=60) as client:
             client.list_runners()
             self.assertEqual(node.keys, ["Bearer key"])
 

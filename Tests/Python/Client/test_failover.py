@@ -83,23 +83,23 @@ class FailoverTests(unittest.TestCase):
     def test_a_silent_node_is_left_with_a_warning_and_not_asked_first_again(self) -> None:
         logging.disable(logging.NOTSET)
         for name, make in CLIENTS.items():
-            end = threading.Event()
-            with self.subTest(name), FakeNode({"list_runners": lambda params, end=end: end.wait(60)}) as silent:
+            with self.subTest(name), silent_endpoint(name) as (silent, waits):
                 with FakeNode({"list_runners": lambda params: ["demo"]}) as other:
-                    with make([silent.endpoint, other.endpoint], "", patience=1) as client:
+                    with make([silent, other.endpoint], "") as client:
                         with self.assertLogs("hero_supervisor", "WARNING") as logs:
                             self.assertEqual(client.list_runners(), ["demo"])
                         self.assertRegex(logs.output[0], "timed out waiting for 127.0.0.1:.* failing over to 127.0.0.1:")
                         self.assertEqual(client.list_runners(), ["demo"])
-                        self.assertEqual(silent.count("list_runners"), 1)
-                end.set()
+                        self.assertEqual(waits, [60])
 
     def test_a_timeout_ends_a_call(self) -> None:
         for name, make in CLIENTS.items():
             end = threading.Event()
             with self.subTest(name), FakeNode({"job.stop": lambda params, end=end: end.wait(60)}) as silent:
-                with make(silent.endpoint, "") as client, self.assertRaises(TimedOut):
-                    client.call("job.stop", {"job_id": "j"}, timeout=1)
+                silent.methods["list_runners"] = lambda params: []
+                with make(silent.endpoint, "") as client:
+                    client.list_runners()  # Connects, which may take longer than the timeout.
+                    self.assertRaises(TimedOut, client.call, "job.stop", {"job_id": "j"}, timeout=1)
                 end.set()
 
     def test_what_nodes_cannot_answer_now_is_asked_again_as_they_say(self) -> None:
@@ -150,14 +150,11 @@ class WaitTests(unittest.TestCase):
 
     def test_a_node_that_hangs_does_not_keep_a_run(self) -> None:
         for name, make in CLIENTS.items():
-            end = threading.Event()
-            module = {"blocking": "_sync", "asyncio": "_async"}[name]
-            with self.subTest(name), FakeNode({"job.run": lambda params, end=end: end.wait(60)}) as first:
+            with self.subTest(name), silent_endpoint(name) as (silent, waits):
                 with FakeNode({"job.result": lambda params: {"success": "done"}}) as second:
-                    with make([first.endpoint, second.endpoint], "", patience=1) as client:
-                        with mock.patch(f"hero_supervisor.{module}.calls.LONGEST_WAIT", 1):
-                            self.assertEqual(client.run(Job("demo")), "done")
-                end.set()
+                    with make([silent, second.endpoint], "") as client:
+                        self.assertEqual(client.run(Job("demo")), "done")
+                self.assertEqual(waits, [10 + 60])
 
     def test_a_result_asks_a_silent_node_briefly_and_once(self) -> None:
         for name, make in CLIENTS.items():
@@ -169,7 +166,7 @@ class WaitTests(unittest.TestCase):
                 return {"success": "done"}
 
             with self.subTest(name), silent_endpoint(name) as (silent, waits), FakeNode({"job.result": result}) as node:
-                with make([silent, node.endpoint], "", patience=60) as client:
+                with make([silent, node.endpoint], "") as client:
                     with mock.patch("hero_supervisor._job_wait._PAUSE", 0):
                         self.assertEqual(client.result("j"), "done")
                 self.assertEqual(waits, [1 + 60])
@@ -178,17 +175,17 @@ class WaitTests(unittest.TestCase):
         for name, make in CLIENTS.items():
             with self.subTest(name), silent_endpoint(name) as (silent, waits):
                 with FakeNode({"job.result": lambda params: {"success": "done"}}) as node:
-                    with make([silent, node.endpoint], "", patience=60) as client:
+                    with make([silent, node.endpoint], "") as client:
                         self.assertEqual(client.result("j", wait_seconds=0), "done")
-                    with make([silent, node.endpoint], "", patience=60) as client:
+                    with make([silent, node.endpoint], "") as client:
                         client.call("job.result", {"job_id": "j", "wait_seconds": 0})
-                with make([silent, silent], "", patience=60) as client, self.assertRaises(TimedOut):
+                with make([silent, silent], "") as client, self.assertRaises(TimedOut):
                     client.result("j", wait_seconds=0)
                 self.assertEqual(waits, [60] * 4)
 
     def test_a_task_is_waited_for_if_the_outage_began_first(self) -> None:
         result = mock.Mock(side_effect=[Unavailable(-32009, "starting"), OwnerUnreachable(-32005, ""), {"success": "3"}])
-        with FakeNode({"job.result": result}) as node, CLIENTS["blocking"](node.endpoint, "", patience=60) as client:
+        with FakeNode({"job.result": result}) as node, CLIENTS["blocking"](node.endpoint, "") as client:
             with mock.patch("hero_supervisor._job_wait._PAUSE", 0):
                 self.assertEqual(TaskResult(client, "j").result(), 3)
 

@@ -11,11 +11,11 @@ class AdviceTests(unittest.TestCase):
     def test_at_every_node(self):
         cluster = Cluster(2)
         self.addCleanup(cluster.stop)
-        with Client(cluster.endpoints, cluster.key) as client:
+        with Client(cluster.endpoints, cluster.key, patience=60) as client:
             client.register_runner("r")
             client.update_runner("r", workers="remote", lease_seconds=600)
         for endpoint in cluster.endpoints:
-            with Client(endpoint, cluster.key) as client:
+            with Client(endpoint, cluster.key, patience=60) as client:
                 self.check(client)
 
     def check(self, client):

@@ -10,13 +10,12 @@ import unittest
 from unittest import mock
 
 from cluster import PACKAGE, eventually
-from fake import LeasingNode
+from fake import Clock, LeasingNode
 
 from hero_supervisor import InvalidParams, Unavailable, Worker
 
 REPORTS = ("work.output", "work.finish", "work.release")
-#: Long enough for a busy machine to start a job.
-LEASE = 3
+LEASE = 1
 
 
 class FailingNode(LeasingNode):
@@ -41,7 +40,10 @@ class HeldResultTests(unittest.TestCase):
     def setUp(self):
         self.stack = contextlib.ExitStack()
         self.addCleanup(self.stack.close)
-        self.patch(_PAUSE=0.05)
+        self.clock = Clock()
+        self.patch(_PAUSE=0.05, time=self.clock)
+        # The client would repeat a refused call for all of its patience before the worker saw the error.
+        self.stack.enter_context(mock.patch("hero_supervisor._rpc.pause_before_retry", return_value=None))
         self.messages, self.started, self.gate = [], [], threading.Event()
         handler = logging.Handler()
         handler.emit = lambda record: self.messages.append(record.getMessage())
@@ -52,20 +54,21 @@ class HeldResultTests(unittest.TestCase):
     def patch(self, **values):
         self.stack.enter_context(mock.patch.multiple("hero_supervisor.worker", **values))
 
-    def start(self, lease_seconds=LEASE):
-        node = self.node = self.stack.enter_context(FailingNode(lease_seconds))
-        worker = self.worker = Worker("reports", endpoint=node.endpoint, key="key", patience=0.2)
+    def start(self):
+        node = self.node = self.stack.enter_context(FailingNode())
+        worker = self.worker = Worker("reports", endpoint=node.endpoint, key="key", patience=60)
 
         @worker.executor("quick")
         def quick(job):
-            self.started.append(job.id)
             node.fail()
+            self.started.append(job.id)
             job.write("log")
             return "done"
 
         @worker.executor("obey")
         def obey(job):
             node.fail()
+            self.started.append(job.id)
             job.write("log")
             job.cancelled.wait(60)
 
@@ -86,7 +89,16 @@ class HeldResultTests(unittest.TestCase):
 
     def hold(self, job):
         self.node.add(job)
+        eventually(lambda: job in self.started, "the job starts")
+        self.clock.now += LEASE
         self.wait_for_log(f"keeping the outcome of job {job}")
+
+    def let_leases_pass_until(self, condition, what):
+        def step():
+            self.clock.now += LEASE
+            return condition()
+
+        eventually(step, what)
 
     def recover(self, count=1):
         self.node.down = set()
@@ -102,8 +114,9 @@ class HeldResultTests(unittest.TestCase):
         self.patch(_MAX_HELD=1)
         node = self.start()
         jobs = [f"quick-{number}" for number in range(3)]
-        node.add(*jobs)
-        self.wait_for_log("keeping the outcome of job quick-1")
+        for job in jobs[:2]:
+            self.hold(job)
+        node.add(jobs[2])
         fetches, reports = node.count("work.fetch"), node.count("work.output")
         eventually(lambda: node.count("work.output") > reports + 30, "the reports are repeated")
         self.assertEqual((self.started, node.count("work.fetch")), (jobs[:2], fetches))
@@ -123,15 +136,14 @@ class HeldResultTests(unittest.TestCase):
         self.patch(_HOLD_SECONDS=0.5)
         self.start()
         self.hold("quick-1")
+        self.let_leases_pass_until(lambda: not self.worker._jobs, "the worker forgets the job")
         self.wait_for_log("discarding the outcome of job quick-1")
-        eventually(lambda: not self.worker._jobs, "the worker forgets the job")
 
     def test_a_stopping_worker_gives_up_after_another_lease(self):
         self.start()
         self.hold("quick-1")
         self.worker.stop()
-        self.thread.join(60)
-        self.assertFalse(self.thread.is_alive())
+        self.let_leases_pass_until(lambda: not self.thread.is_alive(), "the worker ends")
         self.wait_for_log("discarding the outcome of job quick-1")
 
     def test_a_cancelled_job_is_reported_as_fenced_after_its_output(self):
@@ -157,6 +169,7 @@ class HeldResultTests(unittest.TestCase):
         node.add("deaf-1")
         eventually(lambda: self.started, "the job starts")
         node.fail()
+        self.clock.now += LEASE
         self.wait_for_log("cancelling job deaf-1")
         self.assertEqual(self.worker._free_slots(), 0)
         self.gate.set()
@@ -164,11 +177,14 @@ class HeldResultTests(unittest.TestCase):
         self.assertEqual(node.ends, {"deaf-1": {"success": "done"}})
 
     def test_a_job_continues_while_only_renewals_are_answered(self):
-        node = self.start(lease_seconds=6)
+        node = self.start()
         node.down = set(REPORTS)
         node.add("deaf-1")
-        # Twice a second for stops, and once in two seconds for the lease.
-        eventually(lambda: node.count("work.renew") > 16, "more than a lease has passed")
+        eventually(lambda: self.started, "the job starts")
+        (work,) = self.worker._jobs.values()
+        for _ in range(3):
+            self.clock.now += LEASE / 2
+            eventually(lambda: work._lease.remaining > LEASE / 2, "the lease is renewed")
         self.gate.set()
         eventually(lambda: node.count("work.finish") > 1, "the report is repeated")
         self.recover()

@@ -25,7 +25,7 @@ class NodeLossTests(unittest.TestCase):
         self.addCleanup(cluster.stop)
         victim = cluster.nodes[2]
         for node in cluster.nodes:
-            with Client(node.endpoint, cluster.key) as client:
+            with Client(node.endpoint, cluster.key, patience=60) as client:
                 client.register_runner(f"of-{node.name}")
         # All begin at the node that is killed.
         endpoints = [victim.endpoint, cluster.nodes[0].endpoint, cluster.nodes[1].endpoint]

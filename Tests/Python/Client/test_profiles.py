@@ -34,7 +34,7 @@ class ProfileTests(unittest.TestCase):
         own, data = cluster.endpoints[0], str(cluster.nodes[0].directory)
         # The same node, so that a key that leaks there is accepted.
         foreign = f"unix:{data}/api.sock"
-        with Client(own, cluster.key, **cluster.options) as client:
+        with Client(own, cluster.key, patience=60, **cluster.options) as client:
             keys = {name: client.call("key.create", {"name": name, "scopes": ["read"]})["key"] for name in "abc"}
         for name in "ab":
             added = cli("profile", "add", name, stdin=keys[name], endpoint=own, secret_file="-", **cluster.options)
@@ -63,7 +63,7 @@ class ProfileTests(unittest.TestCase):
                 done = cli("rpc", "key.current", **options)
                 self.assertIn(done.returncode, (0, 4), done.stderr)
                 self.assertEqual(json.loads(done.stdout)["name"] if done.returncode == 0 else None, expected)
-                with Client(**options) as client:
+                with Client(patience=60, **options) as client:
                     try:
                         name = client.call("key.current")["name"]
                     except Unauthorized:

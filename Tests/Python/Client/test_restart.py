@@ -40,7 +40,7 @@ class RestartTests(unittest.TestCase):
             for message, ending in endings.items():
                 status = mock.Mock(side_effect=[{"restart": PENDING}, Lost, Lost, ending])
                 with self.subTest(name), FakeNode({"node.restart": lambda _: PENDING, "node.status": status}) as node:
-                    with make(node.endpoint, "", patience=60) as client, self.assertRaisesRegex(HeroError, message):
+                    with make(node.endpoint, "") as client, self.assertRaisesRegex(HeroError, message):
                         client.restart_node("n1")
 
     def test_the_wait_is_limited_and_a_lost_call_is_not_repeated(self) -> None:

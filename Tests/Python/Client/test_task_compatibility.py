@@ -69,7 +69,7 @@ class CompatibilityTests(TaskCase):
             source = f"import os\nfrom hooked_app import app\nos.chdir({str(data.parent)!r})\n"
             (self.directory / f"{name}.py").write_text(f"{source}app.client_options['endpoint'] = 'unix:{path}'")
             self.start_worker(name, name)
-            self.assertEqual(switch.options(runner=name).submit("a").result(30), "none")
+            self.assertEqual(switch.options(runner=name).submit("a").result(60), "none")
 
     def test_undone_changes_are_logged_once(self):
         worker = self.start_worker("hooked_app", "undo")

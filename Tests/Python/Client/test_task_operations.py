@@ -41,7 +41,7 @@ class OperationTests(TaskCase):
         super().setUpClass()
         app.client = cls.client
         (cls.directory / "intrusive.py").write_text(INTRUSIVE)
-        cls.start_worker("intrusive", "hooked", "-c", "3", "--stop-grace", "1m")
+        cls.start_worker("intrusive", "hooked", "-c", "3")
 
     def test_the_apps_settings_do_not_affect_the_worker(self):
         self.assertEqual(len(execute.map([PID] * 8).result(60)), 8)
@@ -56,9 +56,8 @@ class OperationTests(TaskCase):
 
     def test_a_timeout_lets_the_task_clean_up(self):
         endings = ["except Exception: pass\nfinally: print('cleaned up')", "except BaseException: print('cleaned up')"]
-        calls = execute.options(timeout=1).map(SLEEP + ending for ending in endings).calls
-        for call in *calls, switch.options(timeout=1).submit("a", 300):
-            self.assertRaisesRegex(JobFailed, "timed out", call.result, 60)
+        for task, args in *((execute, [SLEEP + ending]) for ending in endings), (switch, ["a", 300]):
+            call = self.timed_out(lambda timeout, task=task, args=args: task.options(timeout=timeout).submit(*args))
             self.assertEqual(call.status(), "timeout")
             self.assertIn("cleaned up", call.logs())
             self.assertRegex(call.logs("stderr"), r"(?s)in (execute|switch).*TaskInterrupted")
@@ -112,7 +111,7 @@ class OperationTests(TaskCase):
         self.assertNotEqual(call.result(60), first)
 
     def test_a_new_task_goes_to_the_worker_that_has_it(self):
-        old = self.start_worker("task_app", "mixed")
+        old = self.start_worker("task_app", "mixed", "--unknown-task-wait", "1h")
         group = switch.options(runner="mixed", max_attempts=1).map(range(40))
         eventually(lambda: "unknown task" in old.log(), "the old worker gets a call")
         self.start_worker("hooked_app", "mixed")

@@ -32,7 +32,7 @@ class TaskTests(unittest.TestCase):
     def setUpClass(cls):
         cls.cluster = Cluster(1, secrets={"keys": ["ab" * 32]}, api={"max_request_bytes": 20_000})
         cls.addClassCleanup(cls.cluster.stop)
-        app.client = Client(cls.cluster.endpoints, cls.cluster.key)
+        app.client = Client(cls.cluster.endpoints, cls.cluster.key, patience=60)
         cls.addClassCleanup(app.client.close)
         key = app.client.create_key("worker", ["worker"]).key
         cls.environment = {**os.environ, "HERO_SECRET": key, "HERO_ENDPOINTS": cls.cluster.endpoints[0]}

@@ -174,7 +174,7 @@ class BackendCases:
             return self.assertFalse(hasattr(self.tasks, "limited"))
         task = self.tasks.limited.using(priority=1)
         result = (pickle.loads(pickle.dumps(task)) if django.VERSION >= (6, 1) else task).enqueue()
-        self.assertEqual(self.client.get(result.id).timeout, 5)
+        self.assertEqual(self.client.get(result.id).timeout, 500)
         handled = finished(self.tasks.report.get_result(f"on-failure.{result.id}"))
         self.assertEqual(handled.return_value, ["django_site.tasks.limited", "error"])
 

@@ -6,8 +6,6 @@ import unittest
 
 from task_case import TaskCase
 
-from hero_supervisor import JobFailed
-
 if HAS_LIBRARIES := importlib.util.find_spec("opentelemetry"):
     from opentelemetry.sdk.trace import TracerProvider
     from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
@@ -26,11 +24,15 @@ class TraceTests(TaskCase):
         cls.tracer = TracerProvider().get_tracer("test")
 
     def test_spans_form_a_chain(self):
+        calls = []
+
+        def submit(timeout):
+            calls.append(outer.submit(timeout))
+            return app.get(calls[-1].result(60))
+
         with self.tracer.start_as_current_span("request", TraceContextTextMapPropagator().extract(REMOTE)) as span:
-            call = outer.submit()
-        subtask = app.get(call.result(60))
-        self.assertRaisesRegex(JobFailed, "timed out", subtask.result, 60)
-        first, second = json.loads(call.logs()), json.loads(subtask.logs())
+            subtask = self.timed_out(submit)
+        first, second = json.loads(calls[-1].logs()), json.loads(subtask.logs().removeprefix("started"))
         self.assertEqual((first["parent"], second["parent"]), (span.context.span_id, first["span"]))
         self.assertEqual((second["trace"], second["state"]), (span.context.trace_id, {"vendor": "1"}))
         self.assertEqual((first["status"], second["status"]), ("UNSET", "ERROR"))

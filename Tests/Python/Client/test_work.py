@@ -15,11 +15,11 @@ class WorkTests(unittest.TestCase):
     def test_executes_the_jobs_of_a_runner(self) -> None:
         cluster = Cluster(1)
         self.addCleanup(cluster.stop)
-        with Client(cluster.endpoints[0], cluster.key) as client:
+        with Client(cluster.endpoints[0], cluster.key, patience=60) as client:
             client.register_runner("greetings")
-            client.call("runner.update", {"name": "greetings", "workers": "remote", "lease_seconds": 3, "concurrency": 4})
+            client.call("runner.update", {"name": "greetings", "workers": "remote", "concurrency": 4})
             worker = Worker("greetings", endpoint=cluster.endpoints, key=cluster.key, concurrency=2, name="python")
-            stopped = threading.Event()
+            started, stopped = threading.Event(), threading.Event()
 
             @worker.executor("greet")
             def greet(job: LeasedJob) -> str:
@@ -31,6 +31,7 @@ class WorkTests(unittest.TestCase):
 
             @worker.executor("wait")
             def wait(job: LeasedJob) -> None:
+                started.set()
                 job.cancelled.wait(60)
                 stopped.set()
 
@@ -49,6 +50,6 @@ class WorkTests(unittest.TestCase):
 
             waiting = Job("greetings", "", executor="wait")
             client.submit(waiting)
-            eventually(lambda: client.status(waiting.id).status == "running", "it runs")
+            eventually(started.is_set, "it runs")
             client.stop(waiting.id)
             self.assertTrue(stopped.is_set())

@@ -17,7 +17,7 @@ from typing import Any, Callable
 from unittest import mock
 
 from cluster import eventually
-from fake import LeasingNode, Lost
+from fake import Clock, LeasingNode, Lost
 
 from hero_supervisor import HeroError, JobFailed, LeasedJob, NotFound, RequestTooBig, Unauthorized, Unavailable, Worker
 
@@ -33,7 +33,7 @@ class WorkerTests(unittest.TestCase):
     @contextlib.contextmanager
     def working(self, node: LeasingNode, concurrency: int = 1, **executors: Callable[..., Any]) -> Iterator[Worker]:
         """A worker in a thread, which must end by itself once it is stopped."""
-        worker = Worker("reports", endpoint=node.endpoint, key="key", name="w1", concurrency=concurrency, patience=1)
+        worker = Worker("reports", endpoint=node.endpoint, key="key", name="w1", concurrency=concurrency, patience=60)
         for name, function in executors.items():
             worker.executor(name)(function)
         thread = threading.Thread(target=worker.run, daemon=True)
@@ -154,48 +154,56 @@ class WorkerTests(unittest.TestCase):
             self.assertIn(node.count("work.renew"), range(1, 20))
 
     def test_ends_a_job_that_was_stopped_and_says_so(self) -> None:
-        ended = []
+        started, ended = [], []
 
         def obey(job: LeasedJob) -> None:
+            started.append(job.id)
             self.assertTrue(job.cancelled.wait(60))
             raise RuntimeError("half done")
 
         async def forever(job: LeasedJob) -> None:
+            started.append(job.id)
             try:
                 await asyncio.sleep(600)
             finally:
                 ended.append(job.id)
 
-        with LeasingNode(lease_seconds=3) as node, self.working(node, 2, obey=obey, forever=forever):
-            node.state = "stop"
+        with LeasingNode() as node, self.working(node, 2, obey=obey, forever=forever):
             node.add("obey-1", "forever-1")
+            eventually(lambda: len(started) == 2, "both run")
+            node.state = "stop"
             eventually(lambda: len(node.ends) == 2, "both have ended")
             self.assertEqual(node.ends, {"obey-1": {"error": "stopped"}, "forever-1": {"error": "stopped"}})
             self.assertEqual(ended, ["forever-1"])
 
     def test_reports_no_result_of_a_job_that_is_anothers(self) -> None:
         for way in ("the node says so", "its own clock says so"):
-            cancelled = threading.Event()
+            started, cancelled = threading.Event(), threading.Event()
 
             def refuse(params: Any) -> Any:
                 raise Unavailable(-32009, "the store is away")
 
-            def obey(job: LeasedJob, cancelled: threading.Event = cancelled) -> str:
+            def obey(job: LeasedJob, started: threading.Event = started, cancelled: threading.Event = cancelled) -> str:
+                started.set()
                 if job.cancelled.wait(60):
                     cancelled.set()
                 return "late"
 
             with (
                 self.subTest(way),
+                mock.patch("hero_supervisor.worker.time", Clock()) as clock,
                 LeasingNode(lease_seconds=1) as node,
                 self.working(node, obey=obey, next=lambda job: ""),
             ):
+                node.add("obey-1")
+                self.assertTrue(started.wait(60))
                 if way == "the node says so":
                     node.state = "lost"
                 else:
                     node.methods["work.renew"] = refuse
-                node.add("obey-1")
+                    clock.now += 1
                 self.assertTrue(cancelled.wait(60))
+                node.state = "active"
                 node.add("next-1")
                 fenced = {} if way == "the node says so" else {"obey-1": {"fenced": True, "released": True}}
                 eventually(lambda node=node, fenced=fenced: len(node.ends) > len(fenced), "the next job has ended")

@@ -10,7 +10,7 @@ from opentelemetry.sdk.trace import SpanProcessor, TracerProvider
 
 from hero_supervisor import App
 
-app = App("traced")
+app = App("traced", patience=60)
 
 
 class Printer(SpanProcessor):
@@ -28,12 +28,13 @@ def export_spans():
 
 
 @app.task
-async def outer():
-    return (await inner.options(timeout=8).asubmit()).id
+async def outer(timeout):
+    return (await inner.options(timeout=timeout).asubmit()).id
 
 
 @app.task
 def inner():
+    print("started")
     time.sleep(300)
 
 

@@ -26,7 +26,7 @@ class WorkerCase(unittest.TestCase):
         cls.cluster = Cluster(cls.nodes, **cls.settings)
         cls.addClassCleanup(cls.cluster.stop)
         cls.node = cls.cluster.nodes[0]
-        cls.client = Client(cls.node.endpoint, cls.cluster.key)
+        cls.client = Client(cls.node.endpoint, cls.cluster.key, patience=60)
         cls.addClassCleanup(cls.client.close)
 
     def setUp(self):

@@ -15,7 +15,7 @@ TASKS = {
     "default": {
         "BACKEND": "hero_supervisor.django.backend.HeroBackend",
         "QUEUES": ["default", "mail"],
-        "OPTIONS": {"runner": "site", "defaults": {"timeout": "2m"}, "tasks": OVERRIDES},
+        "OPTIONS": {"runner": "site", "patience": 60, "defaults": {"timeout": "2m"}, "tasks": OVERRIDES},
     }
 }
 if "USE_TIME_ZONE" in os.environ:

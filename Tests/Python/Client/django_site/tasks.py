@@ -68,7 +68,7 @@ def report(failure):
 # Django 6.0 passes no options on.
 if django.VERSION[:2] != (6, 0):
 
-    @api.task(timeout=5, on_final_failure=report)
+    @api.task(timeout=500, on_final_failure=report)
     def limited():
         raise KeyError
 
