@@ -18,7 +18,7 @@ _TOKEN = re.compile(r"\[(?:[!^].|[^!^])[^\]]*\]|.", re.DOTALL)
 _RANGE = re.compile(r"(.)(?:-(.))?", re.DOTALL)
 
 
-def search(pattern: str, root: Path, problems: list[str], check: Callable[[], None] = lambda: None) -> list[str]:
+def search(pattern: str, root: Path, problems: list[str], check: Callable[[], None]) -> list[str]:
     """Returns the matches below the resolved path `root` that are not inside another. An existing name wins.
 
     :param problems: receives the reason for each directory that cannot be searched.

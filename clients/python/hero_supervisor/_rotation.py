@@ -16,6 +16,7 @@ from typing import Any, Optional, Protocol
 from ._async.calls import AsyncCalls
 from ._async.streams import Stream
 from ._async.transport import AsyncTransport
+from ._cancelling import cancel
 from ._outcome import log
 from .endpoints import Endpoint
 from .errors import HeroError, NotFound, RPCError, is_permanent, rpc_error
@@ -95,8 +96,7 @@ class Rotation:
             try:
                 await asyncio.wait(tasks, timeout=_STOP_SECONDS)
             finally:
-                while pending := [task for task in tasks if task.cancel()]:
-                    await asyncio.wait(pending, timeout=0.1)  # Before Python 3.12, a cancellation may be lost.
+                await cancel(*tasks)
                 await self._polls.close()
         if errors := [error for task in tasks if not task.cancelled() and (error := task.exception())]:
             raise errors[0]

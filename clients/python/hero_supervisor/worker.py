@@ -18,6 +18,7 @@ from typing import Any, Callable, Optional, Protocol, TypeVar, Union
 from . import _outcome
 from ._async.calls import AsyncCalls
 from ._async.client import AsyncClient
+from ._cancelling import cancel
 from ._execution import Execution
 from ._isolation import STOP_SIGNALS, Threads, detached_forks, run_loop
 from ._masking import Mask, SecretVariables
@@ -204,8 +205,8 @@ class Worker:
                     await asyncio.wait(self._jobs, timeout=_PAUSE)
             finally:
                 self._is_cancelling = True
-                await _cancel(fetcher)
-                await _cancel(watcher)
+                await cancel(fetcher)
+                await cancel(watcher)
                 for work in self._jobs.values():
                     work.give_up_after(0 if work in self._held else _LAST_REPORT_SECONDS)
                     work.interrupt()
@@ -439,7 +440,7 @@ class _Work:
             timer.cancel()
             for task in self._renewer, self._uploader:
                 if task:
-                    await _cancel(task)
+                    await cancel(task)
         return self._following
 
     async def _execute(self, job: LeasedJob) -> Optional[_outcome.Outcome]:
@@ -679,9 +680,3 @@ class _Work:
                     log.warning("%s failed for job %s: %s; retrying", method, self.job.id, error)
             await asyncio.sleep(_PAUSE)
         return None
-
-
-async def _cancel(task: asyncio.Task[None]) -> None:
-    """Cancels a task, repeatedly in case a cancellation is lost, and waits for its end."""
-    while task.cancel():
-        await asyncio.wait([task], timeout=0.1)

@@ -81,10 +81,7 @@ class Submissions:
         for field, feature in _FEATURES.items():
             if field not in job or feature in self._support["features"]:
                 continue
-            try:
-                self._support = await call("node.features", {})
-            except MethodNotFound:
-                pass
+            await self._refresh(call)
             if feature not in self._support["features"]:
                 release = "0.2.0" if feature in ("args", "files", "secrets") else "0.4.0"
                 raise Unsupported(f"the cluster does not support {field}; upgrade all nodes to {release} or later")
@@ -93,12 +90,15 @@ class Submissions:
         """An older node would ignore the timeout of a retry."""
         if self._support.get("retry_timeout"):
             return
+        await self._refresh(call)
+        if not self._support.get("retry_timeout"):
+            raise Unsupported("a retry with a timeout needs 0.4.0 or later on all nodes; upgrade them first")
+
+    async def _refresh(self, call: Caller) -> None:
         try:
             self._support = await call("node.features", {})
         except MethodNotFound:
             pass
-        if not self._support.get("retry_timeout"):
-            raise Unsupported("a retry with a timeout needs 0.4.0 or later on all nodes; upgrade them first")
 
     async def encode(self, call: Caller, jobs: Iterable[Job]) -> list[dict[str, Any]]:
         encoded = [job.to_json() for job in jobs]
