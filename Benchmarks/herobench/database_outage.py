@@ -2,72 +2,19 @@
 
 import argparse
 import contextlib
-import fcntl
 import os
-import subprocess
 import tempfile
 import time
-from collections import Counter
 from pathlib import Path
 
 from . import processes
 from .cluster.hero import SECRET
-from .node import Node, call, free_port, until
+from .gated_jobs import Group
+from .node import Node, free_port, until
+from .postgres import Server
 
 NODES = 3
 TARGET_SECONDS = 5
-
-
-class Database:
-    def __init__(self, directory: Path, stack: contextlib.ExitStack) -> None:
-        self._directory, self._port = directory, str(free_port())
-        self.url = f"postgresql://hero@127.0.0.1:{self._port}/hero"
-        stack.callback(self.stop)
-        self.start()
-
-    def start(self) -> None:
-        environment = os.environ | {"POSTGRES_OWNER": str(os.getpid())}
-        subprocess.run(["scripts/postgres", "start", self._directory, self._port], check=True, env=environment)
-
-    def stop(self) -> None:
-        subprocess.run(["scripts/postgres", "stop", self._directory], check=True)
-
-
-class Group:
-    """Jobs that note their start, and then wait for a file lock, which costs no CPU time."""
-
-    def __init__(self, home: Path, name: str, count: int, stack: contextlib.ExitStack) -> None:
-        self.ids = [f"{name}-{number}" for number in range(count)]
-        self._gate, self._starts = stack.enter_context((home / name).open("w")), home / f"{name}.starts"
-        self._starts.touch()
-        fcntl.flock(self._gate, fcntl.LOCK_EX)
-
-    def submit(self, node: Node) -> None:
-        payload = f"echo $HERO_JOB_ID >>{self._starts}; flock -s {self._gate.name} echo $HERO_JOB_ID"
-        job = {"runner": "bench", "executor": "shell", "payload": payload, "timeout": 86400, "env_vars": {}}
-        job |= dict.fromkeys(("caller_id", "context_id", "created_at", "updated_at"), "")
-        node.rpc("jobs.submit", {"jobs": [job | {"id": name} for name in self.ids]})
-        until(120, "the jobs do not start", lambda: len(self.starts()) == len(self.ids), pause=0.1)
-
-    def starts(self) -> Counter[str]:
-        return Counter(self._starts.read_text().split())
-
-    def release(self) -> None:
-        fcntl.flock(self._gate, fcntl.LOCK_UN)
-
-    def wait_for_results(self, node: Node) -> None:
-        missing = set(self.ids)
-
-        def has_all() -> bool:
-            calls = [call("job.result", {"job_id": name, "wait_seconds": 1}, name) for name in missing]
-            for response in node.connection.post(calls)[1]:
-                if "result" in response:
-                    if response["result"] != {"success": f"{response['id']}\n"}:
-                        raise SystemExit(f"job {response['id']} did not complete: {response['result']}")
-                    missing.remove(response["id"])
-            return not missing
-
-        until(600, "the results are not readable", has_all, pause=0.1)
 
 
 def start_cluster(options: argparse.Namespace, url: str, stack: contextlib.ExitStack) -> list[Node]:
@@ -89,8 +36,7 @@ def start_cluster(options: argparse.Namespace, url: str, stack: contextlib.ExitS
 def measure(options: argparse.Namespace, stack: contextlib.ExitStack) -> tuple[int, float]:
     """Returns the number of jobs that started again, and the seconds until the held results were readable."""
     home = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hero-bench-")))
-    home.chmod(0o755)
-    database = Database(home / "postgres", stack)
+    database = Server(stack)
     node = start_cluster(options, database.url, stack)[0]
     ending = Group(home, "ending", options.jobs // 2, stack)
     lasting = Group(home, "lasting", options.jobs - len(ending.ids), stack)

@@ -7,14 +7,14 @@ import json
 import os
 import re
 import subprocess
-import tempfile
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 from .cluster.hero import SECRET
 from .cluster.hosts import Hosts
-from .node import Node, free_port, until
+from .node import Node, until
+from .postgres import Server
 
 TARGET_MESSAGES = 4
 NAMES = ["n1", "n2", "n3"]
@@ -43,10 +43,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 
 def start_database(stack: contextlib.ExitStack) -> str:
-    home, port = stack.enter_context(tempfile.TemporaryDirectory(prefix="hero-bench-")), str(free_port())
-    stack.callback(subprocess.run, ["scripts/postgres", "stop", home], check=True)
-    command = ["scripts/postgres", "start", home, port, f"listen_addresses='127.0.0.1,{SWITCH}'"]
-    subprocess.run(command, check=True, env=os.environ | {"POSTGRES_OWNER": str(os.getpid())})
+    port = Server(stack, f"listen_addresses='127.0.0.1,{SWITCH}'").port
     return f"postgresql://hero@{SWITCH}:{port}/hero?sslmode=disable"
 
 

@@ -13,8 +13,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from . import processes
-from .database_outage import Database, Group
+from .gated_jobs import Group
 from .node import Node, free_port, until
+from .postgres import Server
 
 WEB_CLIENTS = 4
 
@@ -91,8 +92,7 @@ def start_services(node: Node, count: int, starts: Path) -> int:
 def measure(options: argparse.Namespace, kind: str, stack: contextlib.ExitStack) -> bool:
     """Prints one store's figures, and returns whether they meet the targets."""
     home = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hero-bench-")))
-    home.chmod(0o755)
-    store = {kind: {"url": Database(home / "postgres", stack).url} if kind == "postgres" else {}}
+    store = {kind: {"url": Server(stack).url} if kind == "postgres" else {}}
     runners, limits = [{"name": "bench", "concurrency": options.jobs}], {"slots": options.jobs, "drain_seconds": 0}
     node = stack.enter_context(Node.standalone(options.binary, runners, store=store, jobs=limits))
     jobs, starts = Group(home, "jobs", options.jobs, stack), home / "services.starts"

@@ -3,22 +3,18 @@
 import contextlib
 import os
 import subprocess
-import tempfile
 from typing import Any
 
 from .. import processes
 from ..cluster.hero import SECRET
 from ..cluster.hosts import Host
 from ..node import Node, free_port, until
+from ..postgres import Server
 
 
 class Database:
     def __init__(self, stack: contextlib.ExitStack, connections: int = 500) -> None:
-        home, self._port = stack.enter_context(tempfile.TemporaryDirectory(prefix="hero-bench-")), free_port()
-        os.chmod(home, 0o755)
-        start = ["scripts/postgres", "start", f"{home}/postgres", str(self._port), f"max_connections={connections}"]
-        subprocess.run(start, check=True, env=os.environ | {"POSTGRES_OWNER": str(os.getpid())})
-        stack.callback(subprocess.run, ["scripts/postgres", "stop", f"{home}/postgres"], check=True)
+        self._port = Server(stack, f"max_connections={connections}").port
         # A session that stays open can be used when the server has no connection left.
         words = ["psql", "-qAt", "-v", "ON_ERROR_STOP=1", self._url("hero")]
         self._session = stack.enter_context(

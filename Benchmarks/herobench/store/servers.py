@@ -6,19 +6,16 @@ import tempfile
 import psycopg
 from .. import processes
 from ..node import free_port, wait_for
+from ..postgres import Server
 
 
 class Postgres:
-    """A server of its own (scripts/postgres), which stops itself should this process be killed."""
+    """A server, and SQL access to its databases."""
 
     def __init__(self, home, stack):
-        self.port = free_port()
-        self._directory = os.path.join(home, "postgres")
-        os.chmod(home, 0o755)
-        environment = {**os.environ, "POSTGRES_OWNER": str(os.getpid())}
-        subprocess.run(["scripts/postgres", "start", self._directory, str(self.port)], check=True, env=environment)
-        stack.callback(subprocess.run, ["scripts/postgres", "stop", self._directory], check=True)
-        with open(os.path.join(self._directory, "data", "postmaster.pid")) as f:
+        server = Server(stack, home=home)
+        self.port = server.port
+        with open(os.path.join(server.directory, "data", "postmaster.pid")) as f:
             self.pid = int(f.readline())
 
     def create(self, database):
