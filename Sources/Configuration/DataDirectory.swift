@@ -49,7 +49,8 @@ package enum DataDirectory {
       throw FileBytes.Failure(
         path: path,
         reason:
-          "belongs to uid \(status.st_uid), not to the node's user (uid \(geteuid())) or root; change it with `chown`",
+          "belongs to uid \(status.st_uid), not to the node's user (uid \(geteuid())) or root; "
+          + "run the node as that user, or change the owner with `chown`",
         code: EPERM)
     }
     guard status.st_mode & sharedWriting == 0 else {

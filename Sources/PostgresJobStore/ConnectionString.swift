@@ -57,7 +57,7 @@ public enum ConnectionString {
       ("forbidden value %00", "it contains %00"),
       ("invalid connection option", "unknown option; \(quoting)"),
       ("invalid URI query parameter", "unknown option; \(quoting)"),
-      ("missing \"=\"", "an option has no \"=\"; \(quoting)"),
+      ("missing \"=\"", "an option has no \"=\"; \(quoting); name a file as file:PATH"),
       ("unterminated quoted string", "unclosed quotation mark"),
       ("missing key/value separator", "query parameters must be NAME=VALUE, separated by \"&\""),
       ("extra key/value separator", "query parameters must be NAME=VALUE, separated by \"&\""),

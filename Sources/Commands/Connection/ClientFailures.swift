@@ -1,3 +1,4 @@
+import Configuration
 import JSONRPC
 import Supervisor
 import SupervisorClient
@@ -11,9 +12,11 @@ extension CommandFailure {
     switch error {
     case .cannotConnect(_, let reason):
       let place = endpoints.count == 1 ? "a node at \(endpoints[0])" : "any of \(endpoints.joined(separator: ", "))"
+      let service = "unix:\(DataDirectory.standard(environment: [:], isRoot: true))/"
+      let unit = endpoints.contains { $0.hasPrefix(service) } ? "`systemctl start hero-supervisor` or " : ""
       self.init(
         message: "cannot reach \(place): \(reason)",
-        hints: ["start one with `hero-supervisor node`, or name another with --endpoint or HERO_ENDPOINTS"],
+        hints: ["start one with \(unit)`hero-supervisor node`, or name another with --endpoint or HERO_ENDPOINTS"],
         status: .unreachable)
       isUnsent = true
     case .notSecured(_, let reason): self.init(message: "\(error)", hints: reason.hints, status: .unreachable)

@@ -73,10 +73,12 @@ struct ClusterInit: AsyncParsableCommand {
 
   private func report(_ plan: NodePlan, _ token: JoinToken, _ issued: IssuedToken, usesSQLite: Bool) {
     let recoveryFile = "\(plan.node.dataDirectory)/\(NodePlan.recoveryFile)"
+    let urlFile = "\(plan.node.dataDirectory)/\(ClusterCredentials.Part.postgresURL.rawValue)"
     let storeNote =
       usesSQLite
       ? "With SQLite, a dead node's jobs wait until it returns; with --postgres, its peers take them over.\n"
       : """
+      The node connects to the database when it starts, with the connection string in \(urlFile).
       Running jobs survive a database outage of 7 s, and a silent host's jobs restart after about 15 s. For a managed
       database, whose failover takes longer, set store.postgres.lease_seconds to 240 on every node; both times then rise
       to 3 or 4 minutes.

@@ -98,7 +98,8 @@ struct SetupOptions: ParsableArguments {
   /// Tells the user how to start the node.
   func startInstructions(for plan: NodePlan) -> String {
     if plan.isService {
-      return "Start it (without systemd, run `hero-supervisor node`):\n  systemctl enable --now hero-supervisor\n"
+      return "Start it (without systemd, run `hero-supervisor node` as the owner of the data directory):\n"
+        + "  systemctl enable --now hero-supervisor\n"
     }
     guard let dataDir else { return "Start it:\n  hero-supervisor node\n" }
     return "Start it:\n  hero-supervisor node --data-dir \(shellWord(dataDir))\n"

@@ -64,6 +64,7 @@ struct DataDirectoryTests {
     chown(directory.path, 65534, 65534)
     let outcome = try await refusal(of: directory.path)
     #expect(outcome.status == 2 && outcome.error.contains("belongs to uid 65534"), "\(outcome)")
+    #expect(outcome.error.contains("run the node as that user"), "\(outcome)")
     #expect(try FileManager.default.contentsOfDirectory(atPath: directory.path) == [], "nothing was made in it")
   }
 

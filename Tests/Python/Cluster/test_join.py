@@ -226,7 +226,8 @@ def test_bad_input_and_existing_state(machines, sandbox):
 def test_explicit_configuration_wins(machines, sandbox):
     n1 = machines[0]
     n1.variables["URL"] = "dbname=jobs"
-    n1.init("--postgres", "env:URL")
+    assert "file:PATH" in n1.refusal(2, "init", "--postgres", "postgres.url")
+    assert str(n1.data / "postgres.url") in n1.set_up("init", "--postgres", "env:URL")
     assert n1.files()["postgres.url"] == b"dbname=jobs\n"
     other = sandbox.path / "other.json"
     other.write_text('{"node_name": "other"}')
