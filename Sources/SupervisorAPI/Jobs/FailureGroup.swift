@@ -5,7 +5,7 @@ import Supervisor
 struct FailureGroup {
   private let reason: Reason
   private var latest: JobRecord
-  private var count = 0
+  private(set) var count = 0
   private var runners: Set<RunnerName> = []
 
   /// Groups jobs by reason, the largest group first. Leaves out those that failed because of another of them.

@@ -48,8 +48,9 @@ extension SupervisorAPI {
     let oldest = await waiting
     var object = counted.jobs.members
     object["oldest_wait"] = oldest.wait?.json ?? JSON.null
-    object["sampled"] = .int(Int64(failures.jobs.count))
-    object["failures"] = .array(FailureGroup.all(of: failures.jobs).map(\.json))
+    let groups = FailureGroup.all(of: failures.jobs)
+    object["sampled"] = .int(Int64(groups.map(\.count).reduce(0, +)))
+    object["failures"] = .array(groups.map(\.json))
     return call.marking(.object(object), lacking: Set(counted.unreachable + oldest.unreachable + failures.unreachable))
   }
 }

@@ -56,6 +56,7 @@ def test_the_failed_step_comes_first_and_counts_once(sandbox, store, inbox):  # 
     assert n1.cli("job", "list").stdout.count("not run") == 2
     assert [(each["job_id"], each["count"]) for each in n1.call("jobs.overview")["failures"]] == [(f"{run}.load", 1)]
 
+    assert n1.call("jobs.overview")["sampled"] == 1
     text = wait_for("the message", lambda: inbox.accepted["chat"])[0]["text"].replace("\u200b", "")
     assert text.startswith(f"Job {run} failed at step load (runner r, node n2): exit status 3: connecting no such")
     own = inbox.accepted["own"]
