@@ -1,9 +1,14 @@
 """A cluster of real nodes on loopback, and jobs that record their starts and end when told to."""
 
+import contextlib
+import fcntl
+import os
 import re
 import secrets
 import shutil
+import signal
 import subprocess
+from http.client import HTTPException
 
 from live_nodes import BINARY, ENVIRONMENT, Node, RPCError, job, wait_for
 
@@ -12,11 +17,17 @@ TRANSIENT = (-32005, -32009)
 JOIN_TIMEOUT = "HERO_CLUSTER_JOIN_TIMEOUT_SECONDS"
 # Variables that shorten the delays before a problem resolves, a doubtful alert is dropped or a job reserves.
 SHORT_DELAYS = {"HERO_TEST_DELAY_SECONDS": "3"}
+SHORTEST_DELAYS = {"HERO_TEST_DELAY_SECONDS": "1"}
 
 
 def merged(base, changes):
     nested = {key: merged(base.get(key, {}), value) for key, value in changes.items() if isinstance(value, dict)}
     return base | changes | nested
+
+
+def with_lease(store, seconds):
+    """Sets the node lease, which only PostgreSQL has."""
+    return merged(store, {"postgres": {"lease_seconds": seconds}}) if "postgres" in store else store
 
 
 def sql(url, statement):
@@ -46,12 +57,44 @@ def settled(node, method, /, **params):
     return wait_for(f"{method} {params} to be available at {node.name}", attempt)[0]
 
 
+def submit(node, *jobs):
+    assert [outcome for outcome in settled(node, "jobs.submit", jobs=list(jobs)) if "error" in outcome] == []
+
+
 def members(node):
     return {member["name"]: member["state"] for member in node.call("cluster.members")}
 
 
 def links(node):
     return int(re.search(r"^hero_cluster_links (\d+)", node.http("GET", "/metrics")[1], re.M)[1])
+
+
+def wait_for_postgres(*nodes):
+    def is_shared(node):
+        try:
+            return node.is_ready() and node.call("cluster.status")["store"]["shared"]
+        except (OSError, HTTPException, RPCError):
+            return False
+
+    for node in nodes:
+        wait_for(f"{node.name} to serve from PostgreSQL", lambda node=node: is_shared(node))
+
+
+@contextlib.contextmanager
+def paused(process):
+    process.send_signal(signal.SIGSTOP)
+    try:
+        os.waitid(os.P_PID, process.pid, os.WSTOPPED)
+        yield
+    finally:
+        process.send_signal(signal.SIGCONT)
+
+
+def is_locked(path):
+    with path.open() as lock, contextlib.suppress(BlockingIOError):
+        fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        return False
+    return True
 
 
 class Cluster:

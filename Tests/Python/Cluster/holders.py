@@ -1,11 +1,9 @@
 """The same jobs on everything that can hold an attempt: the owner, a peer, a worker and a Python worker."""
 
-import contextlib
-import fcntl
 import sys
 from pathlib import Path
 
-from harness import Cluster, settled
+from harness import Cluster, is_locked, settled, submit
 from hero_supervisor import Client
 from live_nodes import BINARY, KEY, ROOT, job, wait_for
 from service_probes import Probe, wait_for_state
@@ -35,17 +33,13 @@ class Job:
         if holder == "python":
             holders.client.submit(shell.options(runner=runner, **options).job(script))
         else:
-            [outcome] = holders.call("jobs.submit", jobs=[job(self.id, runner, script, **options)])
-            assert "error" not in outcome, outcome
+            submit(holders.node, job(self.id, runner, script, **options))
 
     def marks(self):
         return (self.path / "marks").read_text().split()
 
     def is_running(self):
-        with (self.path / "lock").open() as lock, contextlib.suppress(BlockingIOError):
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            return False
-        return True
+        return is_locked(self.path / "lock")
 
     def release(self):
         (self.path / "open").touch()

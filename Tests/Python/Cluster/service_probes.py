@@ -1,9 +1,6 @@
 """Services whose copies write down their starts, and tell by a lock whether they run."""
 
-import contextlib
-import fcntl
-
-from harness import settled
+from harness import is_locked, settled
 from live_nodes import wait_for
 
 
@@ -34,7 +31,4 @@ class Probe:
         return self.log.read_text().split()
 
     def is_running(self):
-        with self.lock.open() as lock, contextlib.suppress(BlockingIOError):
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            return False
-        return True
+        return is_locked(self.lock)

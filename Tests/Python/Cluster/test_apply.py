@@ -265,6 +265,8 @@ def test_more_schedules_than_one_batch(node):
         else:
             assert len(response["result"]["changes"]) == 501
         assert sum(entry["name"].startswith("many-") for entry in node.call("schedule.list")) == count
+
+
 SCRIPTED = """
 name: scripted
 schedules:

@@ -6,7 +6,7 @@ import random
 import signal
 
 import pytest
-from harness import Cluster, settled
+from harness import Cluster, settled, submit
 from live_nodes import BINARY, KEY, job, wait_for
 
 SQLITE = {"sqlite": {}}
@@ -18,10 +18,6 @@ def start(sandbox, store, *slots, **settings):
     cluster.start(*[cluster.add(config={"jobs": {"slots": count}}) for count in slots])
     cluster.runner("r", cluster.nodes[0], **{"workers": "cluster", "lease_seconds": 3600} | settings)
     return cluster, *cluster.nodes
-
-
-def submit(node, *jobs):
-    assert [outcome for outcome in settled(node, "jobs.submit", jobs=list(jobs)) if "error" in outcome] == []
 
 
 def get(node, job_id):

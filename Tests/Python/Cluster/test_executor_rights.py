@@ -7,6 +7,7 @@ from harness import error_code
 from live_nodes import BINARY, Node, Sandbox, job, wait_for
 from service_probes import wait_for_state
 from test_confinement import ABI
+from test_problems import problems
 
 REFUSED, CONFLICT = -32001, -32004
 pytestmark = pytest.mark.skipif(ABI < 2, reason="needs Landlock")
@@ -32,10 +33,6 @@ def team(node, name, executors):
     """Has the admin create a runner, and returns the key that manages its services."""
     node.call("register_runner", name=name, queue=name, executors=executors)
     return node.call("key.create", name=name, scopes=["user", "register"], runners=[name])["key"]
-
-
-def problems(node):
-    return json.dumps(node.call("cluster.problems"))
 
 
 def test_a_runner_of_one_fixed_program_has_no_shell(node):
@@ -68,7 +65,7 @@ def test_a_check_is_as_confined_as_the_shell_and_is_skipped_once_that_is_forbidd
     wait_for("the log line", lambda: "the check is skipped" in json.dumps(node.call("service.logs", name="both")))
     log.unlink()
     node.call("service.update", secret=secret, name="both", env_vars={"A": "1"})
-    wait_for("the problem", lambda: "its check is skipped" in problems(node))
+    wait_for("the problem", lambda: "its check is skipped" in str(problems(node)))
     wait_for("the new copy", lambda: [copy["revision"] for copy in wait_for_state(node, "both")["copies"]] == [2])
     assert not log.exists()
 

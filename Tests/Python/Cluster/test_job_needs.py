@@ -5,7 +5,7 @@ import json
 import time
 
 import pytest
-from harness import SHORT_DELAYS, Cluster, settled
+from harness import SHORT_DELAYS, Cluster, settled, submit
 from live_nodes import BINARY, KEY, STORES, Node, Sandbox, job, wait_for
 
 from hero_supervisor import Client, Job
@@ -32,10 +32,6 @@ def node(shared):
     yield node
     settled(node, "remove_runner", actor_id="default")
     wait_for("idle nodes", lambda: not any(row["used"] for row in node.call("cluster.slots")))
-
-
-def submit(node, *jobs):
-    assert not [outcome for outcome in settled(node, "jobs.submit", jobs=list(jobs)) if "error" in outcome]
 
 
 def output(node, job_id):

@@ -1,14 +1,12 @@
 """Every method admits exactly the keys that openrpc.json declares, and stale generated files are detected."""
 
 import json
-import pathlib
 import shutil
 import subprocess
 
 import pytest
-from live_nodes import BINARY, KEY, Node, Sandbox
+from live_nodes import BINARY, KEY, ROOT, Node, Sandbox
 
-ROOT = pathlib.Path(__file__).parents[3]
 DOCUMENT = json.loads((ROOT / "openrpc.json").read_text())
 TRAITS = {method["name"]: method["x-traits"] for method in DOCUMENT["methods"] if method["x-traits"]["scopes"]}
 

@@ -3,11 +3,8 @@
 import json
 
 import pytest
-from harness import Cluster
+from harness import SHORTEST_DELAYS, Cluster
 from live_nodes import job, wait_for
-
-# Retention runs every second.
-OFTEN = {"HERO_TEST_DELAY_SECONDS": "1"}
 
 
 def ids(node):
@@ -16,7 +13,7 @@ def ids(node):
 
 @pytest.mark.parametrize("limit", [{"days": 1e-6}, {"max_jobs": 1}, {"max_bytes": 1}], ids=lambda limit: min(limit))
 def test_retention_spares_dependencies_and_the_steps_of_an_unfinished_run(sandbox, store, gates, limit):
-    cluster = Cluster(sandbox, store, size=2, config={"retention": limit}, variables=OFTEN)
+    cluster = Cluster(sandbox, store, size=2, config={"retention": limit}, variables=SHORTEST_DELAYS)
     early, late = cluster.nodes
     cluster.runner("early", early, concurrency=1)
     cluster.runner("late", late)
@@ -49,7 +46,7 @@ def test_retention_spares_dependencies_and_the_steps_of_an_unfinished_run(sandbo
 
 
 def test_retention_waits_for_a_sqlite_member_that_is_down(sandbox):
-    cluster = Cluster(sandbox, {"sqlite": {}}, size=2, config={"retention": {"days": 1e-6}}, variables=OFTEN)
+    cluster = Cluster(sandbox, {"sqlite": {}}, size=2, config={"retention": {"days": 1e-6}}, variables=SHORTEST_DELAYS)
     node, peer = cluster.nodes
     cluster.runner("early", node)
     cluster.runner("late", peer)

@@ -4,13 +4,9 @@ import re
 import time
 
 from database import outage
-from harness import merged
+from harness import with_lease
 from holders import ALL, JOB_LEASE, REMOTE, Holders, completed, expect, finish, release, wait_for_ends, wait_for_starts
 from live_nodes import wait_for
-
-
-def postgres(new_store, lease):
-    return merged(new_store("postgres"), {"postgres": {"lease_seconds": lease}})
 
 
 def test_an_owner_that_returns_after_the_lease_gets_the_results(sandbox, new_store):
@@ -55,7 +51,7 @@ def test_a_result_that_waits_for_its_owner_leaves_the_worker_free(sandbox, new_s
 
 
 def test_nothing_stops_in_an_outage_within_the_node_lease(sandbox, new_store):
-    store = postgres(new_store, 60)
+    store = with_lease(new_store("postgres"), 60)
     holders = Holders(sandbox, store)
     holders.add_runners(ALL, slots=2)
     short, long = (holders.submit(ALL, name, max_attempts=1) for name in ("short", "long"))
@@ -76,7 +72,7 @@ def test_nothing_stops_in_an_outage_within_the_node_lease(sandbox, new_store):
 
 def test_long_outages_lose_no_result_and_use_up_no_attempt(sandbox, new_store):
     lease = 12
-    store = postgres(new_store, lease)
+    store = with_lease(new_store("postgres"), lease)
     holders = Holders(sandbox, store)
     holders.add_runners(ALL, slots=2)
     holders.add_runners(ALL, slots=1, suffix="-once", on_node_loss="fail")

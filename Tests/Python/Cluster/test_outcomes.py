@@ -3,7 +3,7 @@
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from harness import Cluster, Gates, settled
+from harness import Cluster, Gates, settled, submit
 from live_nodes import BINARY, KEY, STORES, Sandbox, job, wait_for
 
 STOPPED = {"error": "stopped"}
@@ -18,10 +18,6 @@ def cluster(request, new_store):
         cluster.owner, cluster.entry = cluster.nodes
         cluster.gates = Gates(sandbox)
         yield cluster
-
-
-def submit(node, *jobs):
-    assert [outcome for outcome in settled(node, "jobs.submit", jobs=list(jobs)) if "error" in outcome] == []
 
 
 def lease(cluster, name):

@@ -4,7 +4,7 @@ import json
 import re
 
 import pytest
-from harness import SHORT_DELAYS, Cluster, settled
+from harness import SHORT_DELAYS, Cluster, settled, submit
 from live_nodes import BINARY, KEY, Sandbox, job, wait_for
 from service_probes import wait_for_state
 
@@ -34,10 +34,6 @@ def node(shared):
 
 def used(node, name):
     return [row["resources"][name]["used"] for row in node.call("cluster.slots")]
-
-
-def submit(node, *jobs):
-    assert not [outcome for outcome in settled(node, "jobs.submit", jobs=list(jobs)) if "error" in outcome]
 
 
 def output(node, job_id):

@@ -4,7 +4,7 @@ import json
 
 import pytest
 from database import outage
-from harness import Cluster, Gates, error_code, members, merged, settled
+from harness import Cluster, Gates, error_code, members, settled, with_lease
 from live_nodes import Sandbox, wait_for
 from service_probes import Probe, wait_for_state
 
@@ -133,7 +133,7 @@ def test_services_stop_after_workers_and_jobs(cluster, how):
 
 
 def test_a_pinned_service_outlasts_the_database(sandbox, new_store):
-    store = merged(new_store("postgres"), {"postgres": {"lease_seconds": 4}})
+    store = with_lease(new_store("postgres"), 4)
     cluster = Cluster(sandbox, store, size=1)
     (node,), pinned, free = cluster.nodes, Probe(sandbox, "pinned"), Probe(sandbox, "free")
     settled(node, "register_runner", name="r", queue="r")

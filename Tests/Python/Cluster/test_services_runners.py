@@ -2,7 +2,6 @@
 
 import json
 
-import pytest
 from harness import Cluster, error_code, settled
 from live_nodes import BINARY, Node, job, wait_for
 
@@ -15,9 +14,8 @@ def key(node, *runners):
     return settled(node, "key.create", name="".join(runners), scopes=["register", "user"], runners=list(runners))["key"]
 
 
-@pytest.mark.parametrize("store", ["sqlite", "postgres"])
 def test_its_key_takes_the_jobs_of_the_named_runners_only(sandbox, store):
-    node = Node(sandbox, BINARY, "n1", RUNNERS | {"store": sandbox.store(store)}).start()
+    node = Node(sandbox, BINARY, "n1", RUNNERS | {"store": store}).start()
     path = sandbox.path / "key"
     command = f"echo $HERO_SECRET >{path}; exec sleep 600"
     node.cli("service", "create", "w", "-r", "a", "--worker", "--worker-runner", "b", "--no-wait", command)

@@ -6,10 +6,11 @@ import signal
 from pathlib import Path
 
 import pytest
-from harness import Cluster, error_code
+from harness import SHORTEST_DELAYS, Cluster, error_code
 from live_nodes import BINARY, KEY, Node, Sandbox, wait_for
 from service_probes import wait_for_state
 from test_confinement import ABI
+from test_problems import problems
 from test_services_copy import EXECUTORS, copy_with, create, lines, output
 
 from hero_supervisor import Client
@@ -32,7 +33,7 @@ def node():
     with Sandbox() as sandbox:
         (sandbox.path / "hosts").write_text("first\n")
         config = {"executors": EXECUTORS, "runners": [{"name": "r", "queue": "r"}]}
-        yield Cluster(sandbox, sandbox.store("sqlite"), 1, config, {"HERO_TEST_DELAY_SECONDS": "1"}).nodes[0]
+        yield Cluster(sandbox, sandbox.store("sqlite"), 1, config, SHORTEST_DELAYS).nodes[0]
 
 
 @pytest.fixture(autouse=True)
@@ -40,15 +41,6 @@ def no_service_remains(node):
     yield
     for service in node.call("service.list"):
         node.call("service.delete", name=service["name"])
-
-
-def problem(node, kind, subject):
-    def found():
-        return [
-            row for row in node.call("cluster.problems")["problems"] if (row["kind"], row["subject"]) == (kind, subject)
-        ]
-
-    return wait_for(f"the problem {kind}", found)[0]
 
 
 @pytest.mark.parametrize("executor", ["shell", "wrapped", "confined", "sandboxed"])
@@ -96,7 +88,7 @@ def test_kills_are_a_problem_but_recycling_is_none(node):
         pid = output(node, "recycled", restarts + 1)[-1]
         copy_with(node, "recycled", lambda copy, pid=pid: (copy["state"], copy["pid"]) == ("healthy", int(pid)))
         os.kill(int(pid), signal.SIGUSR1)
-    assert "out of luck" in problem(node, "service_failing", "killed")["cause"]
+    assert "out of luck" in wait_for("the problem", lambda: problems(node).get(("service_failing", "killed")))["cause"]
     wait_for_state(node, "killed", "failing")
     copy_with(node, "recycled", lambda copy: copy["restarts"] == 3)
     assert node.call("service.get", name="recycled")["state"] == "running"

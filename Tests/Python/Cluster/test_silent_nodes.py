@@ -1,12 +1,11 @@
 """One node is paused, or loses the database, while the others continue."""
 
 import os
-import signal
 import time
 
-from harness import Cluster, merged, settled, sql
+from harness import Cluster, paused, settled, sql, submit, with_lease
 from live_nodes import job, wait_for
-from test_cluster_workers import exclusive, result, start, submit
+from test_cluster_workers import exclusive, result, start
 
 
 def requeues(node, job_id):
@@ -14,16 +13,13 @@ def requeues(node, job_id):
 
 
 def test_the_job_of_a_silent_peer_restarts_when_its_node_lease_ends(sandbox, new_store, gates):
-    store = merged(new_store("postgres"), {"postgres": {"lease_seconds": 10}})
+    store = with_lease(new_store("postgres"), 10)
     cluster, n1, n2 = start(sandbox, store, 0, 1)
     submit(n1, exclusive(gates, "j", "[ $HERO_NODE = n3 ] || sleep 600"))
     gates.wait_for_start("j")
     cluster.start(cluster.add())
-    n2.process.send_signal(signal.SIGSTOP)
-    try:
+    with paused(n2.process):
         gates.wait_for_start("j", 2)
-    finally:
-        n2.process.send_signal(signal.SIGCONT)
     assert result(n1, "j") == {"success": ""}
     assert gates.starts() == ["j", "j"]
 
@@ -33,18 +29,15 @@ def test_a_paused_owner_takes_the_result_that_a_peer_has_kept(sandbox, gates):
     _, n1, n2 = start(sandbox, {"sqlite": {}}, 0, 1, lease_seconds=lease)
     submit(n1, gates.job("j", "r", max_attempts=1))
     gates.wait_for_start("j")
-    n1.process.send_signal(signal.SIGSTOP)
-    try:
+    with paused(n1.process):
         gates.open("j")
         time.sleep(lease + 4)
-    finally:
-        n1.process.send_signal(signal.SIGCONT)
     assert result(n1, "j") == {"success": "j\n"}
     assert gates.starts() == ["j"]
 
 
 def test_an_owner_that_alone_loses_the_database_uses_up_no_attempt(sandbox, new_store, gates):
-    store = merged(new_store("postgres"), {"postgres": {"lease_seconds": 10}})
+    store = with_lease(new_store("postgres"), 10)
     url, role = store["postgres"]["url"], f"owner_{os.urandom(4).hex()}"
     sql(url, f"CREATE ROLE {role} SUPERUSER LOGIN")
     cluster = Cluster(sandbox, store, 0)

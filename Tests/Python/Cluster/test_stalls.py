@@ -4,11 +4,11 @@ import contextlib
 import fcntl
 import json
 import os
-import signal
 import time
 from pathlib import Path
 
 import pytest
+from harness import paused, submit
 from large_requests import JOB, METHODS, LargeRequests, arrays, fields, ordinary
 from live_nodes import BINARY, KEY, PATIENCE, Node, Sandbox, job, wait_for
 
@@ -111,10 +111,6 @@ def test_a_parameter_that_may_choose_code_gets_a_warning(node):
         assert [name for name in params if any(f" {name} " in text for text in result["warnings"])] == names
 
 
-def submit(node, *jobs):
-    assert all("error" not in outcome for outcome in node.call("jobs.submit", jobs=jobs))
-
-
 def artifacts(node, job_id):
     return sorted(file["path"] for file in node.call("job.artifacts", job_id=job_id)["files"])
 
@@ -154,16 +150,6 @@ def test_a_search_for_artifacts_delays_no_other_job_and_can_be_stopped(node):
 def test_a_search_for_artifacts_ends_with_the_timeout(node):
     submit(node, endless_search("slow-search", timeout=6))
     assert "patterns exceeds the job's timeout" in node.call("job.result", job_id="slow-search")["error"]
-
-
-@contextlib.contextmanager
-def paused(process):
-    process.send_signal(signal.SIGSTOP)
-    try:
-        os.waitid(os.P_PID, process.pid, os.WSTOPPED)
-        yield
-    finally:
-        process.send_signal(signal.SIGCONT)
 
 
 def is_gone(pid):

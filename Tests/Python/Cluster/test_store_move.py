@@ -6,13 +6,12 @@ With HERO_MOVE_KILLS=all, a node or the command is killed at every step; otherwi
 import json
 import os
 import signal
-from http.client import HTTPException
 
 import pytest
 from database import outage
-from harness import SHORT_DELAYS, Cluster, error_code, members, settled, sql
+from harness import SHORT_DELAYS, Cluster, error_code, members, settled, sql, submit, wait_for_postgres
 from hero_supervisor import Client
-from live_nodes import BINARY, KEY, PATIENCE, Node, RPCError, job, wait_for
+from live_nodes import BINARY, KEY, PATIENCE, Node, job, wait_for
 from test_join import Machine
 from test_run_endings import Scene
 
@@ -39,17 +38,6 @@ def url(new_store):
 
 def is_paused(node):
     return "store move" in node.http("GET", "/ready")[1]
-
-
-def wait_for_postgres(*nodes):
-    def is_shared(node):
-        try:
-            return node.is_ready() and node.call("cluster.status")["store"]["shared"]
-        except (OSError, HTTPException, RPCError):
-            return False
-
-    for node in nodes:
-        wait_for(f"{node.name} to serve from PostgreSQL", lambda node=node: is_shared(node))
 
 
 def tables(url):
@@ -139,7 +127,7 @@ class Move:
 
     def submit(self, node, label, count, held=False):
         jobs = [self.gates.job(f"{node.name}-{label}{number}", node.name, held) for number in range(count)]
-        assert all("error" not in outcome for outcome in node.call("jobs.submit", jobs=jobs))
+        submit(node, *jobs)
         self.jobs[node.name] += [each["id"] for each in jobs]
 
     def begin(self):

@@ -3,7 +3,7 @@
 import re
 
 import test_alerts
-from harness import SHORT_DELAYS, Cluster, error_code
+from harness import SHORTEST_DELAYS, SHORT_DELAYS, Cluster, error_code
 from live_nodes import BINARY, Node, job, wait_for
 from test_changing_machines import later
 from test_problems import problems
@@ -109,7 +109,7 @@ def test_an_alert_counts_the_firings_that_an_outage_has_missed(sandbox, inbox):
 
 
 def test_a_slow_run_is_found_when_its_node_returns(sandbox, gates):
-    cluster = Cluster(sandbox, sandbox.store("sqlite"), 2, variables={"HERO_TEST_DELAY_SECONDS": "1"})
+    cluster = Cluster(sandbox, sandbox.store("sqlite"), 2, variables=SHORTEST_DELAYS)
     n1, n2 = cluster.nodes
     cluster.runner("r", n2)
     work = {"runner": "r", "payload": gates.job("gate", "r")["payload"], "timeout": 3600}

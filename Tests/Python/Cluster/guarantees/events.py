@@ -1,13 +1,11 @@
 """What happens to the cluster. An event may return a function that waits for its end once no job is running."""
 
-import contextlib
 import signal
 import time
-from http.client import HTTPException
 
 from database import outage
-from harness import Cluster, members, settled
-from live_nodes import KEY, PATIENCE, RPCError, job, wait_for
+from harness import Cluster, members, settled, wait_for_postgres
+from live_nodes import KEY, PATIENCE, job, wait_for
 from service_probes import wait_for_state
 from volumes import disk, low_disks
 
@@ -152,13 +150,9 @@ def move_to_postgres(scene):
     assert scene.call("store.move", postgres=url)["state"] == "waiting"
     assert scene.call("store.move", cancel=True)["state"] == "cancelled"
 
-    def has_moved(node):
-        with contextlib.suppress(OSError, HTTPException, RPCError):
-            return node.is_ready() and node.call("cluster.status")["store"]["shared"]
-
     def finish():
         scene.node.cli("store", "move", "--postgres", url, "--yes")
-        wait_for("all nodes to move", lambda: all(map(has_moved, nodes)))
+        wait_for_postgres(*nodes)
         scene.cluster.start()
 
     return finish

@@ -7,7 +7,7 @@ import json
 import threading
 from collections import Counter
 
-from harness import Cluster, Gates, merged, settled
+from harness import Cluster, Gates, settled, with_lease
 from live_nodes import job, wait_for
 
 CALLER_LIMIT = 2
@@ -50,8 +50,8 @@ class Scene:
         alerts = {"name": "alerts", "url": webhook["url"] + "alerts", "runner": "alerts", "events": ["schedule.missed"]}
         jobs = {"drain_seconds": 0, "max_output_bytes": 2 << 20, "max_running_per_caller": CALLER_LIMIT}
         config = {"webhooks": [webhook, webhook | alerts], "jobs": jobs, "secrets": {"keys": ["ab" * 32]}}
-        lease = {"postgres": {"lease_seconds": node_lease}} if node_lease and self.is_shared else {}
-        self.cluster = Cluster(sandbox, merged(self.new_store(), lease), config=config)
+        store = self.new_store()
+        self.cluster = Cluster(sandbox, with_lease(store, node_lease) if node_lease else store, config=config)
         # With SQLite, a job waits for a killed owner only while its lease lasts.
         self.job_lease = job_lease or (SHORT_LEASE if self.is_shared else 600)
         # Lets a running job exit. `jobs.Finished` sets it.
