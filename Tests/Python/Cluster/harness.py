@@ -2,6 +2,7 @@
 
 import contextlib
 import fcntl
+import json
 import os
 import re
 import secrets
@@ -10,7 +11,7 @@ import signal
 import subprocess
 from http.client import HTTPException
 
-from live_nodes import BINARY, ENVIRONMENT, Node, RPCError, job, wait_for
+from live_nodes import BINARY, ENVIRONMENT, KEY, PATIENCE, Node, RPCError, job, wait_for
 
 # A failover or a start is in progress.
 TRANSIENT = (-32005, -32009)
@@ -38,6 +39,18 @@ def sql(url, statement):
 def error_code(node, method, /, **params):
     """Returns the code of the call's error, or None if it succeeded."""
     return node.respond(method, params).get("error", {}).get("code")
+
+
+def exchange(node, method, **params):
+    """Returns the result of a call and its Hero-Unreachable header."""
+    with contextlib.closing(node.connect(node.address, timeout=PATIENCE)) as connection:
+        request = json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": params})
+        connection.request("POST", "/", request, {"Authorization": f"Bearer {KEY}", "Content-Type": "application/json"})
+        response = connection.getresponse()
+        body = json.load(response)
+        if "error" in body:
+            raise RPCError(method, body["error"])
+        return body["result"], response.getheader("Hero-Unreachable")
 
 
 def settled(node, method, /, **params):

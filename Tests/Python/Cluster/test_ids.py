@@ -7,8 +7,8 @@ import signal
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from harness import TRANSIENT, Cluster, error_code, members, settled
-from live_nodes import KEY, PATIENCE, job, wait_for
+from harness import TRANSIENT, Cluster, error_code, exchange, members, settled
+from live_nodes import job, wait_for
 
 TAKEN = -32004
 LATER = "2090-01-01T00:00:00Z"
@@ -28,17 +28,6 @@ def cluster(sandbox, new_store):
 
 def codes(node, jobs, **params):
     return [outcome.get("error", {}).get("code") for outcome in node.call("jobs.submit", jobs=jobs, **params)]
-
-
-def exchange(node, method, **params):
-    """Returns the result of a call and its Hero-Unreachable header."""
-    with contextlib.closing(node.connect(node.address, timeout=PATIENCE)) as connection:
-        request = json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": params})
-        connection.request("POST", "/", request, {"Authorization": f"Bearer {KEY}", "Content-Type": "application/json"})
-        response = connection.getresponse()
-        body = json.load(response)
-        assert "result" in body, body
-        return body["result"], response.getheader("Hero-Unreachable")
 
 
 def unchecked(node, method, **params):

@@ -3,55 +3,87 @@
 import base64
 import hashlib
 import os
-import re
-import time
-from datetime import datetime
 
+from harness import exchange, settled
 from live_nodes import KEY, wait_for
 
 from .scene import ON_OWNER, ON_PEERS, Feature
 
 
-def has_given_up_on_a_peer(scene):
-    """Whether a peer has been too slow for a check of ids in the last half minute, as on an overloaded machine."""
-    logs = "".join(log.read_text(errors="replace") for log in scene.node.sandbox.path.glob("n*.log"))
-    notices = re.findall(r"^(\S+) notice accepting jobs without checking their ids.* node=(\S+)$", logs, re.M)
-    # The event itself silences the owner, which is no excuse.
-    times = [datetime.fromisoformat(at).timestamp() for at, peer in notices if peer != scene.owner.name]
-    return time.time() - max(times, default=0) < 30
+class Caller:
+    """Calls the scene's node, and collects the running members that `Hero-Unreachable` names."""
+
+    def __init__(self, scene):
+        self.scene, self.name, self.unchecked = scene, scene.node.name, set()
+
+    def call(self, method, /, **params):
+        result, header = exchange(self.scene.node, method, **params)
+        self.unchecked |= {node.name for node in self.scene.cluster.running} & set((header or "").split(", "))
+        return result
 
 
-class Ids(Feature):
+class Exclusive(Feature):
+    """A duplicate must be refused. One that passes because a member took over a second is followed by another."""
+
+    duplicates = ("a", "b", "c")
+
+    def check(self):
+        for name in self.duplicates:
+            caller = Caller(self.scene)
+            if self.refuses(caller, name):
+                return
+            assert caller.unchecked, "a duplicate was accepted although every running member was asked"
+            wait_for(f"{caller.unchecked} to be asked again", self.asks_every_member)
+        raise AssertionError("a member was too slow for every duplicate")
+
+    def asks_every_member(self):
+        caller = Caller(self.scene)
+        settled(caller, "jobs.create", job=self.job("probe"))
+        return not caller.unchecked
+
+    def is_taken(self, caller, name, **options):
+        [outcome] = settled(caller, "jobs.submit", jobs=[self.job(name, **options)])
+        assert "error" not in outcome or outcome["error"]["code"] == -32004, outcome
+        return "error" in outcome
+
+
+class Ids(Exclusive):
     title = "An id names one job"
 
     def arrange(self):
-        self.complete("job")
+        for name in self.duplicates:
+            self.complete(name)
 
-    def check(self):
-        assert self.call("job.run", job=self.job("job")) == {"success": f"{self.id('job')}\n"}
-        [other] = self.call("jobs.submit", jobs=[self.job("job", payload="true")])
-        if has_given_up_on_a_peer(self.scene) and ("error" not in other or self.starts() != ["job"]):
-            return
-        assert other["error"]["code"] == -32004
-        assert self.starts() == ["job"]
+    def refuses(self, caller, name):
+        self.last = name
+        assert settled(caller, "job.run", job=self.job(name)) == {"success": f"{self.id(name)}\n"}
+        return self.is_taken(caller, name, payload="true") and self.starts().count(name) == 1
+
+    def check_starts(self):
+        assert self.starts().count(self.last) == 1
 
 
-class Unique(Feature):
+class Unique(Exclusive):
     title = "Unique keys"
     is_busy = True
 
     def arrange(self):
         self.hold("first", unique={"key": "k"})
 
+    def refuses(self, caller, name):
+        if self.is_taken(caller, name, held=True, unique={"key": "k"}):
+            return True
+        # Otherwise this job would hold the key against the next.
+        self.call("job.stop", job_id=self.id(name))
+        self.wait(name, "failed")
+        return False
+
     def check(self):
         self.wait("first", "running")
-        [second] = self.call("jobs.submit", jobs=[self.job("second", unique={"key": "k"})])
+        super().check()
         self.gates.open(self.id("first"))
-        if "error" not in second and has_given_up_on_a_peer(self.scene):
-            return
-        assert second["error"]["code"] == -32004
         self.wait("first")
-        self.complete("third", unique={"key": "k"})
+        self.complete("later", unique={"key": "k"})
 
 
 class Needs(Feature):
