@@ -19,6 +19,8 @@ JOIN_TIMEOUT = "HERO_CLUSTER_JOIN_TIMEOUT_SECONDS"
 # Variables that shorten the delays before a problem resolves, a doubtful alert is dropped or a job reserves.
 SHORT_DELAYS = {"HERO_TEST_DELAY_SECONDS": "3"}
 SHORTEST_DELAYS = {"HERO_TEST_DELAY_SECONDS": "1"}
+# In seconds, for tests that are not about the end of a lease.
+LONG_LEASE = 60
 
 
 def merged(base, changes):
@@ -167,13 +169,21 @@ class Cluster:
 
     def runner(self, name, owner, **settings):
         """Creates a runner on `owner`, with the settings of `runner.update`."""
-        owner.call("register_runner", name=name, queue=name)
+        settled(owner, "register_runner", name=name, queue=name)
         self.move(name, owner)
         if settings:
-            owner.call("runner.update", name=name, **settings)
+            settled(owner, "runner.update", name=name, **settings)
 
     def move(self, runner, owner):
         settled(owner, "runner.move", name=runner, node=owner.name)
+
+
+class PatientCluster(Cluster):
+    """A silent node fails after 10 s or more instead of 3 s, and keeps its lease. A killed one fails in a second."""
+
+    def __init__(self, sandbox, store, size=3, config=None, variables=None):
+        config = merged({"cluster": {"profile": "wan"}}, config or {})
+        super().__init__(sandbox, with_lease(store, LONG_LEASE), size, config, variables)
 
 
 class Gates:

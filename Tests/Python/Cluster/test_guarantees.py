@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from guarantees import jobs, queues, settings
-from guarantees.events import EVENTS, OUTAGES
+from guarantees.events import EVENTS, LEASES, OUTAGES
 from guarantees.scene import Feature, Scene
 from live_nodes import ROOT, STORES
 from volumes import Volume
@@ -82,7 +82,7 @@ def test_the_manual_lists_every_feature_and_event(kind):
 @pytest.mark.parametrize("event, kind", [case for case in itertools.product(EVENTS, STORES) if case not in IMPOSSIBLE])
 def test_guarantees(sandbox, new_store, kind, event):
     volume = Volume(sandbox, sandbox.path / "n1", 64) if event == "Full disk" else None
-    scene = Scene(sandbox, kind, new_store, **OUTAGES.get(EVENTS[event], {}))
+    scene = Scene(sandbox, kind, new_store, **LEASES.get(EVENTS[event], {}))
     scene.volume = volume
     scene.reruns = reruns(kind, event)
     promised = {FEATURES[title](scene): row[event] for title, row in promises(kind).items()}

@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from harness import SHORTEST_DELAYS, Cluster
+from harness import SHORTEST_DELAYS, Cluster, PatientCluster
 from live_nodes import job, wait_for
 
 
@@ -13,7 +13,7 @@ def ids(node):
 
 @pytest.mark.parametrize("limit", [{"days": 1e-6}, {"max_jobs": 1}, {"max_bytes": 1}], ids=lambda limit: min(limit))
 def test_retention_spares_dependencies_and_the_steps_of_an_unfinished_run(sandbox, store, gates, limit):
-    cluster = Cluster(sandbox, store, size=2, config={"retention": limit}, variables=SHORTEST_DELAYS)
+    cluster = PatientCluster(sandbox, store, size=2, config={"retention": limit}, variables=SHORTEST_DELAYS)
     early, late = cluster.nodes
     cluster.runner("early", early, concurrency=1)
     cluster.runner("late", late)

@@ -4,7 +4,7 @@ import json
 
 import pytest
 from database import outage
-from harness import Cluster, Gates, error_code, members, settled, with_lease
+from harness import Cluster, Gates, PatientCluster, error_code, members, settled, with_lease
 from live_nodes import Sandbox, wait_for
 from service_probes import Probe, wait_for_state
 
@@ -12,7 +12,7 @@ from service_probes import Probe, wait_for_state
 @pytest.fixture(scope="module")
 def shared():
     with Sandbox() as sandbox:
-        cluster = Cluster(sandbox, sandbox.store("sqlite"), size=2, config={"jobs": {"drain_seconds": 600}})
+        cluster = PatientCluster(sandbox, sandbox.store("sqlite"), size=2, config={"jobs": {"drain_seconds": 600}})
         cluster.runner("r", cluster.nodes[0])
         cluster.gates = Gates(sandbox)
         yield cluster

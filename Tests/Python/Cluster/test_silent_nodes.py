@@ -3,7 +3,7 @@
 import os
 import time
 
-from harness import Cluster, paused, settled, sql, submit, with_lease
+from harness import LONG_LEASE, Cluster, paused, settled, sql, submit, with_lease
 from live_nodes import job, wait_for
 from test_cluster_workers import exclusive, result, start
 
@@ -13,8 +13,10 @@ def requeues(node, job_id):
 
 
 def test_the_job_of_a_silent_peer_restarts_when_its_node_lease_ends(sandbox, new_store, gates):
-    store = with_lease(new_store("postgres"), 10)
-    cluster, n1, n2 = start(sandbox, store, 0, 1)
+    store = with_lease(new_store("postgres"), LONG_LEASE)
+    cluster, n1 = start(sandbox, store, 0)
+    n2 = cluster.add(config={"store": with_lease(store, 10), "jobs": {"slots": 1}})
+    cluster.start(n2)
     submit(n1, exclusive(gates, "j", "[ $HERO_NODE = n3 ] || sleep 600"))
     gates.wait_for_start("j")
     cluster.start(cluster.add())
@@ -37,11 +39,11 @@ def test_a_paused_owner_takes_the_result_that_a_peer_has_kept(sandbox, gates):
 
 
 def test_an_owner_that_alone_loses_the_database_uses_up_no_attempt(sandbox, new_store, gates):
-    store = with_lease(new_store("postgres"), 10)
+    store = with_lease(new_store("postgres"), LONG_LEASE)
     url, role = store["postgres"]["url"], f"owner_{os.urandom(4).hex()}"
     sql(url, f"CREATE ROLE {role} SUPERUSER LOGIN")
     cluster = Cluster(sandbox, store, 0)
-    n1 = cluster.add(config={"store": {"postgres": {"url": url.replace("hero@", f"{role}@")}}})
+    n1 = cluster.add(config={"store": {"postgres": {"url": url.replace("hero@", f"{role}@"), "lease_seconds": 10}}})
     n2 = cluster.add()
     cluster.start(n1, n2)
     cluster.runner("r", n1, max_attempts=2, retry_on=["failed"])

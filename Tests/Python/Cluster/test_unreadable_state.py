@@ -3,7 +3,7 @@
 import re
 
 import pytest
-from harness import error_code, sql
+from harness import LONG_LEASE, error_code, sql, with_lease
 from live_nodes import BINARY, Node, job, wait_for
 from sealed_exports import damaged, rewrite
 from service_probes import Probe, wait_for_state
@@ -44,7 +44,8 @@ def test_damaged_addresses_of_peers_are_logged(sandbox):
 
 def test_damaged_definitions_are_reported_and_lose_nothing(sandbox, new_store, receiver):
     # Only a shared store lets an import change the records of a running node.
-    node = Node(sandbox, BINARY, "n1", RUNNERS | {"store": new_store("postgres"), "secrets": {"keys": ["ab" * 32]}})
+    store = with_lease(new_store("postgres"), LONG_LEASE)
+    node = Node(sandbox, BINARY, "n1", RUNNERS | {"store": store, "secrets": {"keys": ["ab" * 32]}})
     probe, hook = Probe(sandbox, "web"), receiver.config["webhooks"][0]
     node.start().call("service.create", name="web", runner="r", payload=probe.payload)
     node.call("register_runner", name="tuned", queue="tuned", concurrency=3)

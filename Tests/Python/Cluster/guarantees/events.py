@@ -4,7 +4,7 @@ import signal
 import time
 
 from database import outage
-from harness import Cluster, members, settled, wait_for_postgres
+from harness import LONG_LEASE, Cluster, members, settled, wait_for_postgres
 from live_nodes import KEY, PATIENCE, job, wait_for
 from service_probes import wait_for_state
 from volumes import disk, low_disks
@@ -176,10 +176,12 @@ EVENTS = {
     "Restore": restore,
     "Move to PostgreSQL": move_to_postgres,
 }
-# The events that call `scene.end_job` once their fault is in effect, with the leases that they need.
-OUTAGES = {
-    kill: {},
+# The events that call `scene.end_job` once their fault is in effect.
+OUTAGES = (kill, long_absence, silent_host, database_outage)
+LEASES = {
     long_absence: {"job_lease": SHORT_LEASE},
     silent_host: {"job_lease": 600},
     database_outage: {"job_lease": SHORT_LEASE, "node_lease": 120},
+    # Nothing renews a lease while the new program starts.
+    restart_in_place: {"job_lease": 600, "node_lease": LONG_LEASE},
 }
