@@ -82,6 +82,7 @@ def test_a_halted_change_does_not_bring_back_a_forbidden_executor(node):
     secret, log = team(node, "back", ["trusted"]), node.out / "starts"
     node.call("service.create", name="back", runner="back", executor="trusted", payload=f"echo >>{log}; exec sleep 600")
     wait_for_state(node, "back")
+    wait_for("its start", lambda: log.exists() and log.read_text())
     node.call("runner.update", name="back", executors=["shell"])
     wait_for("the stop", lambda: not node.call("service.get", name="back")["copies"])
     node.call("service.update", secret=secret, name="back", executor="shell", payload="exit 1")

@@ -73,6 +73,19 @@ class Scene:
         submit(self.other, job(name, runner, self.payload(name, before, after), **fields))
         self.gates.wait_for_start(name)
 
+    def begin_with_timeout(self, name, timeout):
+        """Replaces a job whose timeout passes before its program starts."""
+
+        def has_started():
+            submit(self.other, job(name, "own", self.payload(name), timeout=timeout))
+            has_ended = self.call("job.status", job_id=name)["status"] not in ("queued", "running")
+            if has_ended and name not in self.gates.starts():
+                assert self.result(name)["error"].startswith("timed out")
+                self.call("job.delete", job_id=name)
+            return name in self.gates.starts()
+
+        wait_for(f"the start of {name}", has_started)
+
     def pid(self, name):
         return int((self.gates.path / f"{name}.pid").read_text())
 
@@ -144,7 +157,7 @@ def test_jobs_keep_their_process_output_and_status(sandbox, store, background):
     for name in ("run", "cli"):
         s.gates.wait_for_start(name)
     followers = [background(node.cli, "job", "logs", "-f", "own-secret") for node in (s.node, s.other)]
-    s.begin("late", timeout=5)
+    s.begin_with_timeout("late", 5)
     timeout_end = time.monotonic() + 5
     started = s.gates.starts()
 
@@ -197,7 +210,7 @@ def test_limits_services_and_a_drain_continue(sandbox, store):
         s.call("service.create", **{"name": name, "runner": "own", "payload": payload} | more)
     for name in fields:
         wait_for_state(s.node, name, "running")
-    s.begin("slow", timeout=8)
+    s.begin_with_timeout("slow", 8)
 
     assert s.other.cli("cluster", "restart", "--all").stdout.count("restarted") == 2
     assert s.result("slow")["error"].startswith("timed out")

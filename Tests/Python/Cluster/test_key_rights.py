@@ -107,7 +107,9 @@ def test_rights_hold_on_a_node_that_was_down_and_after_a_restore(sandbox, store,
     cluster.runner("r", n1)
     steps = {"a": {"payload": "true"}}
     n1.call("template.set", name="deploy", runner="r", steps=steps)
+    wait_for("the template", lambda: not error_code(n2, "template.get", name="deploy"))
     old = key(n2, "old", templates=["deploy"])
+    wait_for("the old key", lambda: n1.call("key.list"))
     n1.call("job.result", job_id=n1.call("template.run", name="deploy", id="deploy:old")["id"])
     cluster.stop(n2)
     n1.call("template.delete", name="deploy")

@@ -3,12 +3,18 @@
 import json
 
 import pytest
-from harness import SHORTEST_DELAYS, Cluster, PatientCluster
+from harness import SHORTEST_DELAYS, Cluster, PatientCluster, settled
 from live_nodes import job, wait_for
 
 
 def ids(node):
     return {found["id"] for found in node.jobs()}
+
+
+def all_ids(node):
+    """A list without a slow member's part would look like a deletion."""
+    page = wait_for("a whole list", lambda: not (page := settled(node, "jobs.query")).get("unreachable") and page)
+    return {found["id"] for found in page["jobs"]}
 
 
 @pytest.mark.parametrize("limit", [{"days": 1e-6}, {"max_jobs": 1}, {"max_bytes": 1}], ids=lambda limit: min(limit))
@@ -36,12 +42,12 @@ def test_retention_spares_dependencies_and_the_steps_of_an_unfinished_run(sandbo
         cluster.stop(early)
         cluster.start(early)
     needed = {"ml.1.prep", "ml.1.leaf.1", "ml.1.leaf.2", "plain"}
-    wait_for("retention", lambda: "ml.10" not in ids(late))
-    assert needed <= ids(late)
-    assert "max_jobs" not in limit or "newest" in ids(late)
+    wait_for("retention", lambda: "ml.10" not in all_ids(late))
+    assert needed <= all_ids(late)
+    assert "max_jobs" not in limit or "newest" in all_ids(late)
 
     gates.open("train")
-    wait_for("the end of the run, and retention", lambda: not needed & ids(late))
+    wait_for("the end of the run, and retention", lambda: not needed & all_ids(late))
     assert report.read_text() == "prepared\n"
 
 

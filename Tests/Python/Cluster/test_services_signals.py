@@ -90,7 +90,7 @@ def test_kills_are_a_problem_but_recycling_is_none(node):
         os.kill(int(pid), signal.SIGUSR1)
     assert "out of luck" in wait_for("the problem", lambda: problems(node).get(("service_failing", "killed")))["cause"]
     wait_for_state(node, "killed", "failing")
-    copy_with(node, "recycled", lambda copy: copy["restarts"] == 3)
+    copy_with(node, "recycled", lambda copy: (copy["restarts"], copy["state"]) == (3, "healthy"))
     assert node.call("service.get", name="recycled")["state"] == "running"
     exits = [line for line in (node.sandbox.path / "n1.log").read_text().splitlines() if "service copy exited" in line]
     assert len([line for line in exits if "recycled" in line]) == 3

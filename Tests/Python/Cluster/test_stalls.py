@@ -127,15 +127,20 @@ def test_many_artifact_patterns_cost_one_walk(node):
     assert costs[1] < 5 * costs[0]
 
 
-def endless_search(job_id, **options):
+def endless_search(node, job_id, **options):
     """A job whose patterns have no literal end and backtrack over each of its long names."""
-    script = f"seq 2000 | sed 's/^/{'a' * 240}/' | xargs touch; echo made"
-    return job(job_id, "r", script, artifacts=[f"*{'a' * 20}b{n}*" for n in range(1000)], **options)
+    # Creating the files must not count against the job's timeout.
+    files = node.sandbox.path / job_id
+    files.mkdir()
+    for number in range(2000):
+        (files / f"{'a' * 240}{number}").touch()
+    script = f"mv {files} d; echo made"
+    return job(job_id, "r", script, artifacts=[f"d/*{'a' * 20}b{n}*" for n in range(1000)], **options)
 
 
 def test_a_search_for_artifacts_delays_no_other_job_and_can_be_stopped(node):
     ids = [f"search-{n}" for n in range(4)]
-    submit(node, *[endless_search(job_id) for job_id in ids])
+    submit(node, *[endless_search(node, job_id) for job_id in ids])
     for job_id in ids:
         wait_for("the files", lambda job_id=job_id: node.call("job.logs", job_id=job_id)["data"])
     wait_for("the searches", lambda: len(threads(node, "hero-files")) >= len(ids))
@@ -148,7 +153,7 @@ def test_a_search_for_artifacts_delays_no_other_job_and_can_be_stopped(node):
 
 
 def test_a_search_for_artifacts_ends_with_the_timeout(node):
-    submit(node, endless_search("slow-search", timeout=6))
+    submit(node, endless_search(node, "slow-search", timeout=6))
     assert "patterns exceeds the job's timeout" in node.call("job.result", job_id="slow-search")["error"]
 
 
@@ -157,16 +162,28 @@ def is_gone(pid):
 
 
 def test_a_job_that_exits_while_the_node_is_paused_has_not_timed_out(node):
-    gate = node.sandbox.path / "gate"
-    os.mkfifo(gate)
-    submit(node, job("in-time", "r", f"echo $$; read line <{gate}", timeout=3))
-    pid = int(wait_for("the job", lambda: node.call("job.logs", job_id="in-time")["data"]))
-    due = time.monotonic() + 3
-    with paused(node.process):
-        gate.write_text("go\n")
-        wait_for("the job to exit", lambda: is_gone(pid))
-        wait_for("its timeout to pass", lambda: time.monotonic() > due)
-    assert node.call("job.result", job_id="in-time") == {"success": f"{pid}\n"}
+    def exits_in_a_pause(job_id, timeout):
+        """Returns the job's PID, or None if the machine was too slow to pause the node before the timeout."""
+
+        def output():
+            return node.call("job.logs", job_id=job_id)["data"]
+
+        gate, earliest = node.sandbox.path / job_id, time.monotonic() + timeout
+        submit(node, job(job_id, "r", f"echo $$; until [ -e {gate} ]; do sleep 0.05; done", timeout=timeout))
+        pid = wait_for("the job", lambda: output() or time.monotonic() > earliest)
+        latest = time.monotonic() + timeout
+        with paused(node.process):
+            gate.touch()
+            if time.monotonic() > earliest:
+                return None
+            wait_for("the job to exit", lambda: is_gone(int(pid)))
+            wait_for("its timeout to pass", lambda: time.monotonic() > latest)
+        return int(pid)
+
+    for timeout in 2, 8, 32:
+        if pid := exits_in_a_pause(f"within-{timeout}", timeout):
+            break
+    assert node.call("job.result", job_id=f"within-{timeout}") == {"success": f"{pid}\n"}
 
 
 def test_output_is_complete_if_the_store_is_slow_and_the_reader_rarely_runs(node):

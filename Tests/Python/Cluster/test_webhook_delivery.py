@@ -104,7 +104,8 @@ def test_each_recipient_succeeds_or_fails_alone(node):
     for name in ("one", "two"):
         fail(node, name)
         wait_for("the mail", lambda name=name: name in server.jobs())
-    assert status(node)["problem"] == "gone@shop: 550 5.1.1 No such user; grey@shop: 450 4.2.0 Greylisted"
+    both = "gone@shop: 550 5.1.1 No such user; grey@shop: 450 4.2.0 Greylisted"
+    wait_for(lambda: f"both refusals: {status(node)}", lambda: status(node)["problem"] == both)
     del server.refusals["grey@shop"]
     wait_for("the end of the retries", lambda: not status(node)["waiting"])
     assert server.jobs() == server.jobs("grey@shop") == ["one", "two"]
