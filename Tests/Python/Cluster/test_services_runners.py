@@ -15,7 +15,8 @@ def key(node, *runners):
 
 
 def test_its_key_takes_the_jobs_of_the_named_runners_only(sandbox, store):
-    node = Node(sandbox, BINARY, "n1", RUNNERS | {"store": store}).start()
+    # The stop would wait for the fetched jobs, which nobody finishes.
+    node = Node(sandbox, BINARY, "n1", RUNNERS | {"store": store, "jobs": {"drain_seconds": 0}}).start()
     path = sandbox.path / "key"
     command = f"echo $HERO_SECRET >{path}; exec sleep 600"
     node.cli("service", "create", "w", "-r", "a", "--worker", "--worker-runner", "b", "--no-wait", command)
