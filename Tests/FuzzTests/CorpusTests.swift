@@ -19,6 +19,13 @@ struct CorpusTests {
     }
   }
 
+  @Test func `the fuzzer builds the same targets`() throws {
+    let tests = URL(fileURLWithPath: #filePath).deletingLastPathComponent().path
+    let linked = try FileManager.default.contentsOfDirectory(
+      atPath: "\(tests)/../../Fuzz/Sources/fuzz-decoders/Targets")
+    #expect(try linked.sorted() == FileManager.default.contentsOfDirectory(atPath: "\(tests)/Targets").sorted())
+  }
+
   private func mutated(_ input: [UInt8], _ random: inout SplitMix) -> [UInt8] {
     var bytes = input
     let index = Int.random(in: bytes.indices, using: &random)
