@@ -86,10 +86,12 @@ struct WorkerCrowdTests {
       let runs = scene.countRuns()
       #expect(runs.count == jobs * queues)
       try await scene.agree(Self.names)
-      for (id, count) in runs {
-        #expect(try await scene.call("n1", "job.result", [.string(id)]) == ["success": ""])
-        let attempts = try await scene.call("n1", "job.get", [.string(id)])["attempt"]?.intValue ?? 0
-        #expect(attempts >= count, "\(id)")
+      for number in 0..<jobs * queues {
+        let id = "q\(number % queues)-\(number / queues)"
+        let details = try await scene.call("n1", "job.get", [.string(id)])
+        #expect(try await scene.call("n1", "job.result", [.string(id)]) == ["success": ""], "\(details.text)")
+        let attempts = details["attempt"]?.intValue ?? 0
+        #expect(attempts >= runs[id, default: 0], "\(id)")
       }
       #expect((try? String(contentsOfFile: scene.runs + ".doubled", encoding: .utf8)) == nil)
       let starts = try String(contentsOfFile: scene.runs, encoding: .utf8).split(separator: "\n")
