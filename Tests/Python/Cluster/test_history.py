@@ -125,6 +125,7 @@ def test_durations_and_hints(sandbox, new_store):
     cluster = Cluster(sandbox, new_store("sqlite"), 1, {"runners": [{"name": "default"}]})
     [node] = cluster.nodes
     cluster.runner("gpu", node, resources={"gpus": 99})
+    begun = time.monotonic()
     for name, flags in ("one", []), ("many", ["--array", "1-2"]):
         command = [BINARY, "job", "run", "-r", "gpu", *flags, "true"]
         sandbox.spawn(name, command, HERO_SECRET=KEY, HERO_ENDPOINTS=node.address)
@@ -145,3 +146,4 @@ def test_durations_and_hints(sandbox, new_store):
     assert '--param DAY is required by template "t"' in refusal
     logs = [sandbox.path / "one.log", sandbox.path / "many.log"]
     wait_for("the warnings", lambda: all("cannot start yet: runner gpu needs" in log.read_text() for log in logs))
+    assert time.monotonic() - begun >= 10, "a worker that is just starting would have caused a warning"
