@@ -171,7 +171,7 @@ def use_new_feature(store):
         error = first.respond("runner.set_defaults", {"workers": "cluster"}).get("error", {})
         assert error.get("code") == -32003 and last.name in error["message"], error
         refuse_retry_with_timeout(first)
-        slow = {"name": "slow", "cron": "@yearly", "warn_after_seconds": 60, "job": {"runner": "new", "payload": "true"}}
+        slow = {"name": "s", "cron": "@yearly", "warn_after_seconds": 60, "job": {"runner": "new", "payload": "true"}}
         applied = first.respond("config.apply", {"name": "app", "runners": [{"name": "new"}], "schedules": [slow]})
         assert applied.get("error", {}).get("code") == -32003, applied
         assert "new" not in first.call("list_runners"), "a refused apply has written a part"
