@@ -1,6 +1,8 @@
 """One node goes back alone, so that no peer can replace what it fails to read."""
 
 import os
+import re
+from collections import Counter
 
 from Compatibility import stored_data
 from Compatibility.recorded import HERE, corrected, recorded_facts
@@ -10,7 +12,9 @@ PREVIOUS = HERE / "releases" / os.environ["HERO_OLD_COMMIT"]
 
 
 def fields(facts):
-    return {fact.partition(" = ")[0] for fact in facts if " = " in fact}
+    """Counts the fields of all events together, because concurrent jobs log theirs in any order."""
+    names = {fact.partition(" = ")[0] for fact in facts if " = " in fact}
+    return Counter(re.sub(r"^events\[\d+\]", "events[]", name) for name in names)
 
 
 def check(store, old_binary):
