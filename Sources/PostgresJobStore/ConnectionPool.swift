@@ -215,7 +215,10 @@ final class ConnectionPool {
     if !demand.countRead(at: .now), !isLong {
       if readers.contains(where: { $0.connection != nil }) { return }
       // A commit usually ends sooner than a connection opens.
-      for _ in 0..<10 where writer.connection?.busySince != nil { try? await context.loop.sleep(for: .milliseconds(2)) }
+      for _ in 0..<10 where writer.connection?.busySince != nil {
+        await attemptEnded.waitUnlessCancelled(while: { !isClosed }, atMost: .milliseconds(2))
+      }
+      if isClosed { return }
       if let connection = writer.connection, connection.busySince == nil { return }
     }
     // After an outage, every node needs its writer and its control connection first.
