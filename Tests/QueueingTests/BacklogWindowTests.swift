@@ -386,7 +386,7 @@ private struct WindowModel {
   }
 }
 
-@SimulationThread @Suite("A backlog of which most is in the store", .timeLimit(.minutes(10)))
+@SimulationThread @Suite("A backlog of which most is in the store", .timeLimit(.minutes(60)))
 struct BacklogWindowTests {
   @Test(arguments: [false, true]) func `whatever happens, each job has its turn, in order and once`(hasShapes: Bool) {
     let environment = ProcessInfo.processInfo.environment

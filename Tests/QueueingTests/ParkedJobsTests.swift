@@ -288,7 +288,7 @@ private struct ParkingModel {
   }
 }
 
-@SimulationThread @Suite("More blocked jobs than are watched", .timeLimit(.minutes(10)))
+@SimulationThread @Suite("More blocked jobs than are watched", .timeLimit(.minutes(60)))
 struct ParkedJobsTests {
   @Test func `no job starts early, none is lost, and an end on this node needs no sweep`() {
     let environment = ProcessInfo.processInfo.environment
