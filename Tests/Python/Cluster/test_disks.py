@@ -198,7 +198,15 @@ def test_a_full_postgres_volume_can_be_shrunk(sandbox, new_store):
     node = Node(sandbox, BINARY, "n1", RUNNERS | {"store": store}).start()
     count, error = fill_with_jobs(node)
     assert error["code"] == -32009 and "No space left" in error["message"]
-    wait_for("the problem", lambda: low_disks(node) == ["database"])
+
+    def is_reported():
+        # The server may reclaim what the refused job took, which lets writes resume.
+        nonlocal count
+        if not submit(node, bulky(f"j{count}")):
+            count += 1
+        return low_disks(node) == ["database"]
+
+    wait_for("the problem", is_reported)
     wait_for("the size", lambda: disk(node)["store_bytes"] > 8 * MIB)
     for number in range(1, count):
         assert error_code(node, "job.delete", job_id=f"j{number}") is None
