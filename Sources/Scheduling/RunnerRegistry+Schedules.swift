@@ -69,7 +69,9 @@ extension RunnerRegistry {
   /// Stops a job of this runner, and its steps on any runner.
   func stop(scheduled id: JobID, of runner: RunnerName) async throws(SupervisorError) {
     let scope = JobScope(runners: [runner])
-    let target = try await ChangeTarget { () async throws(SupervisorError) in try await routing.stop(id, of: scope) }
+    let target = try await ChangeTarget { () async throws(SupervisorError) in
+      try await runControl.stop(job: id, of: scope)
+    }
     if target == .run { try await runControl.stop(id, of: .all) }
   }
 

@@ -128,7 +128,7 @@ package struct RunControl: Sendable {
   }
 
   /// Stops a step or a single job, even if its node restarts in place during the grace period.
-  func stop(job id: JobID, of scope: JobScope) async throws(SupervisorError) {
+  package func stop(job id: JobID, of scope: JobScope) async throws(SupervisorError) {
     var calls = 0
     do throws(SupervisorError) {
       try await router.outlastingRestarts { () async throws(SupervisorError) in

@@ -1,5 +1,6 @@
 """A stop that another node has forwarded outlasts a restart in place of the job's owner."""
 
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 from live_nodes import wait_for
@@ -23,3 +24,20 @@ def test_a_forwarded_stop_succeeds(sandbox, store):
     s.gates.open("after")
     assert "error" not in stops["after"].result()
     assert [s.result(name) for name in stops] == [{"error": "stopped"}] * 2
+
+
+def test_a_replacing_trigger_succeeds(sandbox, store):
+    s, pool = Scene(sandbox, store), ThreadPoolExecutor(1)
+    signalled = s.gates.path / "term"
+    payload = s.payload("swap", before=f"trap 'touch {signalled}' TERM")
+    s.call("schedule.create", name="swap", cron="@yearly", overlap="replace", job={"runner": "own", "payload": payload})
+    first = s.call("schedule.trigger", name="swap")
+    s.gates.wait_for_start("swap")
+    wait_for("the next second", lambda: f"swap@{time.strftime('%FT%TZ', time.gmtime())}" != first)
+    trigger = pool.submit(s.other.call, "schedule.trigger", name="swap")
+    pool.shutdown(wait=False)
+    wait_for("the signal", signalled.exists)
+
+    with s.gap():
+        s.gates.open("swap")
+    assert [s.result(run) for run in (first, trigger.result())] == [{"error": "stopped"}, {"success": ""}]
