@@ -41,6 +41,7 @@ package actor JobControl: NodeActor {
     if timeout != nil, !raisesTimeouts {
       throw .nodeUnavailable(nil, "a retry with a timeout needs 0.4.0 or later on every member; upgrade them first")
     }
+    try await runControl.refuseDuringCleanUp(after: id, of: scope)
     try await runControl.awaitTurn(forJob: id, of: scope, isRetry: true)
     let target = try await ChangeTarget { () async throws(SupervisorError) in
       do throws(SupervisorError) { try await routing.retry(id, of: scope, timeout: timeout) } catch {

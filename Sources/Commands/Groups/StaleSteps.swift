@@ -5,7 +5,7 @@ import Terminal
 
 /// The completed steps that a retry leaves with outdated results, such as a report with `on_failure: run`.
 struct StaleSteps {
-  /// The jobs of a context before the retry.
+  /// The jobs of some contexts before the retry.
   private let jobs: [JSON]
   private let node: NodeConnection
 
@@ -13,14 +13,21 @@ struct StaleSteps {
   private static let maximumJobs = 3000
 
   /// A failed query only costs the notice.
-  init(context: String?, on node: NodeConnection) async {
-    var found = JobQueryResults()
-    if let context {
+  init(contexts: [String], on node: NodeConnection) async {
+    let lists = await contexts.concurrentMap(atOnce: 8) { context -> [JSON] in
+      var found = JobQueryResults()
       try? await found.fetch(
         ["context_id": .string(context), "fields": ["status", "after"]], from: node.silent, limit: Self.maximumJobs)
+      return found.jobs.reversed()
     }
-    jobs = found.jobs.reversed()
+    jobs = Array(lists.joined())
     self.node = node
+  }
+
+  /// Returns the contexts of the jobs that are steps.
+  static func pipelines(of jobs: [JSON]) -> [String] {
+    let steps = jobs.filter { $0[cell: "id"].hasPrefix("\($0[cell: "context_id"]).") }
+    return Set(steps.map { $0[cell: "context_id"] }).sorted()
   }
 
   /// The steps that the retry of a template's run repeats.

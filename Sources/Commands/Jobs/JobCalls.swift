@@ -21,7 +21,7 @@ struct JobCalls {
   ) async throws(CommandFailure) -> (jobs: [JSON], missing: MissingMembers) {
     var found = JobQueryResults()
     var query = filter.query()
-    query["fields"] = ["runner", "status"]
+    query["fields"] = ["runner", "status", "context_id"]
     for state in states {
       query["status"] = .string(state.rawValue)
       try await found.fetch(query, from: node)

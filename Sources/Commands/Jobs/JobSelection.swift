@@ -32,10 +32,9 @@ struct JobSelection: ParsableArguments {
     }
     let calls = JobCalls(node: try NodeConnection.open(client), printsJSON: client.json, fields: fields)
     var filter = filter
-    let context = ids.count == 1 ? ids[0] : filter.contextID
     let isRetry = action.method == JobAction.retry.method && !dryRun
-    let stale = await StaleSteps(context: isRetry ? context : nil, on: calls.node)
     if !ids.isEmpty {
+      let stale = await StaleSteps(contexts: isRetry && ids.count == 1 ? ids : [], on: calls.node)
       do throws(CommandFailure) {
         if dryRun { return show(try await calls.lookUp(ids), client) }
         try await calls.apply(action, to: ids)
@@ -62,6 +61,8 @@ struct JobSelection: ParsableArguments {
       // Queries return the newest job first, but retries should keep the order of submission.
       let ordered = action.order == .dependenciesFirst ? Array(jobs.reversed()) : jobs
       let selected = ordered.map { $0[cell: "id"] }
+      let contexts = filter.contextID.map { [$0] } ?? StaleSteps.pipelines(of: jobs)
+      let stale = await StaleSteps(contexts: isRetry ? contexts : [], on: calls.node)
       try await stale.refuseDuringCleanUp(after: selected)
       let cleanUps = await stale.report(afterRetryOf: selected)
       try await calls.apply(action, to: selected + cleanUps, isFromFilter: true)

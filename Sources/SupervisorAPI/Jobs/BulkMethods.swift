@@ -169,7 +169,9 @@ extension SupervisorAPI {
         } while query.cursor != nil && selection.count < searchLimit
         if query.cursor != nil || selection.count > Self.maximumJobs { isComplete = false }
       }
-      if kind == .retry, isComplete { try await addCleanUps(to: &selection, beside: query) }
+      if kind == .retry, isComplete {
+        do throws(SupervisorError) { try await addCleanUps(to: &selection, grant) } catch { throw JSONRPCError(error) }
+      }
       let stages = selection.stages(order, limit: Self.maximumJobs)
       var refused: [JSON] = []
       for stage in stages where !isDryRun {

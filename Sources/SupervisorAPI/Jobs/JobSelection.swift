@@ -6,6 +6,8 @@ struct JobSelection {
   private var ids: Set<JobID> = []
   private var closingJobs: Set<JobID> = []
   private var runsByStep: [JobID: JobID] = [:]
+  /// The contexts of the jobs that are steps.
+  private(set) var pipelines: Set<String> = []
 
   var count: Int { entries.count }
 
@@ -16,6 +18,7 @@ struct JobSelection {
         id: record.job.id, isRunning: record.status == .running, dependencies: record.job.options?.after ?? [])
       if record.job.steps != nil { closingJobs.insert(job.id) }
       if let mark = record.job.runMark, mark.role == .step { runsByStep[job.id] = mark.run }
+      if record.job.isNamedAsStep { pipelines.insert(record.job.contextID) }
       entries.append((job, record.createdAt))
     }
   }
