@@ -18,8 +18,6 @@ package struct LeaseHold: Hashable, Sendable {
   /// Whether the worker still had the job after `deadline`. One that was silent since before then counts as lost.
   package private(set) var hasTimedOut = false
 
-  /// Whether the owner or its store was away during the lease, so that a release may be much older than its arrival.
-  private var spansOutage: Bool
   /// - Parameter now: when the lease was granted, or resumed after a restart or takeover. A resumed lease gets a full
   ///   period, because the time of its last renewal is unknown.
   /// - Parameter timeLeft: how long the job may still run. The lease outlasts it until the worker confirms the end,
@@ -28,10 +26,10 @@ package struct LeaseHold: Hashable, Sendable {
   package init(_ lease: JobLease, at now: ContinuousClock.Instant, timeLeft: Duration? = nil, isResumed: Bool = false) {
     isWorkerStopping = isResumed && lease.holder == nil
     awaitsContact = isResumed
-    spansOutage = isResumed
     deadline = timeLeft.map { now + $0 }
     self.lease = lease
     end = now + .seconds(lease.seconds)
+    if isResumed { postponeTimeout(at: now) }
   }
 
   package mutating func renew(_ number: UInt64, at now: ContinuousClock.Instant) -> RenewalState {
@@ -61,10 +59,12 @@ package struct LeaseHold: Hashable, Sendable {
     postponeTimeout(at: now)
   }
 
-  /// Leaves the worker a full period to report, because the job may have ended in time while no report could be stored.
+  /// However short the lease is, a report may hang at the former owner while renewals already reach this one.
+  private static var leastTimeToReport: Duration { .seconds(60) }
+
+  /// Leaves the worker time to report, because the job may have ended in time while no report could be stored.
   package mutating func postponeTimeout(at now: ContinuousClock.Instant) {
-    spansOutage = true
-    deadline = deadline.map { max($0, now + .seconds(lease.seconds)) }
+    deadline = deadline.map { max($0, now + max(.seconds(lease.seconds), Self.leastTimeToReport)) }
   }
 
   private mutating func noteContact(at now: ContinuousClock.Instant) {
@@ -75,8 +75,8 @@ package struct LeaseHold: Hashable, Sendable {
   /// Replaces an ending with a timeout if there was one, unless the worker has reported that itself.
   private func enforcingTimeout(_ ending: AttemptEnd, seconds: Double) -> AttemptEnd {
     if case .finished(let outcome) = ending, outcome.cause == .timeout, !outcome.isSuccess { return ending }
-    // The worker has only held the report, not run the job. Any other release may be its response to `stop`.
-    if ending == .fenced || ending == .released && spansOutage { return ending }
+    // Since the fence, the worker has only held the report.
+    if ending == .fenced { return ending }
     guard hasTimedOut, let failure = JobFailure(.timedOut, timeoutSeconds: seconds) else { return ending }
     return .finished(WorkOutcome(.error(failure.reason), cause: .timeout))
   }

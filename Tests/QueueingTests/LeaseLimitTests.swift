@@ -32,19 +32,22 @@ import Testing
     }
   }
 
-  @Test(arguments: [AttemptEnd.released, .fenced], ["none", "takeover", "pause", "store"])
-  func `a job that its worker gave up during an outage has not timed out`(ending: AttemptEnd, outage: String) {
+  @Test(
+    arguments: [AttemptEnd.released, .fenced, .finished(WorkOutcome(.success("")))],
+    ["none", "takeover", "pause", "store"])
+  func `a report that an outage has delayed is no timeout`(ending: AttemptEnd, outage: String) {
     let start = ContinuousClock.now
     let lease = JobLease(number: 1, seconds: 5, worker: WorkerName(trusted: "w"))
-    var hold = LeaseHold(lease, at: start, timeLeft: .seconds(5), isResumed: outage == "takeover")
-    if outage == "pause" { hold.resume(at: start) }
-    if outage == "store" { hold.postponeTimeout(at: start) }
-    #expect(hold.renew(1, at: start + .seconds(3)) == .active)
-    #expect(hold.renew(1, at: start + .seconds(6)) == .stop)
-    let isClosed = hold.close(1, by: ending, at: start + .seconds(7))
-    #expect(isClosed)
-    let isTimeout = ending == .released && outage == "none"
-    #expect((hold.report(nil, timeoutSeconds: 5)?.end != ending) == isTimeout)
+    for delay in [60, 64] {
+      var hold = LeaseHold(lease, at: start, timeLeft: .seconds(5), isResumed: outage == "takeover")
+      if outage == "pause" { hold.resume(at: start) }
+      if outage == "store" { hold.postponeTimeout(at: start) }
+      for second in stride(from: 4, to: delay, by: 4) { #expect(hold.renew(1, at: start + .seconds(second)) != .lost) }
+      let isClosed = hold.close(1, by: ending, at: start + .seconds(delay))
+      #expect(isClosed)
+      let counts = ending == .fenced || outage != "none" && delay == 60
+      #expect((hold.report(nil, timeoutSeconds: 5)?.end == ending) == counts)
+    }
   }
 
   @Test func `output beyond the limit is counted once, and leaves no hole`() {

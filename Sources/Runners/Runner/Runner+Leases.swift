@@ -71,10 +71,7 @@ extension Runner {
     var timeLeft = Duration.seconds(record.job.timeoutSeconds) + Self.reportingTime
     // Transfers do not count, and only the worker knows when they begin and end.
     if record.job.features.contains(.files) { timeLeft += execution.settings.uploadTime }
-    if isResumed, let start = record.startedAt {
-      // The job may have ended in time while there was no owner to report to.
-      timeLeft = max(timeLeft - max(.zero, start.duration(to: store.time.now)), .seconds(lease.seconds))
-    }
+    if isResumed, let start = record.startedAt { timeLeft -= max(.zero, start.duration(to: store.time.now)) }
     // Unlike some workers, a node always enforces the timeout itself.
     let work = LeasedWork(
       lease, attempt: record.attempt, timeLeft: record.job.timeoutSeconds > 0 && lease.holder == nil ? timeLeft : nil,
