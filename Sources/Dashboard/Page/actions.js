@@ -52,6 +52,28 @@ export async function stopJob(id, isRun) {
 
 export const retryJob = (id, changes = {}) => perform("job.retry", {job_id: id, ...changes}, `${id} queued for retry.`);
 
+/** Retries in the given order, and sums up. Each request has a `job_id` or a `filter`. */
+export async function retryAll(requests) {
+  const errors = [];
+  let retried = 0;
+  for (const request of requests) {
+    const method = request.filter ? "jobs.retry" : "job.retry";
+    try {
+      const result = await connection.call(method, request);
+      const {ids, refused, more, unreachable} = request.filter ? result : {ids: [request.job_id], refused: []};
+      retried += ids.length - refused.length;
+      errors.push(...refused.map(job => job.error));
+      if (more) notify("More jobs have failed than one retry covers. Retry again for the rest.", true);
+      if (unreachable) notify(`Jobs on unreachable nodes were not retried: ${unreachable.join(", ")}.`, true);
+    } catch (error) {
+      if (error.code === UNAUTHORIZED) session.refuse(method);
+      if (request.filter) notify(`${request.filter.context_id} not retried: ${error.message}`, true); else errors.push(error);
+    }
+  }
+  if (retried || !errors.length) notify(`${count(retried, "job")} queued for retry.`);
+  if (errors.length) notify(`${count(errors.length, "job")} not retried: ${errors[0].message}`, true);
+}
+
 /** Confirms a retry, and offers a longer timeout. Returns the further parameters of the call, or null. */
 export async function askRetry(title, text, {needsTimeout = false} = {}) {
   const input = h("input", {name: "timeout", type: "number", min: 0.001, max: 31536000, step: "any", required: needsTimeout});

@@ -1,11 +1,10 @@
 // The jobs of one context: an array as a progress bar, a pipeline also as a graph and a timeline.
 
-import {actionButton, askRetry, retryJob} from "./actions.js";
+import {actionButton, askRetry, retryAll, retryJob} from "./actions.js";
 import {causeOf, firstFailure, showCause} from "./cause.js";
 import {connection} from "./connection.js";
-import {notify} from "./dialog.js";
 import {h, showList} from "./dom.js";
-import {count, digits, NOT_RUN, state} from "./format.js";
+import {digits, NOT_RUN, state} from "./format.js";
 import {drawGraph, revealCurrent} from "./graph.js";
 import {keepFresh, PROMPTLY} from "./refresh.js";
 import {address} from "./route.js";
@@ -110,20 +109,11 @@ function progressBar(context, totals) {
 }
 
 async function retryFailed(context) {
-  const text = "Jobs that failed or timed out run again, including those whose dependency failed. Completed jobs are kept.";
+  const text = "Jobs that failed or timed out run again, including those whose dependency failed. Of the completed jobs, only “always” steps do.";
   const changes = await askRetry(`Retry the failed jobs of ${context}?`, text);
   if (!changes) return;
   // A run's closing job is outside its context, and must be retried too.
   const closing = await connection.call("job.get", [context]).catch(() => null);
   if (closing?.run?.role === "closing" && closing.completed_at) return retryJob(context, changes);
-  try {
-    const {ids, refused, more, unreachable} = await connection.call("jobs.retry", {filter: {context_id: context}, ...changes});
-    const skipped = new Set(refused.map(job => job.id));
-    notify(`${count(ids.filter(id => !skipped.has(id)).length, "job")} queued for retry.`);
-    if (refused.length) notify(`${count(refused.length, "job")} not retried: ${refused[0].error.message}`, true);
-    if (more) notify("More jobs have failed than one retry covers. Retry again for the rest.", true);
-    if (unreachable) notify(`Jobs on unreachable nodes were not retried: ${unreachable.join(", ")}.`, true);
-  } catch (error) {
-    notify(error.message, true);
-  }
+  await retryAll([{filter: {context_id: context}, ...changes}]);
 }

@@ -1,10 +1,11 @@
 // Loads a page of the job list. An array, a pipeline or a run is one row, at the place of its newest matching member.
 
 import {connection} from "./connection.js";
+import {progressOf} from "./group.js";
 import {memberName} from "./steps.js";
 
 const FIELDS = [
-  "command", "status", "runner", "context_id", "caller_id", "created_at", "started_at", "completed_at", "attempt", "not_before",
+  "command", "status", "runner", "context_id", "caller_id", "created_at", "started_at", "completed_at", "attempt", "not_before", "after",
 ];
 const PAGE = 50;
 /** How many calls a page takes before it asks whether to continue. Each examines at most 1,000 jobs. */
@@ -54,6 +55,20 @@ export async function addProgress(row) {
     row.job.run && connection.call("job.status", [row.group]).catch(() => null),
   ]);
   return {...row, totals, closing};
+}
+
+/** The requests that retry some rows: dependencies first, and otherwise oldest first. The node orders a group's members. */
+export function planRetry(rows, parameters) {
+  const rest = new Map(rows.map(row => [row.job.id, row]).reverse());
+  const requestsFor = id => {
+    if (!rest.has(id)) return [];
+    const {job, group, closing, totals} = rest.get(id);
+    rest.delete(id);
+    if (closing) return [{job_id: group}];
+    if (group && progressOf(totals).total > 1) return [{filter: {...parameters, context_id: group}}];
+    return [...(job.after ?? []).flatMap(requestsFor), {job_id: id}];
+  };
+  return [...rest.keys()].flatMap(requestsFor);
 }
 
 /** The IDs of a group's members that match the filters, oldest first. */

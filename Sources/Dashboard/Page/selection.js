@@ -1,6 +1,6 @@
 // Several jobs at once.
 
-import {actionButton, performAll} from "./actions.js";
+import {actionButton, performAll, retryAll} from "./actions.js";
 import {connection} from "./connection.js";
 import {ask, notify} from "./dialog.js";
 import {h} from "./dom.js";
@@ -14,11 +14,16 @@ export class Selection {
   #boxes = new Map();
   #refresh;
   #expand;
+  #planRetry;
 
-  /** @param expand returns the IDs of the jobs that a row stands for. */
-  constructor(refresh, expand) {
+  /**
+   * @param expand returns the IDs of the jobs that a row stands for.
+   * @param planRetry returns the requests that retry a set of rows.
+   */
+  constructor(refresh, expand, planRetry) {
     this.#refresh = refresh;
     this.#expand = expand;
+    this.#planRetry = planRetry;
   }
 
   box(id) {
@@ -60,7 +65,7 @@ export class Selection {
     this.bar.replaceChildren(...[
       h("span", {role: "status"}, `${size} selected`),
       actionButton("job.stop", "Stop …", () => this.#act("job.stop", "Stop", "stopped"), {danger: true}),
-      actionButton("job.retry", "Retry …", () => this.#act("job.retry", "Retry", "queued for retry")),
+      actionButton("job.retry", "Retry …", () => this.#retry()),
       actionButton("job.delete", "Delete …", () => this.#act("job.delete", "Delete", "deleted"), {danger: true}),
     ].filter(Boolean));
   }
@@ -75,9 +80,21 @@ export class Selection {
       const job = members.has(id) && await connection.call("job.get", [id]);
       return job.always && job.status !== "created";
     };
-    const options = {text: someOf(ids), action: verb, danger: method !== "job.retry"};
+    const options = {text: someOf(ids), action: verb, danger: true};
     if (!await ask(`${verb} ${count(ids.length, "job")}?`, options)) return;
     await performAll(method, ids, done, isSpared);
+    this.#finish();
+  }
+
+  async #retry() {
+    const requests = this.#planRetry(this.#chosen);
+    const names = requests.map(({job_id: id, filter}) => id ?? `the ${filter.status ?? "failed"} jobs of ${filter.context_id}`);
+    if (!await ask("Retry these jobs?", {text: someOf(names), action: "Retry"})) return;
+    await retryAll(requests);
+    this.#finish();
+  }
+
+  #finish() {
     this.#chosen.clear();
     for (const box of this.#boxes.values()) box.checked = false;
     this.#show();

@@ -505,3 +505,43 @@ def test_a_stop_spares_the_clean_up_unless_it_is_forced(page, node):
     page.find("//input[@name='force']").click()
     page.confirm("Stop")
     assert node.call("job.result", job_id="abrupt.last") == {"error": "stopped"}
+
+
+def retry_all(page, query):
+    page.go(f"#/jobs?{query}")
+    page.find("//input[@aria-label='Select all on this page']").click()
+    page.click("Retry …")
+    page.confirm("Retry")
+
+
+def test_retrying_a_pipeline_row_keeps_completed_steps_and_shows_refusals(page, node):
+    group = {"caller_id": "mend", "context_id": "mend"}
+    run(node, "mend.build", **group)
+    run(node, "mend.check", f"! mkdir {node.sandbox.path}/tried", after=["mend.build"], **group)
+    run(node, "mend.send", after=["mend.check"], **group)
+    run(node, "mend.late", start_before="2020-01-01T00:00:00Z", **group)
+    retry_all(page, "caller_id=mend")
+    page.sees("queued for retry.", "1 job not retried: ")
+    # The error notice would cover other tests' buttons.
+    page.load()
+    assert node.call("job.result", job_id="mend.send") == {"success": ""}
+    assert node.call("job.get", job_id="mend.build")["attempt"] == 1
+
+
+def test_retrying_single_jobs_starts_with_their_dependencies(page, node):
+    run(node, "first-link", "false")
+    run(node, "second-link", caller_id="links", after=["first-link"])
+    run(node, "third-link", caller_id="links", after=["second-link"])
+    # The dependency becomes the newest job, so that no order by age is right.
+    node.call("job.delete", job_id="first-link")
+    run(node, "first-link", "false", caller_id="links")
+    page.browser.execute_script("""
+        const send = WebSocket.prototype.send;
+        window.retries = [];
+        WebSocket.prototype.send = function (text) {
+          if (text.includes('"job.retry"')) retries.push(text.match(/(\\w+)-link/)[1]);
+          send.call(this, text);
+        }""")
+    retry_all(page, "caller_id=links")
+    page.sees("3 jobs queued for retry.")
+    assert page.browser.execute_script("return retries") == ["first", "second", "third"]
