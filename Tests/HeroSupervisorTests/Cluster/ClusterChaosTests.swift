@@ -65,7 +65,7 @@ actor ChaosClients: ChaosWorkers {
       var query: JSONObject = ["limit": 500, "view": "full"]
       query["cursor"] = cursor
       let page = try await scene.call(names[1], "jobs.query", ["params": .object(query)])
-      for job in page["jobs"]?.arrayValue ?? [] {
+      for job in page["jobs"]?.arrayValue ?? [] where job["runner"] != .string(ChaosMinutes.cacheFiller) {
         let id = job["id"]?.stringValue ?? ""
         if let other = found[id] { Issue.record("two final states: \(job.text) and \(other.text)") }
         found[id] = job

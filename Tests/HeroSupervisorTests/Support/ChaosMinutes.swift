@@ -37,6 +37,7 @@ struct ChaosMinutes {
     disturb: @escaping @Sendable (inout SplitMix, ContinuousClock.Instant) async throws -> Void
   ) async throws {
     var memory: [Int] = []
+    if let survivor { try await fillCaches(of: survivor) }
     for minute in 0..<count {
       await workers.begin()
       let end = ContinuousClock.now + length
@@ -76,6 +77,19 @@ struct ChaosMinutes {
 
   // MARK: Memory
 
+  static let cacheFiller = "cache-filler"
+
+  /// The clients alone need most of an hour to fill a store's 4 MiB of cached records, which would look like a leak.
+  private func fillCaches(of name: String) async throws {
+    let runner = Self.cacheFiller
+    try await scene.register(runner, at: name)
+    _ = try await scene.admin("runner.move", ["name": .string(runner), "node": .string(name)], at: name)
+    for number in 0..<16_000 {
+      _ = try await scene.run(
+        "filler-\(number)", on: runner, String(repeating: "x", count: 48), executor: "echo", at: name)
+    }
+  }
+
   /// Its resident memory, in KiB.
   private func note(_ name: String) async -> Int {
     let status = (try? String(contentsOfFile: "/proc/\(await scene.pid(name))/status", encoding: .utf8)) ?? ""
@@ -84,7 +98,7 @@ struct ChaosMinutes {
     return size
   }
 
-  /// In per cent of what it had after the second minute. Caches that have a limit may still fill for some minutes.
+  /// In per cent of what it had after the second minute.
   private func report(_ memory: [Int], of name: String) {
     guard memory.count > 2 else { return }
     let growth = String(format: "%+.1f", 100 * (Double(memory.last!) / Double(memory[1]) - 1))
