@@ -141,8 +141,8 @@ final class MoveFollower {
   static func progress(_ status: MoveStatus) -> String {
     guard status.state == .moving else {
       let busy = status.nodes.filter { $0.running + $0.transfers > 0 }.map { node in
-        "\(node.name) has \(counted(node.running, "running job"))"
-          + (node.transfers > 0 ? " and \(counted(node.transfers, "job")) in transfer" : "")
+        "\(node.name) runs or leases out \(counted(node.running, "job"))"
+          + (node.transfers > 0 ? " and has \(counted(node.transfers, "job")) in transfer" : "")
       }
       return "waiting: \(busy.isEmpty ? "the nodes are getting ready" : busy.joined(separator: ", "))"
     }
