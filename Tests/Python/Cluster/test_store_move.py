@@ -134,7 +134,7 @@ class Move:
         """Starts the command, and returns once it waits for the running job."""
         words = [BINARY, "store", "move", "--postgres", self.url, "--yes"]
         self.command = self.sandbox.spawn("command", words, HERO_ENDPOINTS=self.nodes[0].address, HERO_SECRET=KEY)
-        wait_for("the pause", lambda: "1 running job" in self.printed or self.victim.process.poll())
+        wait_for("the pause", lambda: "leases out 1 job" in self.printed or self.victim.process.poll())
 
     @property
     def printed(self):
