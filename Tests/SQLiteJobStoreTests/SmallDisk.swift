@@ -44,7 +44,11 @@ final class SmallDisk: Sendable {
   }
 
   /// Undoes `fill`.
-  func free() { unlink(ballast) }
+  func free() {
+    // A child that another test is spawning may still have the file open.
+    _ = truncate(ballast, 0)
+    unlink(ballast)
+  }
 
   func makeReadOnly() throws {
     guard mount("tmpfs", path, "tmpfs", UInt(MS_REMOUNT | MS_RDONLY), nil) == 0 else {
