@@ -127,14 +127,17 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
   }
 
   /// Releases all runners and kills their jobs immediately, because this node has lost its lease.
-  private func stopAtOnce(_ reason: String) async {
+  func stopAtOnce(_ reason: String) async {
     await services.serviceKeeper.fence()
     await backlogs.cancelWaits()
-    for runner in await local.detachAll() {
+    let detached = await local.detachAll()
+    for runner in detached {
       track(runner, owner: node, epoch: runner.epoch)
       await runner.killAll(reason)
     }
     for runner in await local.held.runners { await runner.killAll(reason) }
+    // A queue and its runners refer to each other. This comes after the kills, which must not wait for it.
+    for runner in detached { await runner.queue.remove(runner.name) }
     await leases.announceLoss()
   }
 

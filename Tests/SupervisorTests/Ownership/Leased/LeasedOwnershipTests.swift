@@ -26,6 +26,17 @@ import Testing
     }
   }
 
+  @Test func `a lost lease frees the runners and their queues`() async throws {
+    try await withRegistry { registry, _ in
+      let settings = RunnerSettings(name: RunnerName(trusted: "r"), queue: QueueName(trusted: "q"))
+      weak let queue = await registry.local.add(settings, isStopped: false, epoch: 1).queue
+      #expect(queue != nil)
+      try await #require(registry.ownership as? LeasedOwnership).stopAtOnce("no lease")
+      for _ in 0..<100 where queue != nil { await registry.context.loop.yieldToIO() }
+      #expect(queue == nil)
+    }
+  }
+
   // MARK: Removal at a former owner
 
   /// Tells the node that a peer has removed runner `r`, and returns when the node has cleaned up.
