@@ -1,6 +1,9 @@
 """Nodes that are called by TLS, and ask who calls."""
 
+import asyncio
+import contextlib
 import os
+import ssl
 import unittest
 from unittest import mock
 
@@ -10,6 +13,8 @@ from cluster import Cluster
 from hero_supervisor import CannotConnect, Client, HTTPError, Job
 
 
+from hero_supervisor._async.streams import Stream
+from hero_supervisor.endpoints import Endpoint
 class TLSTests(unittest.TestCase):
     def test_each_end_must_believe_the_other(self) -> None:
         cluster = Cluster(1, by_tls=True)
@@ -39,3 +44,19 @@ class TLSTests(unittest.TestCase):
         ]:
             with self.subTest(reason), self.assertRaisesRegex(ValueError, reason):
                 Client(endpoint, cluster.key, **options)
+
+    def test_a_lost_connection_is_not_reused_and_fails_to_send(self) -> None:
+        cluster = Cluster(1, by_tls=True)
+        self.addCleanup(cluster.stop)
+
+        async def check() -> None:
+            without_certificate = ssl.create_default_context(cafile=cluster.options["ca_file"])
+            stream = await Stream.open(Endpoint.parse(cluster.endpoints[0]), without_certificate, 120)
+            with contextlib.closing(stream):
+                with self.assertRaises(OSError):
+                    await stream.receive(120)
+                self.assertFalse(stream.is_reusable())
+                with self.assertRaises(OSError):
+                    await stream.send(memoryview(b"late"), 120)
+
+        asyncio.run(check())

@@ -48,7 +48,7 @@ class Stream:
         """Sends a prefix of the data and returns its length."""
         part = data[:65536]
         self._writer.write(part)
-        if not self._writer.transport.get_write_buffer_size() and not self._writer.is_closing():
+        if self._is_open() and not self._writer.transport.get_write_buffer_size():
             return len(part)
         try:
             await asyncio.wait_for(self._writer.drain(), timeout)
@@ -66,9 +66,13 @@ class Stream:
         except asyncio.TimeoutError:
             raise TimeoutError from None
 
+    def _is_open(self) -> bool:
+        # Before Python 3.11, a lost TLS connection does not count as closing.
+        return not self._writer.is_closing() and self._writer.get_extra_info("socket") is not None
+
     def is_reusable(self) -> bool:
         """Whether the connection is still open and belongs to the running event loop."""
-        if self._loop is not asyncio.get_running_loop() or self._writer.is_closing() or self._reader.at_eof():
+        if self._loop is not asyncio.get_running_loop() or not self._is_open() or self._reader.at_eof():
             return False
         # Poll the socket too: the event loop may not have seen the EOF yet.
         return is_quiet(self._writer.get_extra_info("socket").fileno())
