@@ -37,7 +37,7 @@ struct ChaosMinutes {
     disturb: @escaping @Sendable (inout SplitMix, ContinuousClock.Instant) async throws -> Void
   ) async throws {
     var memory: [Int] = []
-    if let survivor { try await fillCaches(of: survivor) }
+    if let survivor, judgesMemory { try await fillCaches(of: survivor) }
     for minute in 0..<count {
       await workers.begin()
       let end = ContinuousClock.now + length
@@ -78,6 +78,7 @@ struct ChaosMinutes {
   // MARK: Memory
 
   static let cacheFiller = "cache-filler"
+  private var judgesMemory: Bool { count >= 60 }
 
   /// The clients alone need most of an hour to fill a store's 4 MiB of cached records, which would look like a leak.
   private func fillCaches(of name: String) async throws {
@@ -103,6 +104,6 @@ struct ChaosMinutes {
     guard memory.count > 2 else { return }
     let growth = String(format: "%+.1f", 100 * (Double(memory.last!) / Double(memory[1]) - 1))
     print("memory of \(name) after each minute: \(memory) KiB, from the second on \(growth) %")
-    if memory.count >= 60 { #expect(Double(memory.last!) <= 1.05 * Double(memory[1]), "memory grew by \(growth) %") }
+    if judgesMemory { #expect(Double(memory.last!) <= 1.05 * Double(memory[1]), "memory grew by \(growth) %") }
   }
 }
