@@ -11,10 +11,10 @@ from both import CLIENTS
 from cluster import Cluster
 
 from hero_supervisor import CannotConnect, Client, HTTPError, Job
-
-
 from hero_supervisor._async.streams import Stream
 from hero_supervisor.endpoints import Endpoint
+
+
 class TLSTests(unittest.TestCase):
     def test_each_end_must_believe_the_other(self) -> None:
         cluster = Cluster(1, by_tls=True)
