@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-import atexit
+import contextlib
 import os
 import secrets
 import signal
 import subprocess
 import time
+import unittest
 from typing import Any, Callable
 
 import live_nodes
@@ -16,15 +17,11 @@ from hero_supervisor import Client, HeroError
 ROOT, BINARY = live_nodes.ROOT, live_nodes.BINARY
 PACKAGE = ROOT / "clients/python"
 
-# What is set for other nodes and clients is not meant for these.
-for variable in [name for name in os.environ if name.startswith("HERO_")]:
-    del os.environ[variable]
 
-
-def free_port() -> int:
-    """A port on which nothing listens, reserved until the tests end."""
+def free_port(test: unittest.TestCase) -> int:
+    """A port on which nothing listens, reserved until the test ends."""
     sandbox = live_nodes.Sandbox()
-    atexit.register(sandbox.close)
+    test.addCleanup(sandbox.close)
     return sandbox.port()
 
 
@@ -64,6 +61,8 @@ class Node(live_nodes.Node):
 class Cluster:
     """Started when it is made; `stop` must be called.
 
+    A silent node fails only after 10 s or more, so that a test survives a stall. A killed one fails in a second.
+
     :param by_tls: whether nodes are called by TLS, and ask for certificates of clients.
     :param settings: further sections of the configuration.
     """
@@ -71,13 +70,19 @@ class Cluster:
     def __init__(self, count: int = 3, *, by_tls: bool = False, **settings: Any) -> None:
         self._sandbox = live_nodes.Sandbox()
         self.directory = self._sandbox.path
-        atexit.register(self.stop)
         self.key = secrets.token_hex(32)
+        with contextlib.ExitStack() as on_failure:
+            on_failure.enter_context(self._sandbox)
+            self._start(count, by_tls, settings)
+            on_failure.pop_all()
+
+    def _start(self, count: int, by_tls: bool, settings: dict[str, Any]) -> None:
         seeds = [f"127.0.0.1:{self._sandbox.port()}" for _ in range(count)]
         configuration = {
             "store": {"sqlite": {"path": "jobs.db"}},
             "cluster": {
                 "name": "python-tests",
+                "profile": "wan",
                 "seeds": seeds,
                 "keys": [secrets.token_hex(32)],
             },
@@ -119,5 +124,3 @@ class Cluster:
 
     def stop(self) -> None:
         self._sandbox.close()
-        # Not before: Ctrl-C may come in between.
-        atexit.unregister(self.stop)

@@ -7,6 +7,7 @@ Whatever a subclass overrides or adds is described in docs/guides/workers.md or 
 import fcntl
 import os
 
+import pytest
 from cluster import eventually
 from relay import Relay
 
@@ -350,6 +351,7 @@ class RemoteCases(Cases):
         self.assert_outcome(job, "completed", success="done")
         self.assertEqual(self.output(job, "stderr"), b"offline")
 
+    @pytest.mark.timing  # The job must start within its short lease.
     def test_loss_of_the_connection_for_a_whole_lease(self):
         self.client.update_runner(self.runner, lease_seconds=3, max_attempts=100)
         job = self.held()

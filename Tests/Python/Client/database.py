@@ -2,16 +2,18 @@
 
 import os
 import subprocess
-import tempfile
 
-from cluster import ROOT, free_port
+from live_nodes import ROOT, Sandbox
 
 
 class Database:
-    """It is removed when this process ends."""
+    """Started when it is made. `add_cleanup` receives the function that stops and removes it."""
 
-    def __init__(self):
-        self.port, self._directory = str(free_port()), tempfile.mkdtemp(prefix="hero-python-pg-")
+    def __init__(self, add_cleanup):
+        sandbox = Sandbox()
+        add_cleanup(sandbox.close)
+        self.port, self._directory = str(sandbox.port()), sandbox.path / "postgres"
+        sandbox.callback(self.stop)
         self.start()
 
     def start(self):

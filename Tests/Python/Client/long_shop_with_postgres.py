@@ -1,18 +1,20 @@
 """Takes examples/django-shop through a restart of its database and a rolling deployment, under load."""
 
+import contextlib
 import json
-import os
 import shutil
 import subprocess
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timezone
+from unittest import mock
 from urllib.request import urlopen
 
 import django
 from cluster import BINARY, PACKAGE, ROOT, eventually, free_port
 from database import Database
+from django_setup import configured_django
 from task_case import TaskCase
 
 NEW_TASK = "\n\n@task\ndef count_orders():\n    return Order.objects.count()\n"
@@ -20,10 +22,10 @@ NEW_TASK = "\n\n@task\ndef count_orders():\n    return Order.objects.count()\n"
 
 class ShopTests(TaskCase):
     def setUp(self):
-        self.database = Database()
+        self.database = Database(self.addCleanup)
         self.variables = dict(PGHOST="127.0.0.1", PGPORT=self.database.port, PGUSER="hero", PGDATABASE="hero")
         self.environment.update(self.variables)
-        self.site = f"127.0.0.1:{free_port()}"
+        self.site = f"127.0.0.1:{free_port(self)}"
         self.old, self.new = self.directory / "old", self.directory / "new"
         for release in self.old, self.new:
             shutil.copytree(ROOT / "examples/django-shop", release, ignore=shutil.ignore_patterns(".venv"))
@@ -33,9 +35,10 @@ class ShopTests(TaskCase):
         self.deploy(self.old)
         for command in "test", "migrate", "hero_apply":
             self.python("manage.py", command, cwd=self.old)
-        os.environ.update(self.environment, DJANGO_SETTINGS_MODULE="shop.settings")
-        sys.path.insert(0, str(self.new))
-        django.setup()
+        stack = contextlib.ExitStack()
+        self.addCleanup(stack.close)
+        stack.enter_context(mock.patch.object(sys, "path", [str(self.new), *sys.path]))
+        stack.enter_context(configured_django({**self.environment, "DJANGO_SETTINGS_MODULE": "shop.settings"}))
         self.is_deploying, self.is_over = threading.Event(), threading.Event()
 
     def load(self):

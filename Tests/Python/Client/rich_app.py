@@ -13,7 +13,7 @@ import sentry_sdk
 
 from hero_supervisor import App
 
-app = App("rich", pydantic=True)
+app = App("rich", pydantic=True, patience=60)
 
 
 class PrintingTransport(sentry_sdk.Transport):

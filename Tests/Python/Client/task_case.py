@@ -8,6 +8,7 @@ import sys
 import tempfile
 import unittest
 import uuid
+from unittest import mock
 
 from cluster import PACKAGE, Cluster, eventually
 
@@ -30,6 +31,13 @@ class TaskCase(unittest.TestCase):
         cls.environment = {**os.environ, **cls.connection, "PYTHONPATH": f"{HERE}:{PACKAGE}"}
         # Many short processes import the package, so it is compiled once.
         cls.environment.pop("PYTHONDONTWRITEBYTECODE", None)
+
+    @classmethod
+    def connect(cls, app):
+        """Lets an app, which other modules may also import, use this node until the end of the class."""
+        client = mock.patch.dict(vars(app), client=cls.client)
+        client.start()
+        cls.addClassCleanup(client.stop)
 
     @classmethod
     def add_runner(cls, name):

@@ -16,7 +16,10 @@ cluster: Cluster
 def setUpModule() -> None:
     global cluster
     cluster = Cluster()
-    unittest.addModuleCleanup(cluster.stop)
+
+
+def tearDownModule() -> None:
+    cluster.stop()
 
 
 def by_each_client(test: Callable[[Any, Any, str], None]) -> Callable[[Any], None]:
@@ -143,9 +146,9 @@ class ClusterTests(unittest.TestCase):
 
     @by_each_client
     def test_manages_the_cluster(self, client: Any, runner: str) -> None:
-        self.assertEqual(
-            {member.name: member.state for member in client.members()}, dict.fromkeys(["n1", "n2", "n3"], "alive")
-        )
+        # A node that has stalled is suspect for a while.
+        alive = dict.fromkeys(["n1", "n2", "n3"], "alive")
+        eventually(lambda: {member.name: member.state for member in client.members()} == alive, "all are alive")
         client.drain_node("n3")
         eventually(lambda: [member.draining for member in client.members()] == [False, False, True], "n3 drains")
         client.drain_node("n3", undo=True)

@@ -59,13 +59,13 @@ class FailoverTests(unittest.TestCase):
     def test_a_refused_connection_is_followed_by_the_next_node_whatever_the_call(self) -> None:
         for name, make in CLIENTS.items():
             with self.subTest(name), FakeNode({"job.delete": lambda params: None}) as node:
-                with make([f"127.0.0.1:{free_port()}", node.endpoint], "") as client:
+                with make([f"127.0.0.1:{free_port(self)}", node.endpoint], "") as client:
                     client.delete("j")
                     self.assertEqual(node.count("job.delete"), 1)
 
     def test_without_any_node_it_says_so(self) -> None:
         for name, make in CLIENTS.items():
-            with self.subTest(name), make(f"127.0.0.1:{free_port()}", "") as client:
+            with self.subTest(name), make(f"127.0.0.1:{free_port(self)}", "") as client:
                 with self.assertRaisesRegex(CannotConnect, "cannot connect to 127.0.0.1:.*refused"):
                     client.run(Job("demo"))
 

@@ -34,7 +34,7 @@ class NodeLossTests(unittest.TestCase):
         jobs = [Job(f"of-{node.name}", payload, id=f"{node.name}-{i}") for node in cluster.nodes for i in range(JOBS)]
         names = {job.id for job in jobs}
 
-        client = Client(endpoints, cluster.key)
+        client = Client(endpoints, cluster.key, patience=60)
         self.addCleanup(client.close)
         start = client.list_events().cursor
         client.run(Job("of-n3", "first", executor="echo"))
@@ -90,15 +90,21 @@ def in_background(work: Callable[[], Any]) -> queue.Queue[Any]:
 
 
 def read(endpoints: list[str], key: str, after: str, events: list[Event]) -> None:
-    for event in Client(endpoints, key).events(after=after, kinds=["job.completed"]):
-        events.append(event)
+    with Client(endpoints, key, patience=60) as client:
+        for event in client.events(after=after, kinds=["job.completed"]):
+            events.append(event)
+            if event.job == "last":
+                return
 
 
 async def read_async(endpoints: list[str], key: str, after: str, events: list[Event]) -> None:
-    async for event in AsyncClient(endpoints, key).events(after=after, kinds=["job.completed"]):
-        events.append(event)
+    async with AsyncClient(endpoints, key, patience=60) as client:
+        async for event in client.events(after=after, kinds=["job.completed"]):
+            events.append(event)
+            if event.job == "last":
+                return
 
 
 async def run_all(endpoints: list[str], key: str, jobs: list[Job]) -> list[str]:
-    async with AsyncClient(endpoints, key) as client:
+    async with AsyncClient(endpoints, key, patience=60) as client:
         return await asyncio.gather(*(client.run(job) for job in jobs))

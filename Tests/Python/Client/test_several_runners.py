@@ -16,7 +16,7 @@ class RotationTests(TaskCase):
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
-        app.client = cls.client
+        cls.connect(app)
 
     def serve(self, runners, *options):
         flags = [f"--runner={runner}" for runner in runners]
@@ -54,7 +54,7 @@ class RotationTests(TaskCase):
 
     def test_a_worker_of_plain_executors_takes_a_list_too(self):
         runners = self.add_runners("plain", 3)
-        worker = Worker(runners, endpoint=self.cluster.endpoints, key=self.cluster.key)
+        worker = Worker(runners, endpoint=self.cluster.endpoints, key=self.cluster.key, patience=60)
         worker.executor("where")(lambda job: job.runner)
         thread = threading.Thread(target=worker.run)
         thread.start()

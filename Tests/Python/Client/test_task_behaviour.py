@@ -81,7 +81,7 @@ class WorkerTests(Cases, TaskCase):
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
-        app.client = cls.client
+        cls.connect(app)
         cls.worker = cls.start_worker("hooked_app", "hooked")
 
     def test_waiting_blocks_neither_the_loop_nor_its_threads(self):

@@ -39,7 +39,7 @@ class CompatibilityTests(TaskCase):
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
-        app.client = cls.client
+        cls.connect(app)
         cls.add_runner("hooked")
 
     def test_a_group_can_be_stopped_at_exit(self):

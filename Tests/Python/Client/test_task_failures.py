@@ -39,7 +39,7 @@ class FailureTests(Cases, TaskCase):
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
-        app.client = cls.client
+        cls.connect(app)
         cls.add_runner("periodic")
         cls.start_worker("failing_app", "failing", "--runner", "periodic", "--stop-grace", "1s")
 
@@ -172,7 +172,7 @@ class RestartTests(unittest.TestCase):
 
     def test_only_the_first_submission_waits_for_a_long_outage(self):
         own = App("r")
-        own.client = Client(f"127.0.0.1:{free_port()}", "key" * 20, patience=30)
+        own.client = Client(f"127.0.0.1:{free_port(self)}", "key" * 20, patience=30)
         with mock.patch("hero_supervisor._task_sending.time") as clock:
             clock.monotonic.side_effect = lambda: sum(call.args[0] for call in clock.sleep.call_args_list)
             for _ in range(3):

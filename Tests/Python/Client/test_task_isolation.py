@@ -10,7 +10,7 @@ class IsolationTests(TaskCase):
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
-        app.client = cls.client
+        cls.connect(app)
         cls.worker = cls.start_worker("untidy_app", "untidy")
 
     def test_a_process_that_a_task_has_broken_is_replaced(self):

@@ -39,7 +39,7 @@ class OperationTests(TaskCase):
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
-        app.client = cls.client
+        cls.connect(app)
         (cls.directory / "intrusive.py").write_text(INTRUSIVE)
         cls.start_worker("intrusive", "hooked", "-c", "3")
 

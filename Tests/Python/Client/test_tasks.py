@@ -10,11 +10,13 @@ import sys
 import typing
 import unittest
 
-from cluster import Cluster, eventually
+import pytest
+from cluster import PACKAGE, Cluster, eventually
 from task_app import add, app, double, execute
 
 from hero_supervisor import Client, Job, JobFailed, NotFinished, NotFound
 
+HERE = pathlib.Path(__file__).resolve().parent
 WORKER = [sys.executable, "-m", "hero_supervisor", "worker", "-c", "1"]
 WORKER += ["--stop-grace", "0.5", "--unknown-task-wait", "0"]
 PID = "import os; returned = os.getpid()"
@@ -33,9 +35,11 @@ class TaskTests(unittest.TestCase):
         cls.cluster = Cluster(1, secrets={"keys": ["ab" * 32]}, api={"max_request_bytes": 20_000})
         cls.addClassCleanup(cls.cluster.stop)
         app.client = Client(cls.cluster.endpoints, cls.cluster.key, patience=60)
+        cls.addClassCleanup(delattr, app, "client")
         cls.addClassCleanup(app.client.close)
         key = app.client.create_key("worker", ["worker"]).key
         cls.environment = {**os.environ, "HERO_SECRET": key, "HERO_ENDPOINTS": cls.cluster.endpoints[0]}
+        cls.environment["PYTHONPATH"] = f"{HERE}:{PACKAGE}"
         cls.start_worker("tasks")
 
     @classmethod
@@ -96,6 +100,7 @@ class TaskTests(unittest.TestCase):
         self.assertEqual(call.logs(), "a\nb\n")
         self.assertRegex(call.logs("stderr"), "INFO root: c\nTraceback")
 
+    @pytest.mark.timing  # The task must start within its timeout.
     def test_a_process_is_reused_until_it_is_killed(self):
         pid = execute.submit(PID).result(60)
         self.assertEqual(execute.submit(PID).result(60), pid)

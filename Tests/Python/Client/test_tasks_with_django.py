@@ -5,23 +5,19 @@ import contextlib
 import datetime
 import decimal
 import importlib
-import importlib.util
-import os
 import pickle
 import sys
-import unittest
 from unittest import mock
 
+import django
 from cluster import eventually
 from database import Database
+from django.db import connection, connections, transaction
+from django_setup import configured_django
 from task_app import add
 from task_case import TaskCase
 
 from hero_supervisor import Conflict, Job, JobFailed, testing
-
-if HAS_DJANGO := importlib.util.find_spec("django"):
-    import django
-    from django.db import connection, connections, transaction
 
 MANAGE = """
 import os, sys
@@ -47,13 +43,11 @@ class DjangoCase(TaskCase):
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
-        cls.database = Database()
+        cls.database = Database(cls.addClassCleanup)
         cls.environment.update(PGPORT=cls.database.port, DJANGO_SETTINGS_MODULE="django_site.settings")
-        variables = mock.patch.dict(os.environ, cls.environment)
-        variables.start()
-        cls.addClassCleanup(variables.stop)
-        django.setup()
-        cls.addClassCleanup(connection.close)
+        stack = contextlib.ExitStack()
+        cls.addClassCleanup(stack.close)
+        stack.enter_context(configured_django(cls.environment))
 
 
 class BackendCases:
@@ -201,12 +195,11 @@ class BackendCases:
 
 
 # Python 3.9 has no current version of the tasks API.
-@unittest.skipUnless(HAS_DJANGO, "needs scripts/pypi")
 class DjangoTests(*([BackendCases] if sys.version_info >= (3, 10) else []), DjangoCase):
     def test_the_command_serves_an_app(self):
         self.add_runner("tasks")
         self.start("-m", "django", "hero_worker", "task_app:app", "-c", "1")
-        add.app.client = self.client
+        self.connect(add.app)
         self.assertEqual(add.submit_on_commit(1, 2).result(60), 3)
 
     def test_a_rollback_discards_the_call(self):

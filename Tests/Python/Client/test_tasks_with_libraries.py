@@ -1,18 +1,14 @@
 """Tasks with pydantic, Sentry and pytest."""
 
-import importlib.util
 import json
-import unittest
 from datetime import datetime, timezone
 from decimal import Decimal
 from uuid import uuid4
 
+from rich_app import Line, Order, app, fail, log_in, order
 from task_case import TaskCase
 
 from hero_supervisor import JobFailed
-
-if HAS_LIBRARIES := importlib.util.find_spec("sentry_sdk"):
-    from rich_app import Line, Order, app, fail, log_in, order
 
 FIXTURES = """
 from task_app import add
@@ -24,12 +20,11 @@ def test_recorded(recorded_tasks):
 """
 
 
-@unittest.skipUnless(HAS_LIBRARIES, "needs scripts/pypi")
 class LibraryTests(TaskCase):
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
-        app.client = cls.client
+        cls.connect(app)
         cls.start_worker("rich_app", "rich")
 
     def test_hints_convert_arguments_and_results(self):

@@ -1,25 +1,20 @@
 """A task's span is a child of its caller's."""
 
-import importlib.util
 import json
-import unittest
 
+from opentelemetry.sdk.trace import TracerProvider
+from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 from task_case import TaskCase
-
-if HAS_LIBRARIES := importlib.util.find_spec("opentelemetry"):
-    from opentelemetry.sdk.trace import TracerProvider
-    from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
-    from traced_app import Change, app, outer, patch
+from traced_app import Change, app, outer, patch
 
 REMOTE = {"traceparent": "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01", "tracestate": "vendor=1"}
 
 
-@unittest.skipUnless(HAS_LIBRARIES, "needs scripts/pypi")
 class TraceTests(TaskCase):
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
-        app.client = cls.client
+        cls.connect(app)
         cls.start_worker("traced_app", "traced")
         cls.tracer = TracerProvider().get_tracer("test")
 

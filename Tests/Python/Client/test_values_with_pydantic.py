@@ -2,7 +2,6 @@
 
 import dataclasses
 import enum
-import importlib.util
 import json
 import os
 import random
@@ -13,12 +12,12 @@ from decimal import Decimal
 from typing import Annotated, Any, Literal, Optional, Union
 from zoneinfo import ZoneInfo
 
+import pydantic
+from pydantic import AfterValidator, BaseModel, Field
+
 from hero_supervisor import App, JobFailed, testing
 
-if HAS_PYDANTIC := importlib.util.find_spec("pydantic"):
-    import pydantic
-    from pydantic import AfterValidator, BaseModel, Field
-
+SEED = int(os.environ.get("HERO_SEED") or 1)
 Colour = enum.Enum("Colour", "RED GREEN")
 SCALARS = [
     (int, [0, -7, 2**70]),
@@ -97,7 +96,6 @@ def set_fields(value):
     return None
 
 
-@unittest.skipUnless(HAS_PYDANTIC, "needs scripts/pypi")
 class ValueTests(unittest.TestCase):
     def run(self, result=None):
         with testing.eager():
@@ -122,7 +120,7 @@ class ValueTests(unittest.TestCase):
         return received[0], app.task(give).submit().result()
 
     def test_generated_models_and_dataclasses(self):
-        first, refused = int(os.environ.get("HERO_SEED", 1)) * 1000, 0
+        first, refused = SEED * 1000, 0
         for seed in range(first, first + 200):
             generator = Generator(seed)
             hint, make = generator.record(3)

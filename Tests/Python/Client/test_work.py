@@ -18,7 +18,8 @@ class WorkTests(unittest.TestCase):
         with Client(cluster.endpoints[0], cluster.key, patience=60) as client:
             client.register_runner("greetings")
             client.call("runner.update", {"name": "greetings", "workers": "remote", "concurrency": 4})
-            worker = Worker("greetings", endpoint=cluster.endpoints, key=cluster.key, concurrency=2, name="python")
+            connection = {"endpoint": cluster.endpoints, "key": cluster.key, "patience": 60}
+            worker = Worker("greetings", concurrency=2, name="python", **connection)
             started, stopped = threading.Event(), threading.Event()
 
             @worker.executor("greet")

@@ -16,6 +16,7 @@ from collections.abc import Iterator
 from typing import Any, Callable
 from unittest import mock
 
+import pytest
 from cluster import eventually
 from fake import Clock, LeasingNode, Lost
 
@@ -145,6 +146,7 @@ class WorkerTests(unittest.TestCase):
             eventually(lambda: len(node.ends) == 6, "all jobs have ended")
             self.assertEqual(most, [3])
 
+    @pytest.mark.timing
     def test_keeps_a_job_that_takes_longer_than_its_lease(self) -> None:
         with LeasingNode(lease_seconds=3) as node, self.working(node, slow=lambda job: time.sleep(4)):
             node.add("slow-1")

@@ -8,7 +8,7 @@ import time
 
 from hero_supervisor import App
 
-app = App("untidy")
+app = App("untidy", patience=60)
 ticks, resumed, pools = set(), [], []
 
 
@@ -55,7 +55,7 @@ async def fan_out(how):
         pools.append(asyncio.create_task(slow()))
         await fails()
     with contextlib.suppress(KeyError if how == "caught" else ()):
-        await asyncio.gather(asyncio.to_thread(time.sleep, 0.2) if how == "thread" else slow(), fails())
+        await asyncio.gather(asyncio.to_thread(time.sleep, 300) if how == "thread" else slow(), fails())
 
 
 @app.task

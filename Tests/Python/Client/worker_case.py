@@ -44,6 +44,7 @@ class WorkerCase(unittest.TestCase):
         with open(self.directory / "log", "wb") as log:
             self.worker = subprocess.Popen(
                 self.worker_command(endpoint or self.node.endpoint),
+                cwd=HERE,
                 env={**os.environ, **variables},
                 stdout=log,
                 stderr=log,
