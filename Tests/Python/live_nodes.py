@@ -41,6 +41,14 @@ def wait_for(description, condition):
     return value
 
 
+def postgres_program(name):
+    """Returns the path of a program of the newest PostgreSQL. The `psql` in PATH is a much slower Perl script."""
+    found = Path("/usr/lib/postgresql").glob(f"*/bin/{name}")
+    path = max(found, key=lambda path: float(path.parts[-3]), default=None)
+    assert path, "PostgreSQL is not installed. Run `make test-integration`, which installs it."
+    return path
+
+
 def job(job_id, runner, payload="", **fields):
     required = dict(executor="shell", caller_id="", context_id="", timeout=0, env_vars={}, created_at="", updated_at="")
     return {"id": job_id, "runner": runner, "payload": payload, **required, **fields}
@@ -86,10 +94,10 @@ class Sandbox(contextlib.ExitStack):
         """Returns the `store` section of a configuration, and starts the server that it needs."""
         if kind == "sqlite":
             return {"sqlite": {}}
+        postgres_program("initdb")
         script, port = ROOT / "scripts/postgres", self.port()
         directory = self.path / f"postgres-{port}"
         options = dict(check=True, cwd=self.path, env=ENVIRONMENT | {"POSTGRES_OWNER": str(os.getpid())})
-        subprocess.run([script, "install"], **options)
         self.callback(subprocess.run, [script, "stop", directory], **options)
         subprocess.run([script, "start", directory, str(port), "fsync=off", *server_settings], **options)
         return {"postgres": {"url": f"postgresql://hero@127.0.0.1:{port}/hero"}}

@@ -1,15 +1,48 @@
-"""Fixtures of the cluster tests. One PostgreSQL server serves the run, with a new database for each use."""
+"""Fixtures of the cluster tests. Each worker has one PostgreSQL server, with a new database for each use."""
 
 import http.server
 import itertools
 import json
+import os
 import threading
 
 import pytest
-from harness import Gates, sql
+from freezes import Freezer
+from harness import Cluster, Gates, patient, sql
 from live_nodes import STORES, Sandbox
 
 pytest.register_assert_rewrite("guarantees")
+
+
+@pytest.fixture(scope="session", autouse=True)
+def freezer():
+    """None unless HERO_FREEZE is set."""
+    seconds = float(os.environ.get("HERO_FREEZE") or 0)
+    freezer = Freezer(seconds, os.environ.get("HERO_SEED", "1")) if seconds else None
+    with pytest.MonkeyPatch.context() as patch:
+        if freezer:
+            freezer.watch(patch)
+        yield freezer
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item):
+    Cluster.must_be_patient = not item.get_closest_marker("timing")
+
+
+def pytest_runtest_teardown():
+    Cluster.must_be_patient = False
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_call(item):
+    freezer = item.funcargs.get("freezer")
+    if not freezer or item.get_closest_marker("timing"):
+        yield
+        return
+    # A test that starts its own nodes makes many calls, and one that shares them may make only a few.
+    with freezer.during(item.name, calls=12 if "sandbox" in item.fixturenames else 3):
+        yield
 
 
 @pytest.fixture(scope="session")
@@ -25,7 +58,7 @@ def new_store():
                 servers.append(sandbox.store(kind)["postgres"]["url"])
             number = next(numbers)
             sql(servers[0], f"CREATE DATABASE hero{number}")
-            return {"postgres": {"url": f"{servers[0]}{number}"}}
+            return patient({"postgres": {"url": f"{servers[0]}{number}"}})
 
         yield make
 

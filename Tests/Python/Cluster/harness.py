@@ -11,7 +11,7 @@ import signal
 import subprocess
 from http.client import HTTPException
 
-from live_nodes import BINARY, ENVIRONMENT, KEY, PATIENCE, Node, RPCError, job, wait_for
+from live_nodes import BINARY, ENVIRONMENT, KEY, PATIENCE, ROOT, Node, RPCError, job, postgres_program, wait_for
 
 # A failover or a start is in progress.
 TRANSIENT = (-32005, -32009)
@@ -21,6 +21,14 @@ SHORT_DELAYS = {"HERO_TEST_DELAY_SECONDS": "3"}
 SHORTEST_DELAYS = {"HERO_TEST_DELAY_SECONDS": "1"}
 # In seconds, for tests that are not about the end of a lease.
 LONG_LEASE = 60
+# The shortest lease that outlasts a freeze of 6 s, for tests that must wait for the end of one.
+SAFE_LEASE = 15
+# With this profile, a silent node fails after about 20 s. A killed one fails in a second.
+PATIENT_PROFILE = "wan"
+# Settings with which a silent node fails after about 3 s.
+QUICK_DETECTION = {"cluster": {"profile": "lan"}}
+# Variables with which a Python process finds the client package.
+WITH_CLIENT = {"PYTHONPATH": str(ROOT / "clients/python")}
 
 
 def merged(base, changes):
@@ -33,8 +41,13 @@ def with_lease(store, seconds):
     return merged(store, {"postgres": {"lease_seconds": seconds}}) if "postgres" in store else store
 
 
+def patient(store):
+    """Gives a store the long lease, unless it has its own."""
+    return with_lease(store, store.get("postgres", {}).get("lease_seconds", LONG_LEASE))
+
+
 def sql(url, statement):
-    command = ["psql", "-XqAt", "-vON_ERROR_STOP=1", "-c", statement, url]
+    command = [postgres_program("psql"), "-XqAt", "-vON_ERROR_STOP=1", "-c", statement, url]
     return subprocess.run(command, check=True, env=ENVIRONMENT, stdout=subprocess.PIPE, text=True).stdout.strip()
 
 
@@ -113,21 +126,37 @@ def is_locked(path):
 
 
 class Cluster:
-    """`cluster.nodes` are `live_nodes.Node`s named n1, n2 and so on. `config` is merged into each one's settings."""
+    """`cluster.nodes` are `live_nodes.Node`s named n1, n2 and so on. `config` is merged into each one's settings.
+
+    A node that stalls on a busy machine stays a member and keeps its lease. A test of failure detection or of short
+    leases opts out with `QUICK_DETECTION` or `with_lease`, and is marked `timing`.
+    """
+
+    # conftest.py sets this during each test that is not marked `timing`.
+    must_be_patient = False
 
     def __init__(self, sandbox, store, size=3, config=None, variables=None):
         self.sandbox, self.nodes, self.seeds, self.variables = sandbox, [], [], variables or {}
-        self.config = merged({"store": store, "cluster": {"keys": [secrets.token_hex(32)]}}, config or {})
+        defaults = {"store": patient(store), "cluster": {"keys": [secrets.token_hex(32)], "profile": PATIENT_PROFILE}}
+        self.config = merged(defaults, config or {})
         self.start(*[self.add() for _ in range(size)])
 
     def add(self, name=None, config=None, binary=BINARY):
         """Configures another node without starting it."""
         address = f"127.0.0.1:{self.sandbox.port()}"
         settings = merged(self.config, {"cluster": {"listen": address, "seeds": list(self.seeds)}})
+        settings = merged(settings, config or {})
+        self.check_patience(settings["store"].get("postgres", {}), settings["cluster"]["profile"])
         self.seeds.append(address)
-        self.nodes.append(Node(self.sandbox, binary, name or f"n{len(self.seeds)}", merged(settings, config or {})))
+        self.nodes.append(Node(self.sandbox, binary, name or f"n{len(self.seeds)}", settings))
         self.nodes[-1].variables |= self.variables
         return self.nodes[-1]
+
+    def check_patience(self, settings, profile=PATIENT_PROFILE):
+        lease, remedy = settings.get("lease_seconds", SAFE_LEASE), "mark the test with @pytest.mark.timing"
+        if self.must_be_patient:
+            assert profile == PATIENT_PROFILE, f'the profile "{profile}" takes a stall for a failure: {remedy}'
+            assert lease >= SAFE_LEASE, f"a stall can end a lease of {lease} s: use {SAFE_LEASE} s or more, or {remedy}"
 
     @property
     def running(self):
@@ -169,6 +198,7 @@ class Cluster:
 
     def runner(self, name, owner, **settings):
         """Creates a runner on `owner`, with the settings of `runner.update`."""
+        self.check_patience(settings)
         settled(owner, "register_runner", name=name, queue=name)
         self.move(name, owner)
         if settings:
@@ -176,14 +206,6 @@ class Cluster:
 
     def move(self, runner, owner):
         settled(owner, "runner.move", name=runner, node=owner.name)
-
-
-class PatientCluster(Cluster):
-    """A silent node fails after 10 s or more instead of 3 s, and keeps its lease. A killed one fails in a second."""
-
-    def __init__(self, sandbox, store, size=3, config=None, variables=None):
-        config = merged({"cluster": {"profile": "wan"}}, config or {})
-        super().__init__(sandbox, with_lease(store, LONG_LEASE), size, config, variables)
 
 
 class Gates:

@@ -3,14 +3,14 @@
 import sys
 from pathlib import Path
 
-from harness import Cluster, is_locked, settled, submit
+from harness import SAFE_LEASE, Cluster, is_locked, settled, submit
 from hero_supervisor import Client
 from live_nodes import BINARY, KEY, ROOT, job, wait_for
 from service_probes import Probe, wait_for_state
 from shell_app import shell
 
-#: The lease of the runners. A busy machine may delay a renewal by half of it.
-JOB_LEASE = 10
+#: The lease of the runners.
+JOB_LEASE = SAFE_LEASE
 REMOTE = ("peer", "worker", "python")
 ALL = ("owner", *REMOTE)
 

@@ -79,7 +79,8 @@ def test_create_update_and_prune(node):
     assert "unfinished jobs" in refusal(node, "name: shop", "--prune")
     node.call("job.stop", job_id="waiting")
     assert "applied 2 changes" in apply(node, "name: shop", "--prune").stdout
-    assert "no" not in node.call("list_runners") and node.call("secret.list") == []
+    assert "no" not in node.call("list_runners")
+    assert "no" not in [each["runner"] for each in node.call("secret.list")]
     assert error_code(node, "schedule.get", name="010") == -32002
 
     node.call("register_runner", name="no", queue="no")

@@ -25,7 +25,7 @@ def later(days):
 
 
 def test_nothing_deleted_returns_and_nothing_else_is_lost(sandbox, store):
-    config = {"cluster": {"join_timeout_seconds": 0, "profile": "local"}, "secrets": {"keys": ["5a" * 32]}}
+    config = {"cluster": {"join_timeout_seconds": 0}, "secrets": {"keys": ["5a" * 32]}}
     cluster = Cluster(sandbox, store, size=2, config=config)
     n1, n2 = cluster.nodes
     cluster.runner("r", n1)

@@ -6,15 +6,15 @@ import random
 import signal
 
 import pytest
-from harness import Cluster, settled, submit
+from harness import QUICK_DETECTION, Cluster, settled, submit
 from live_nodes import BINARY, KEY, job, wait_for
 
 SQLITE = {"sqlite": {}}
 
 
-def start(sandbox, store, *slots, **settings):
+def start(sandbox, store, *slots, config=None, **settings):
     """Starts a node for each number of slots. The first owns the runner "r", whose leases outlast any test."""
-    cluster = Cluster(sandbox, store, 0, {"jobs": {"drain_seconds": 0, "kill_grace_seconds": 60}})
+    cluster = Cluster(sandbox, store, 0, {"jobs": {"drain_seconds": 0, "kill_grace_seconds": 60}} | (config or {}))
     cluster.start(*[cluster.add(config={"jobs": {"slots": count}}) for count in slots])
     cluster.runner("r", cluster.nodes[0], **{"workers": "cluster", "lease_seconds": 3600} | settings)
     return cluster, *cluster.nodes
@@ -143,8 +143,9 @@ def test_the_death_of_a_node_ends_its_leases(sandbox, store, gates):
     gates.wait_for_start("again", 3)
 
 
+@pytest.mark.timing
 def test_a_silent_node_keeps_its_job_until_the_lease_ends(sandbox, gates):
-    cluster, n1, n2 = start(sandbox, SQLITE, 0, 1, lease_seconds=3, max_attempts=100)
+    cluster, n1, n2 = start(sandbox, SQLITE, 0, 1, config=QUICK_DETECTION, lease_seconds=3, max_attempts=100)
     submit(n1, exclusive(gates, "j", "[ $HERO_NODE = n3 ] || sleep 600"))
     gates.wait_for_start("j")
     cluster.start(cluster.add())
@@ -199,10 +200,11 @@ def test_a_worker_awaits_its_runner_and_interrupts_like_a_node(sandbox, gates):
     wait_for("the other job to be requeued", lambda: get(n1, "long")["status"] == "queued")
 
 
+@pytest.mark.timing
 def test_chaos(sandbox, store, gates):
     """Owners and executing nodes die, stop and change. Every job completes, and none runs beside itself."""
     dice = random.Random(os.environ.get("HERO_SEED", "1"))
-    cluster, n1, *_ = start(sandbox, store, 2, 2, 2, lease_seconds=4, max_attempts=1000)
+    cluster, n1, *_ = start(sandbox, store, 2, 2, 2, config=QUICK_DETECTION, lease_seconds=4, max_attempts=1000)
     ids = []
     for _ in range(int(os.environ.get("HERO_ROUNDS", 4))):
         batch = [f"j{len(ids) + n}" for n in range(10)]

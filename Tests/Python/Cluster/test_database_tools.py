@@ -4,7 +4,7 @@ import secrets
 import subprocess
 
 import pytest
-from harness import Cluster, settled, sql
+from harness import Cluster, patient, settled, sql
 from live_nodes import BINARY, ENVIRONMENT, PATIENCE, ROOT, Node, job, wait_for
 from test_problems import expect
 
@@ -34,7 +34,7 @@ def test_a_migration_waits_for_a_dump_without_blocking_others(sandbox, new_store
 
 
 def test_an_outage_is_a_problem_and_sequences_catch_up_with_the_rows(sandbox):
-    store = sandbox.store("postgres")
+    store = patient(sandbox.store("postgres"))
     url = store["postgres"]["url"]
     node = Node(sandbox, BINARY, "n1", CONFIG | {"store": store}).start()
     [server] = sandbox.path.glob("postgres-*")
@@ -67,9 +67,9 @@ def test_a_refused_option_ends_the_start(sandbox, new_store, is_pooled, option, 
     if is_pooled:
         script, home = ROOT / "scripts/pgbouncer", sandbox.path / "pooler"
         port, server = str(sandbox.port()), sql(url, "SHOW port")
-        subprocess.run([script, "install"], check=True)
         sandbox.callback(subprocess.run, [script, "stop", home])
-        subprocess.run([script, "start", home, port, server, "session"], check=True)
+        started = subprocess.run([script, "start", home, port, server, "session"], cwd=sandbox.path)
+        assert started.returncode == 0, "PgBouncer did not start. If it is missing, run `make test-integration`."
         url = url.replace(f":{server}/", f":{port}/")
     node = Node(sandbox, BINARY, "n1", {"store": {"postgres": {"url": f"{url}?options=-c{option}%3Dhero"}}})
     assert sandbox.spawn("n1", [BINARY, "node"], **node.variables).wait(PATIENCE) == 1

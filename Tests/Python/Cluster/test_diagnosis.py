@@ -8,7 +8,7 @@ import signal
 import subprocess
 
 import pytest
-from harness import Cluster, members, settled
+from harness import QUICK_DETECTION, Cluster, members, settled
 from live_nodes import ENVIRONMENT, KEY, STORES, Sandbox, job, wait_for
 
 ORDER = "the order between them is lost"
@@ -124,9 +124,10 @@ def test_the_dashboard_shows_what_each_node_executes(cluster, gates):
         n1.call("jobs.stop", filter={"runner": "default"})
 
 
+@pytest.mark.timing
 @pytest.mark.skipif("postgres" not in STORES, reason="needs PostgreSQL")
 def test_a_schedule_is_not_failing_while_its_cut_off_owner_fires_it(sandbox, new_store):
-    cluster = Cluster(sandbox, new_store("postgres"), 0)
+    cluster = Cluster(sandbox, new_store("postgres"), 0, QUICK_DETECTION)
     keys = sandbox.path / "keys"
     keys.touch(0o600)
     keys.write_text(cluster.config["cluster"]["keys"][0])

@@ -6,7 +6,7 @@ import secrets
 import shutil
 import time
 
-from harness import Cluster, error_code, settled, sql
+from harness import Cluster, error_code, patient, settled, sql
 from live_nodes import BINARY, Node, job, wait_for
 from volumes import MIB, Volume, disk, low_disks
 
@@ -194,7 +194,7 @@ def test_a_full_postgres_volume_can_be_shrunk(sandbox, new_store):
     sandbox.callback(sql, url, "DROP TABLESPACE small")
     sql(url, "CREATE DATABASE crowded TABLESPACE small")
     sandbox.callback(sql, url, "DROP DATABASE crowded WITH (FORCE)")
-    store = {"postgres": {"url": url.rsplit("/", 1)[0] + "/crowded"}}
+    store = patient({"postgres": {"url": url.rsplit("/", 1)[0] + "/crowded"}})
     node = Node(sandbox, BINARY, "n1", RUNNERS | {"store": store}).start()
     count, error = fill_with_jobs(node)
     assert error["code"] == -32009 and "No space left" in error["message"]

@@ -21,7 +21,7 @@ EXECUTORS = {
 @pytest.fixture(scope="module")
 def node():
     with Sandbox() as sandbox:
-        runners = [{"name": "one", "queue": "shared", "executors": ["fixed"]}]
+        runners = [{"name": name, "queue": f"{name}-queue", "executors": ["fixed"]} for name in ("one", "mover")]
         config = {"jobs": {"confine": True}, "executors": EXECUTORS, "runners": runners}
         node = Node(sandbox, BINARY, "n1", config).start()
         node.out = sandbox.path / "out"
@@ -46,9 +46,9 @@ def test_a_runner_of_one_fixed_program_has_no_shell(node):
 
 
 def test_another_queue_does_not_shed_the_configured_executors(node):
-    secret = node.call("key.create", name="mover", scopes=["user", "register"], runners=["one"])["key"]
-    node.call("remove_runner", secret=secret, actor_id="one")
-    assert error_code(node, "register_runner", secret=secret, name="one", queue="one") == REFUSED
+    secret = node.call("key.create", name="mover", scopes=["user", "register"], runners=["mover"])["key"]
+    node.call("remove_runner", secret=secret, actor_id="mover")
+    assert error_code(node, "register_runner", secret=secret, name="mover", queue="mover") == REFUSED
 
 
 def test_a_check_is_as_confined_as_the_shell_and_is_skipped_once_that_is_forbidden(node):

@@ -361,9 +361,9 @@ def test_flatten_saves_nothing_if_artifacts_clash(node):
 
 
 def test_a_step_excludes_inputs(node):
-    write_files(node.sandbox.path, "project/src/a.c", "project/src/a.o", "project/src/.git/HEAD")
-    (node.sandbox.path / "project/p.yaml").write_text("steps: {a: {inputs: src, exclude: '*.o', payload: ls -A src}}")
-    assert node.cli("job", "run", "-r", "local", "--pipeline", "project/p.yaml", "--exclude", ".git").stdout == "a.c\n"
+    write_files(node.sandbox.path, "library/src/a.c", "library/src/a.o", "library/src/.git/HEAD")
+    (node.sandbox.path / "library/p.yaml").write_text("steps: {a: {inputs: src, exclude: '*.o', payload: ls -A src}}")
+    assert node.cli("job", "run", "-r", "local", "--pipeline", "library/p.yaml", "--exclude", ".git").stdout == "a.c\n"
 
 
 def test_any_worker_gets_a_pattern_and_may_upload_only_its_matches(cluster, node):

@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from guarantees import jobs, queues, settings
-from guarantees.events import EVENTS, LEASES, OUTAGES
+from guarantees.events import EVENTS, OUTAGES, SETTINGS
 from guarantees.scene import Feature, Scene
 from live_nodes import ROOT, STORES
 from volumes import Volume
@@ -79,10 +79,17 @@ def test_the_manual_lists_every_feature_and_event(kind):
     assert {title: list(row) for title, row in promises(kind).items()} == dict.fromkeys(FEATURES, list(EVENTS))
 
 
-@pytest.mark.parametrize("event, kind", [case for case in itertools.product(EVENTS, STORES) if case not in IMPOSSIBLE])
+def cases():
+    for event, kind in itertools.product(EVENTS, STORES):
+        if (event, kind) not in IMPOSSIBLE:
+            is_timing = SETTINGS.get(EVENTS[event], {}).get("detects_quickly")
+            yield pytest.param(event, kind, marks=[pytest.mark.timing] if is_timing else [])
+
+
+@pytest.mark.parametrize("event, kind", list(cases()))
 def test_guarantees(sandbox, new_store, kind, event):
     volume = Volume(sandbox, sandbox.path / "n1", 64) if event == "Full disk" else None
-    scene = Scene(sandbox, kind, new_store, **LEASES.get(EVENTS[event], {}))
+    scene = Scene(sandbox, kind, new_store, **SETTINGS.get(EVENTS[event], {}))
     scene.volume = volume
     scene.reruns = reruns(kind, event)
     promised = {FEATURES[title](scene): row[event] for title, row in promises(kind).items()}

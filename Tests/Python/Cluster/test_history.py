@@ -1,13 +1,12 @@
 """What explains a failed or slow run: the step at fault, the times of log lines, and durations."""
 
 import json
-import os
 import re
 import sys
 import time
 from datetime import datetime
 
-from harness import Cluster, PatientCluster, error_code, settled
+from harness import WITH_CLIENT, Cluster, error_code, settled
 from hero_supervisor import Client
 from live_nodes import BINARY, KEY, job, wait_for
 from test_alerts import inbox  # noqa: F401
@@ -36,7 +35,7 @@ def rows(done):
 def test_the_failed_step_comes_first_and_counts_once(sandbox, store, inbox):  # noqa: F811
     events = ["schedule.run_failed"]
     hooks = [inbox.hook("chat", format="slack", events=events), inbox.hook("own", secret="s" * 32, runner="r")]
-    cluster = PatientCluster(sandbox, store, 2, {"webhooks": hooks})
+    cluster = Cluster(sandbox, store, 2, {"webhooks": hooks})
     n1, n2 = cluster.nodes
     cluster.runner("r", n1)
     cluster.runner("db", n2)
@@ -74,7 +73,7 @@ def test_the_failed_step_comes_first_and_counts_once(sandbox, store, inbox):  # 
 
 
 def test_lines_have_times_wherever_the_job_ran(sandbox, store):
-    cluster = PatientCluster(sandbox, store, size=1)
+    cluster = Cluster(sandbox, store, size=1)
     n1, n2 = cluster.nodes[0], cluster.add(config={"cluster": {"labels": ["far"]}})
     cluster.start(n2)
     remote, gate = {"workers": "remote"}, sandbox.path / "gate"
@@ -83,7 +82,7 @@ def test_lines_have_times_wherever_the_job_ran(sandbox, store):
     for name, settings in sites.items():
         cluster.runner(name, n1, **settings)
         settled(n1, "jobs.submit", jobs=[job(name, name, payload)])
-    variables = dict(HERO_SECRET=KEY, TMPDIR=str(sandbox.path), PYTHONPATH=os.environ["PYTHONPATH"])
+    variables = dict(HERO_SECRET=KEY, TMPDIR=str(sandbox.path), **WITH_CLIENT)
     sandbox.spawn("worker", [BINARY, "worker", "--runner", "remote", "--endpoint", n2.address], **variables)
     sandbox.spawn("python", [sys.executable, "-Bc", PYTHON_WORKER, f"http://{n2.address}", gate], **variables)
     wait_for("the first lines", lambda: all(settled(n2, "job.logs", job_id=name)["data"] for name in sites))
@@ -104,7 +103,7 @@ def test_lines_have_times_wherever_the_job_ran(sandbox, store):
 
 
 def test_times_make_room_for_attempts_in_a_long_history(sandbox, store):
-    [node] = PatientCluster(sandbox, store, 1, {"runners": [{"name": "r", "workers": "remote"}]}).nodes
+    [node] = Cluster(sandbox, store, 1, {"runners": [{"name": "r", "workers": "remote"}]}).nodes
     node.call("jobs.submit", jobs=[job("j", "r")])
     marks = [[number * 10_000, number, number * 10_000] for number in range(1, 1001)]
     for attempt in range(4):

@@ -1,4 +1,7 @@
-"""An id names one job, and unique keys hold, in a whole SQLite cluster."""
+"""An id names one job, and unique keys hold, in a whole SQLite cluster.
+
+A member has one second to reply to the check of an id. The tests that count on its reply are marked `timing`.
+"""
 
 import contextlib
 import json
@@ -41,6 +44,7 @@ def echo(job_id, runner, payload="", **fields):
     return job(job_id, runner, payload, executor="echo", **fields)
 
 
+@pytest.mark.timing
 def test_a_job_runs_once_although_its_runner_has_moved(cluster, gates):
     n1, n2, n3 = cluster.nodes
     done, running = gates.job("done", "a", held=False), gates.job("running", "a")
@@ -69,6 +73,7 @@ def test_a_job_runs_once_although_its_runner_has_moved(cluster, gates):
     assert gates.starts() == ["done", "running"]
 
 
+@pytest.mark.timing
 def test_a_unique_key_holds_on_former_owners(cluster, gates):
     n1, n2, n3 = cluster.nodes
     key, window, late = {"key": "k"}, {"key": "w", "for": 3600}, {"key": "k", "while": ["queued", "running"]}
@@ -89,6 +94,7 @@ def test_a_unique_key_holds_on_former_owners(cluster, gates):
     assert codes(n1, jobs[:1]) == [None]
 
 
+@pytest.mark.timing
 def test_concurrent_creators_and_transfers_leave_one_job_per_id(cluster):
     n1, n2, n3 = cluster.nodes
 
@@ -119,6 +125,7 @@ def test_concurrent_creators_and_transfers_leave_one_job_per_id(cluster):
     pytest.fail("a member was too slow in every round")
 
 
+@pytest.mark.timing
 def test_a_silent_member_is_named_until_it_replies(cluster):
     n1, n2, n3 = cluster.nodes
     n3.process.send_signal(signal.SIGSTOP)
@@ -132,6 +139,7 @@ def test_a_silent_member_is_named_until_it_replies(cluster):
     wait_for("n3 to be asked again", lambda: unchecked(n2, "jobs.create", job=echo("1", "a")) is None)
 
 
+@pytest.mark.timing
 def test_duplicates_of_an_outage_resolve_to_one_job_and_none_is_lost(cluster, gates):
     n1, n2, n3 = cluster.nodes
     for job_id in ("same", "unstarted", "differs", "running", "queued"):

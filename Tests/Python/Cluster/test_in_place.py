@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from harness import LONG_LEASE, Cluster, Gates, members, merged, settled, submit, with_lease
+from harness import Cluster, Gates, members, merged, settled, submit
 from live_nodes import BINARY, KEY, PATIENCE, ROOT, Node, job, wait_for
 from service_probes import wait_for_state
 
@@ -45,7 +45,6 @@ class Scene:
 
     def __init__(self, sandbox, store, size=2):
         self.sandbox, self.gates, self.installed = sandbox, Gates(sandbox), Installation(sandbox)
-        store = with_lease(store, LONG_LEASE)
         jobs = {"slots": 32, "max_output_bytes": 8 << 20, "kill_grace_seconds": 600, "resources": {"gpus": 2}}
         config = {"jobs": jobs, "secrets": {"keys": ["ab" * 32]}}
         self.cluster = Cluster(sandbox, store, 0, config)

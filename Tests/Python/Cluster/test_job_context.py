@@ -1,13 +1,13 @@
 """What a job learns about its attempts and its caller."""
 
-from harness import PatientCluster, settled
+from harness import Cluster, settled
 from live_nodes import BINARY, Node, job
 
 TRACES = [f"00-{digit * 32}-{digit * 16}-01" for digit in "12"]
 
 
 def test_a_worker_learns_the_last_attempt_through_any_node(sandbox):
-    cluster = PatientCluster(sandbox, sandbox.store("sqlite"), size=2)
+    cluster = Cluster(sandbox, sandbox.store("sqlite"), size=2)
     owner, other = cluster.running
     cluster.runner("r", owner, workers="remote", max_attempts=4, concurrency=2)
     for name, fields, last in ("default", {}, 4), ("own", {"max_attempts": 2}, 2):

@@ -5,7 +5,7 @@ import json
 import time
 
 import pytest
-from harness import SHORT_DELAYS, PatientCluster, settled, submit
+from harness import SHORT_DELAYS, Cluster, settled, submit
 from live_nodes import BINARY, KEY, STORES, Node, Sandbox, job, wait_for
 
 from hero_supervisor import Client, Job
@@ -20,7 +20,7 @@ def shared(request, new_store):
     with Sandbox() as sandbox:
         config = {"jobs": {"resources": {"cpus": 4, "memory": "4GiB", "gpus": 2}}}
         variables = SHORT_DELAYS | {"CUDA_VISIBLE_DEVICES": "4,5"}
-        cluster = PatientCluster(sandbox, new_store(request.param), 0, config, variables)
+        cluster = Cluster(sandbox, new_store(request.param), 0, config, variables)
         second = {"cluster": {"labels": ["fast"]}, "jobs": {"hide_unrequested_gpus": False}}
         cluster.start(cluster.add(), cluster.add(config=second))
         yield cluster

@@ -12,7 +12,7 @@ import subprocess
 import time
 
 import pytest
-from harness import Cluster, error_code, members, settled
+from harness import LONG_LEASE, PATIENT_PROFILE, Cluster, error_code, members, settled
 from live_nodes import BINARY, ENVIRONMENT, PATIENCE, Node, wait_for
 
 DAY = 86400
@@ -20,7 +20,7 @@ NOBODY = 65534
 
 
 class Machine(Node):
-    """A node that gets nothing but its data directory."""
+    """A node that gets nothing but its data directory, and the patience of a `Cluster`."""
 
     def __init__(self, sandbox, name):
         self.sandbox, self.binary, self.name, self.process = sandbox, BINARY, name, None
@@ -28,9 +28,15 @@ class Machine(Node):
         self.data = sandbox.path / name / "data"
         self.variables = {"HERO_DATA_DIR": str(self.data)}
 
-    def run(self, *arguments, status=0, stdin=""):
+    def launch(self, wrapper=()):
+        settings = [f"HERO_CLUSTER_PROFILE={PATIENT_PROFILE}"]
+        if (self.data / "postgres.url").exists():
+            settings.append(f"HERO_STORE_POSTGRES_LEASE_SECONDS={LONG_LEASE}")
+        super().launch(["env", *settings, *wrapper])
+
+    def run(self, *arguments, status=0, stdin="", cwd=None):
         options = dict(env=ENVIRONMENT | self.variables, capture_output=True, text=True, timeout=PATIENCE)
-        done = subprocess.run([BINARY, *arguments], input=stdin, **options)
+        done = subprocess.run([BINARY, *arguments], input=stdin, cwd=cwd or self.sandbox.path, **options)
         assert done.returncode == status, done.stderr
         return done.stderr if status else done.stdout
 

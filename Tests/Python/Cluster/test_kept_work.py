@@ -6,7 +6,7 @@ import pty
 import subprocess
 
 import pytest
-from harness import PatientCluster, error_code
+from harness import Cluster, error_code
 from hero_supervisor import Client
 from live_nodes import ENVIRONMENT, KEY, PATIENCE, STORES, Node, Sandbox, job, wait_for
 from test_groups import Steps
@@ -18,7 +18,7 @@ YEAR = 365 * 86400
 def cluster(request, new_store):
     with Sandbox() as sandbox:
         config = {"secrets": {"keys": ["5a" * 32]}, "log": {"audit_file": str(sandbox.path / "audit")}}
-        cluster = PatientCluster(sandbox, new_store(request.param), size=2, config=config)
+        cluster = Cluster(sandbox, new_store(request.param), size=2, config=config)
         cluster.runner("r", cluster.nodes[0], concurrency=4)
         yield cluster
 

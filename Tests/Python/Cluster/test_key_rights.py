@@ -1,7 +1,7 @@
 """A key's right belongs to a template or runner, and not to its name."""
 
 import pytest
-from harness import PatientCluster, error_code, settled
+from harness import Cluster, error_code, settled
 from live_nodes import BINARY, Node, Sandbox, job, wait_for
 from sealed_exports import rewrite
 
@@ -102,7 +102,7 @@ def test_a_runner_keeps_its_keys_if_one_of_them_brings_it_back(node):
 
 
 def test_rights_hold_on_a_node_that_was_down_and_after_a_restore(sandbox, store, new_store):
-    cluster = PatientCluster(sandbox, store, size=2)
+    cluster = Cluster(sandbox, store, size=2)
     n1, n2 = cluster.nodes
     cluster.runner("r", n1)
     steps = {"a": {"payload": "true"}}

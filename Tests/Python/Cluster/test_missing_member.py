@@ -3,7 +3,7 @@
 import sys
 
 import pytest
-from harness import Cluster, error_code, members, settled
+from harness import WITH_CLIENT, Cluster, error_code, members, settled
 from live_nodes import KEY, job, wait_for
 
 # Two slots: if the response to a report is lost, that job keeps its slot until its lease expires.
@@ -25,7 +25,7 @@ def test_a_full_restart_remembers_the_missing_member(sandbox, cluster, how):
     n1, n2, n3 = cluster.nodes
     cluster.runner("r", n3, workers="remote")
     cluster.runner("registered-last", n3)
-    worker = sandbox.spawn("worker", [sys.executable, "-B", "-c", WORKER, n1.address, KEY])
+    worker = sandbox.spawn("worker", [sys.executable, "-B", "-c", WORKER, n1.address, KEY], **WITH_CLIENT)
     assert n1.call("job.run", job=job("before", "r")) == {"success": "done"}
     wait_for("the claims on disk", lambda: b"registered-last" in (n1.data / "cluster.peers.state").read_bytes())
     wait_for("the settings on disk", lambda: b"workers=remote" in (n1.data / "records").read_bytes())

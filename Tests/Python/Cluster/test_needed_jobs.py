@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from harness import SHORTEST_DELAYS, Cluster, PatientCluster, settled
+from harness import SHORTEST_DELAYS, Cluster, settled
 from live_nodes import job, wait_for
 
 
@@ -19,7 +19,7 @@ def all_ids(node):
 
 @pytest.mark.parametrize("limit", [{"days": 1e-6}, {"max_jobs": 1}, {"max_bytes": 1}], ids=lambda limit: min(limit))
 def test_retention_spares_dependencies_and_the_steps_of_an_unfinished_run(sandbox, store, gates, limit):
-    cluster = PatientCluster(sandbox, store, size=2, config={"retention": limit}, variables=SHORTEST_DELAYS)
+    cluster = Cluster(sandbox, store, size=2, config={"retention": limit}, variables=SHORTEST_DELAYS)
     early, late = cluster.nodes
     cluster.runner("early", early, concurrency=1)
     cluster.runner("late", late)

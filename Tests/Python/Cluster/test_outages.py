@@ -4,7 +4,7 @@ import re
 import time
 
 from database import outage
-from harness import with_lease
+from harness import SAFE_LEASE, with_lease
 from holders import ALL, JOB_LEASE, REMOTE, Holders, completed, expect, finish, release, wait_for_ends, wait_for_starts
 from live_nodes import wait_for
 
@@ -71,7 +71,7 @@ def test_nothing_stops_in_an_outage_within_the_node_lease(sandbox, new_store):
 
 
 def test_long_outages_lose_no_result_and_use_up_no_attempt(sandbox, new_store):
-    lease = 12
+    lease = SAFE_LEASE
     store = with_lease(new_store("postgres"), lease)
     holders = Holders(sandbox, store)
     holders.add_runners(ALL, slots=2)

@@ -3,7 +3,7 @@
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from harness import Cluster, Gates, settled, submit
+from harness import SAFE_LEASE, Cluster, Gates, settled, submit
 from live_nodes import BINARY, KEY, STORES, Sandbox, job, wait_for
 
 STOPPED = {"error": "stopped"}
@@ -36,7 +36,8 @@ def cause(node, job_id):
 @pytest.mark.parametrize("workers", ["local", "cluster", "remote"])
 def test_a_job_that_exits_0_on_sigterm_is_no_success(cluster, workers):
     node, gates = cluster.entry, cluster.gates
-    cluster.runner(workers, node if workers == "cluster" else cluster.owner, workers=workers, lease_seconds=6)
+    # A stop reaches a worker with the next renewal of its lease.
+    cluster.runner(workers, node if workers == "cluster" else cluster.owner, workers=workers, lease_seconds=SAFE_LEASE)
     if workers == "remote":
         command = [BINARY, "worker", "--runner", workers, "--endpoint", node.address]
         cluster.sandbox.spawn("worker", command, HERO_SECRET=KEY, TMPDIR=str(cluster.sandbox.path))

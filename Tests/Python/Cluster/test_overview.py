@@ -19,26 +19,31 @@ def submit(node, *jobs):
     assert all("error" not in outcome for outcome in node.call("jobs.submit", jobs=jobs))
 
 
+def start_with_jobs(sandbox, store):
+    cluster = Cluster(sandbox, store, size=2)
+    n1, n2 = cluster.nodes
+    cluster.is_shared = "postgres" in store
+    cluster.runner("a", n1, workers="remote", concurrency=8, lease_seconds=3600)
+    cluster.runner("b", n2, workers="remote")
+    ends = {name: {"error": error} for name, error in ERRORS.items()}
+    ends |= {"slow": {"error": "timed out after 1.0 s", "cause": "timeout"}, "fine": {"success": "refused"}}
+    submit(n1, *[job(name, "a", "#!/bin/sh\n\n  make\tall\necho", context_id="c") for name in [*ends, "held"]])
+    for leased in n2.call("work.fetch", runner="a", worker="w1", executors=["shell"], max=8):
+        if end := ends.get(leased["job"]["id"]):
+            n2.call("work.finish", lease=leased["lease"], **end)
+    submit(n1, job("task", "b", json.dumps({"task": "app.add", "args": ["x" * 5000, "needle"]}), context_id="c"))
+    submit(n1, job("long", "b", "é" * 2000, after=["task"]))
+    submit(n2, *[job(f"n{number}", "b") for number in range(1000)])
+    key = n2.call("key.create", name="b", scopes=["read"], runners=["b"])["key"]
+    cluster.limited = lambda method, **params: n2.respond(method, params, key)
+    return cluster
+
+
 @pytest.fixture(scope="module", params=STORES)
 def cluster(request, new_store):
+    """For the tests that change no job."""
     with Sandbox() as sandbox:
-        cluster = Cluster(sandbox, new_store(request.param), size=2)
-        n1, n2 = cluster.nodes
-        cluster.is_shared = request.param == "postgres"
-        cluster.runner("a", n1, workers="remote", concurrency=8, lease_seconds=3600)
-        cluster.runner("b", n2, workers="remote")
-        ends = {name: {"error": error} for name, error in ERRORS.items()}
-        ends |= {"slow": {"error": "timed out after 1.0 s", "cause": "timeout"}, "fine": {"success": "refused"}}
-        submit(n1, *[job(name, "a", "#!/bin/sh\n\n  make\tall\necho", context_id="c") for name in [*ends, "held"]])
-        for leased in n2.call("work.fetch", runner="a", worker="w1", executors=["shell"], max=8):
-            if end := ends.get(leased["job"]["id"]):
-                n2.call("work.finish", lease=leased["lease"], **end)
-        submit(n1, job("task", "b", json.dumps({"task": "app.add", "args": ["x" * 5000, "needle"]}), context_id="c"))
-        submit(n1, job("long", "b", "é" * 2000, after=["task"]))
-        submit(n2, *[job(f"n{number}", "b") for number in range(1000)])
-        key = n2.call("key.create", name="b", scopes=["read"], runners=["b"])["key"]
-        cluster.limited = lambda method, **params: n2.respond(method, params, key)
-        yield cluster
+        yield start_with_jobs(sandbox, new_store(request.param))
 
 
 def test_overview(cluster):
@@ -120,7 +125,8 @@ def test_a_limited_key_sees_only_its_runners(cluster):
     assert cluster.limited("worker.list")["result"] == {"workers": []}
 
 
-def test_schedule_outcomes(cluster):
+def test_schedule_outcomes(sandbox, store):
+    cluster = Cluster(sandbox, store, size=2)
     n1, n2 = cluster.nodes
     cluster.runner("c", n1)
     n2.call("schedule.create", name="s", every_seconds=86400, job={"runner": "c", "payload": "exit 3"})
@@ -139,7 +145,8 @@ def test_schedule_outcomes(cluster):
     assert n2.call("schedule.get", name="s")["last_run"] == runs[0] | {"job_id": None}
 
 
-def test_a_missing_node_is_named(cluster):
+def test_a_missing_node_is_named(sandbox, store):
+    cluster = start_with_jobs(sandbox, store)
     n1, n2 = cluster.nodes
     n2.call("schedule.create", name="t", every_seconds=1, overlap="skip", job={"runner": "b", "payload": ""})
     wait_for(

@@ -2,7 +2,7 @@
 
 import subprocess
 
-from harness import SHORT_DELAYS, settled, sql
+from harness import SHORT_DELAYS, patient, settled, sql
 from live_nodes import BINARY, ENVIRONMENT, Node, job, wait_for
 
 RUNNERS = {"runners": [{"name": "r"}]}
@@ -41,7 +41,7 @@ def test_a_node_waits_for_a_free_connection_and_reports_the_shortage(sandbox):
         print("SELECT 1;", file=other.stdin, flush=True)
         assert other.stdout.readline() == "1\n"
 
-    node = Node(sandbox, BINARY, "n1", RUNNERS | {"store": {"postgres": {"url": url}}})
+    node = Node(sandbox, BINARY, "n1", RUNNERS | {"store": patient({"postgres": {"url": url}})})
     node.variables |= SHORT_DELAYS
     node.launch()
     wait_for("the remedy", lambda: "max_connections" in (sandbox.path / "n1.log").read_text())

@@ -4,8 +4,9 @@ import re
 import shlex
 import signal
 
+import pytest
 import test_alerts
-from harness import SHORT_DELAYS, Cluster, error_code, members
+from harness import QUICK_DETECTION, SHORT_DELAYS, Cluster, error_code, members
 from live_nodes import BINARY, Node, job, wait_for
 from test_disks import gauge
 from test_problems import expect, problems
@@ -94,12 +95,13 @@ def test_a_single_node_with_a_full_disk_alerts_once(sandbox, inbox):
     volume.free()
 
 
+@pytest.mark.timing
 def test_a_node_that_was_cut_off_does_not_blame_its_peer_afterwards(sandbox, inbox):
     hooks = [
         inbox.hook("plain", events=[*PROBLEMS, "job.failed"], **SIGNED),
         inbox.hook("both", events=[*PROBLEMS, "job.failed", "node.failed"], **SIGNED),
     ]
-    cluster = Cluster(sandbox, sandbox.store("sqlite"), 0, variables=SHORT_DELAYS)
+    cluster = Cluster(sandbox, sandbox.store("sqlite"), 0, QUICK_DETECTION, SHORT_DELAYS)
     cluster.start(cluster.add(config={"webhooks": hooks}), cluster.add())
     n1, n2 = cluster.nodes
     cluster.runner("r", n1)

@@ -95,7 +95,7 @@ def kind(request):
     return request.param
 
 
-def test_forwards_jobs_files_and_the_dashboard(kind, sandbox, node, monkeypatch):
+def test_forwards_jobs_files_and_the_dashboard(kind, sandbox, node):
     proxy = Proxy(kind, sandbox, node, node.data / "ca.pem")
     wait_for("the node to be ready behind the proxy", lambda: proxy.status("/ready") == 200)
     key = {"Authorization": "Bearer " + (node.data / "admin.secret").read_text().strip()}
@@ -106,11 +106,11 @@ def test_forwards_jobs_files_and_the_dashboard(kind, sandbox, node, monkeypatch)
     }
     assert proxy.status("/ws", upgrade) == 101
 
-    monkeypatch.chdir(sandbox.path)
     (sandbox.path / "in").write_bytes(os.urandom(100_000))
     node.run(
         "job", "run", f"--endpoint=https://127.0.0.1:{proxy.port}", f"--ca-file={proxy.public}/ca.pem",
         f"--secret-file={node.data}/admin.secret", "--runner=default", "--input=in", "--artifact=out", "cp in out",
+        cwd=sandbox.path,
     )
     assert (sandbox.path / "out").read_bytes() == (sandbox.path / "in").read_bytes()
 

@@ -66,6 +66,7 @@ def test_a_handed_over_lease_is_durable(sandbox):
     assert [file["path"] for file in n2.call("job.artifacts", job_id="j")["files"]] == ["a"]
 
 
+@pytest.mark.timing
 def test_a_deadline_ends_only_the_job_that_it_covers(sandbox, gates):
     cluster, n1, n2 = start(sandbox, SQLITE, 0, 4)
     cluster.runner("short", n1, workers="cluster", lease_seconds=3, max_attempts=1)
@@ -98,6 +99,7 @@ def test_a_schedule_replaces_the_run_of_a_node_that_was_down(sandbox, gates):
     wait_for("only the latest run", lambda: [run["id"] for run in n2.jobs(status="running")] == gates.starts()[-1:])
 
 
+@pytest.mark.timing
 @pytest.mark.parametrize("kind", [kind for kind in STORES if kind == "postgres"])
 def test_a_clone_is_refused_until_the_original_is_dead(sandbox, new_store, gates, kind):
     cluster = Cluster(sandbox, new_store(kind), 1, {"store": {"postgres": {"lease_seconds": 5}}})

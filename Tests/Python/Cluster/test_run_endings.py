@@ -4,7 +4,7 @@ import time
 
 import pytest
 import test_alerts
-from harness import SHORT_DELAYS, Gates, PatientCluster, members, settled
+from harness import SHORT_DELAYS, Cluster, Gates, members, settled
 from live_nodes import STORES, Sandbox, job, wait_for
 from test_problems import problems
 
@@ -15,7 +15,7 @@ class Scene:
     """Runner `here` belongs to n1, and `there` to the last node. Each test's template and schedule share a name."""
 
     def __init__(self, sandbox, store, size=2, config=None):
-        self.cluster, self.gates = PatientCluster(sandbox, store, size, config, SHORT_DELAYS), Gates(sandbox)
+        self.cluster, self.gates = Cluster(sandbox, store, size, config, SHORT_DELAYS), Gates(sandbox)
         self.node, self.other = self.cluster.nodes[0], self.cluster.nodes[-1]
         self.cluster.runner("here", self.node, concurrency=16)
         self.cluster.runner("there", self.other, concurrency=16)

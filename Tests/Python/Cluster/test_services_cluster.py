@@ -4,7 +4,8 @@ import os
 import random
 import signal
 
-from harness import Cluster, settled
+import pytest
+from harness import QUICK_DETECTION, Cluster, settled, with_lease
 from live_nodes import wait_for
 from service_probes import Probe, wait_for_state
 
@@ -87,11 +88,11 @@ def test_a_node_that_lacks_its_records_keeps_its_logs(sandbox):
     wait_for("the output of both starts", lambda: starts() >= 2)
 
 
+@pytest.mark.timing
 def test_chaos_never_runs_a_single_service_twice(sandbox, new_store):
     """Each round has every fault once, in a seeded order. HERO_SERVICE_ROUNDS sets their number."""
-    store = new_store("postgres")
-    store["postgres"]["lease_seconds"] = 3
-    cluster, probe = Cluster(sandbox, store), Probe(sandbox, "solo")
+    store = with_lease(new_store("postgres"), 3)
+    cluster, probe = Cluster(sandbox, store, config=QUICK_DETECTION), Probe(sandbox, "solo")
     nodes = {node.name: node for node in cluster.nodes}
     cluster.runner("r", nodes["n1"])
     settled(nodes["n1"], "service.create", name="solo", runner="r", payload=probe.payload)

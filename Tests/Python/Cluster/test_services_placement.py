@@ -4,7 +4,7 @@ import json
 
 import pytest
 from database import outage
-from harness import Cluster, Gates, PatientCluster, error_code, members, settled, with_lease
+from harness import Cluster, Gates, error_code, members, settled, with_lease
 from live_nodes import Sandbox, wait_for
 from service_probes import Probe, wait_for_state
 
@@ -12,7 +12,7 @@ from service_probes import Probe, wait_for_state
 @pytest.fixture(scope="module")
 def shared():
     with Sandbox() as sandbox:
-        cluster = PatientCluster(sandbox, sandbox.store("sqlite"), size=2, config={"jobs": {"drain_seconds": 600}})
+        cluster = Cluster(sandbox, sandbox.store("sqlite"), size=2, config={"jobs": {"drain_seconds": 600}})
         cluster.runner("r", cluster.nodes[0])
         cluster.gates = Gates(sandbox)
         yield cluster
@@ -132,6 +132,7 @@ def test_services_stop_after_workers_and_jobs(cluster, how):
         assert not server.is_running()
 
 
+@pytest.mark.timing
 def test_a_pinned_service_outlasts_the_database(sandbox, new_store):
     store = with_lease(new_store("postgres"), 4)
     cluster = Cluster(sandbox, store, size=1)

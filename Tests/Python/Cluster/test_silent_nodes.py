@@ -3,7 +3,8 @@
 import os
 import time
 
-from harness import LONG_LEASE, Cluster, paused, settled, sql, submit, with_lease
+import pytest
+from harness import QUICK_DETECTION, SAFE_LEASE, Cluster, paused, settled, sql, submit, with_lease
 from live_nodes import job, wait_for
 from test_cluster_workers import exclusive, result, start
 
@@ -12,9 +13,10 @@ def requeues(node, job_id):
     return [event for event in settled(node, "job.history", job_id=job_id) if event["event"] == "job.requeued"]
 
 
+@pytest.mark.timing
 def test_the_job_of_a_silent_peer_restarts_when_its_node_lease_ends(sandbox, new_store, gates):
-    store = with_lease(new_store("postgres"), LONG_LEASE)
-    cluster, n1 = start(sandbox, store, 0)
+    store = new_store("postgres")
+    cluster, n1 = start(sandbox, store, 0, config=QUICK_DETECTION)
     n2 = cluster.add(config={"store": with_lease(store, 10), "jobs": {"slots": 1}})
     cluster.start(n2)
     submit(n1, exclusive(gates, "j", "[ $HERO_NODE = n3 ] || sleep 600"))
@@ -26,9 +28,10 @@ def test_the_job_of_a_silent_peer_restarts_when_its_node_lease_ends(sandbox, new
     assert gates.starts() == ["j", "j"]
 
 
+@pytest.mark.timing
 def test_a_paused_owner_takes_the_result_that_a_peer_has_kept(sandbox, gates):
     lease = 6
-    _, n1, n2 = start(sandbox, {"sqlite": {}}, 0, 1, lease_seconds=lease)
+    _, n1, n2 = start(sandbox, {"sqlite": {}}, 0, 1, config=QUICK_DETECTION, lease_seconds=lease)
     submit(n1, gates.job("j", "r", max_attempts=1))
     gates.wait_for_start("j")
     with paused(n1.process):
@@ -39,11 +42,11 @@ def test_a_paused_owner_takes_the_result_that_a_peer_has_kept(sandbox, gates):
 
 
 def test_an_owner_that_alone_loses_the_database_uses_up_no_attempt(sandbox, new_store, gates):
-    store = with_lease(new_store("postgres"), LONG_LEASE)
+    store = new_store("postgres")
     url, role = store["postgres"]["url"], f"owner_{os.urandom(4).hex()}"
     sql(url, f"CREATE ROLE {role} SUPERUSER LOGIN")
     cluster = Cluster(sandbox, store, 0)
-    n1 = cluster.add(config={"store": {"postgres": {"url": url.replace("hero@", f"{role}@"), "lease_seconds": 10}}})
+    n1 = cluster.add(config={"store": with_lease({"postgres": {"url": url.replace("hero@", f"{role}@")}}, SAFE_LEASE)})
     n2 = cluster.add()
     cluster.start(n1, n2)
     cluster.runner("r", n1, max_attempts=2, retry_on=["failed"])

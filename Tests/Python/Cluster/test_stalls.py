@@ -152,6 +152,7 @@ def test_a_search_for_artifacts_delays_no_other_job_and_can_be_stopped(node):
     wait_for("the searches to end", lambda: not threads(node, "hero-files"))
 
 
+@pytest.mark.timing
 def test_a_search_for_artifacts_ends_with_the_timeout(node):
     submit(node, endless_search(node, "slow-search", timeout=6))
     assert "patterns exceeds the job's timeout" in node.call("job.result", job_id="slow-search")["error"]

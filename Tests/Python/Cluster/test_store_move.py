@@ -177,6 +177,7 @@ def test_a_killed_node_loses_nothing(sandbox, gates, url, victim, point):
 
 
 @long_only
+@pytest.mark.timing
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
 def test_jobs_start_again_when_the_waiting_command_ends(sandbox, gates, url, number):
     move = Move(sandbox, gates, url, variables=SHORT_DELAYS)

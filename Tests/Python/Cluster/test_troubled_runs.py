@@ -3,7 +3,7 @@
 import re
 
 import test_alerts
-from harness import SHORTEST_DELAYS, SHORT_DELAYS, PatientCluster, error_code
+from harness import SHORT_DELAYS, SHORTEST_DELAYS, Cluster, error_code
 from live_nodes import BINARY, Node, job, wait_for
 from test_changing_machines import later
 from test_problems import problems
@@ -23,7 +23,7 @@ def expect(node, *expected):
 
 
 def test_slow_and_blocking_runs_are_problems_until_they_end(sandbox, store, gates):
-    cluster = PatientCluster(sandbox, store, 1, {"jobs": {"slots": 16}}, SHORT_DELAYS)
+    cluster = Cluster(sandbox, store, 1, {"jobs": {"slots": 16}}, SHORT_DELAYS)
     [node] = cluster.nodes
     cluster.runner("r", node, concurrency=16)
     held = {"payload": gates.job("gate", "r")["payload"], "timeout": 3600}
@@ -60,7 +60,7 @@ def test_repeated_failures_are_one_problem_for_chat_and_all_reach_a_program(sand
         inbox.hook("chat", format="slack", events=[*EVENTS, "job.failed"]),
         inbox.hook("json", secret="s" * 32, events=EVENTS),
     ]
-    cluster = PatientCluster(sandbox, store, 1, {"webhooks": hooks}, SHORT_DELAYS)
+    cluster = Cluster(sandbox, store, 1, {"webhooks": hooks}, SHORT_DELAYS)
     [node] = cluster.nodes
     chat, signed = inbox.accepted.values()
     runs = []
@@ -109,7 +109,7 @@ def test_an_alert_counts_the_firings_that_an_outage_has_missed(sandbox, inbox):
 
 
 def test_a_slow_run_is_found_when_its_node_returns(sandbox, gates):
-    cluster = PatientCluster(sandbox, sandbox.store("sqlite"), 2, variables=SHORTEST_DELAYS)
+    cluster = Cluster(sandbox, sandbox.store("sqlite"), 2, variables=SHORTEST_DELAYS)
     n1, n2 = cluster.nodes
     cluster.runner("r", n2)
     work = {"runner": "r", "payload": gates.job("gate", "r")["payload"], "timeout": 3600}
@@ -125,7 +125,7 @@ def test_a_slow_run_is_found_when_its_node_returns(sandbox, gates):
 
 def test_chat_gets_one_message_about_a_lost_backlog(sandbox, inbox):
     hooks = [inbox.hook("chat", format="slack", events=EVENTS), inbox.hook("json", secret="s" * 32, events=EVENTS)]
-    cluster = PatientCluster(sandbox, sandbox.store("sqlite"), 2, {"webhooks": hooks}, SHORT_DELAYS)
+    cluster = Cluster(sandbox, sandbox.store("sqlite"), 2, {"webhooks": hooks}, SHORT_DELAYS)
     n1, n2 = cluster.nodes
     chat, signed = inbox.accepted.values()
     cluster.runner("r", n2)
@@ -140,7 +140,7 @@ def test_chat_gets_one_message_about_a_lost_backlog(sandbox, inbox):
 
 
 def test_a_former_owner_forgets_why_its_firing_failed(sandbox):
-    cluster = PatientCluster(sandbox, sandbox.store("sqlite"), 2, variables=SHORT_DELAYS)
+    cluster = Cluster(sandbox, sandbox.store("sqlite"), 2, variables=SHORT_DELAYS)
     n1, n2 = cluster.nodes
     cluster.runner("r", n1)
     n1.call("template.set", name="t", runner="r", job={"payload": "true"})

@@ -3,7 +3,7 @@
 import re
 
 import pytest
-from harness import LONG_LEASE, error_code, sql, with_lease
+from harness import error_code, patient, sql
 from live_nodes import BINARY, Node, job, wait_for
 from sealed_exports import damaged, rewrite
 from service_probes import Probe, wait_for_state
@@ -44,7 +44,7 @@ def test_damaged_addresses_of_peers_are_logged(sandbox):
 
 def test_damaged_definitions_are_reported_and_lose_nothing(sandbox, new_store, receiver):
     # Only a shared store lets an import change the records of a running node.
-    store = with_lease(new_store("postgres"), LONG_LEASE)
+    store = new_store("postgres")
     node = Node(sandbox, BINARY, "n1", RUNNERS | {"store": store, "secrets": {"keys": ["ab" * 32]}})
     probe, hook = Probe(sandbox, "web"), receiver.config["webhooks"][0]
     node.start().call("service.create", name="web", runner="r", payload=probe.payload)
@@ -82,6 +82,7 @@ def test_damaged_definitions_are_reported_and_lose_nothing(sandbox, new_store, r
 def test_a_node_starts_again_without_access_to_the_list_of_sessions(sandbox, new_store):
     url = new_store("postgres")["postgres"]["url"]
     sql(url, "CREATE ROLE blind LOGIN; GRANT ALL ON SCHEMA public TO blind; REVOKE ALL ON pg_stat_activity FROM PUBLIC")
-    node = Node(sandbox, BINARY, "n1", RUNNERS | {"store": {"postgres": {"url": url.replace("//hero@", "//blind@")}}})
+    store = patient({"postgres": {"url": url.replace("//hero@", "//blind@")}})
+    node = Node(sandbox, BINARY, "n1", RUNNERS | {"store": store})
     node.start().stop()
     assert node.start().call("job.run", job=job("a", "r", "echo ok")) == {"success": "ok\n"}

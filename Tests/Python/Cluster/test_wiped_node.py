@@ -3,12 +3,14 @@
 import signal
 import time
 
-from harness import Cluster, members, settled
+import pytest
+from harness import QUICK_DETECTION, Cluster, members, settled
 from live_nodes import job, wait_for
 
 
+@pytest.mark.timing
 def test_a_restart_that_no_probe_noticed(sandbox, new_store):
-    cluster = Cluster(sandbox, new_store("sqlite"))
+    cluster = Cluster(sandbox, new_store("sqlite"), config=QUICK_DETECTION)
     first, *peers = cluster.nodes
     cluster.runner("r", first)
     # Gossip that is still spreading would name the peers to the new process.

@@ -4,12 +4,10 @@ import signal
 import time
 
 from database import outage
-from harness import LONG_LEASE, Cluster, members, settled, wait_for_postgres
+from harness import SAFE_LEASE, Cluster, members, settled, wait_for_postgres
 from live_nodes import KEY, PATIENCE, job, wait_for
 from service_probes import wait_for_state
 from volumes import disk, low_disks
-
-from .scene import SHORT_LEASE
 
 
 def kill(scene):
@@ -20,7 +18,7 @@ def kill(scene):
 
 def long_absence(scene):
     scene.kill(scene.owner)
-    back = time.monotonic() + SHORT_LEASE + 1
+    back = time.monotonic() + SAFE_LEASE + 1
     scene.end_job()
     time.sleep(max(back - time.monotonic(), 0))
     scene.cluster.start(scene.owner)
@@ -41,7 +39,7 @@ def silent_host(scene):
 def database_outage(scene):
     with outage(scene.cluster.config["store"]):
         scene.end_job()
-        time.sleep(SHORT_LEASE + 1)
+        time.sleep(SAFE_LEASE + 1)
     for node in scene.cluster.nodes:
         wait_for(f"{node.name} to recover", node.is_ready)
 
@@ -178,10 +176,13 @@ EVENTS = {
 }
 # The events that call `scene.end_job` once their fault is in effect.
 OUTAGES = (kill, long_absence, silent_host, database_outage)
-LEASES = {
-    long_absence: {"job_lease": SHORT_LEASE},
-    silent_host: {"job_lease": 600},
-    database_outage: {"job_lease": SHORT_LEASE, "node_lease": 120},
+# The arguments of `Scene` for the events that need their own.
+SETTINGS = {
+    long_absence: {"job_lease": SAFE_LEASE},
+    silent_host: {"job_lease": 600, "node_lease": SAFE_LEASE, "detects_quickly": True},
+    database_outage: {"job_lease": SAFE_LEASE, "node_lease": 120},
     # Nothing renews a lease while the new program starts.
-    restart_in_place: {"job_lease": 600, "node_lease": LONG_LEASE},
+    restart_in_place: {"job_lease": 600},
+    # With PostgreSQL, no node is left to see that the others have died, so the new ones wait for their leases.
+    lost_disk: {"node_lease": SAFE_LEASE},
 }

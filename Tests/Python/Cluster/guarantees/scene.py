@@ -7,12 +7,10 @@ import json
 import threading
 from collections import Counter
 
-from harness import Cluster, Gates, settled, with_lease
+from harness import QUICK_DETECTION, SAFE_LEASE, Cluster, Gates, settled, with_lease
 from live_nodes import job, wait_for
 
 CALLER_LIMIT = 2
-# In seconds. A busy machine may delay a renewal by almost half of it.
-SHORT_LEASE = 10
 ON_OWNER, ON_PEERS = "Jobs that run on the owner", "Jobs that run on peers"
 
 
@@ -30,7 +28,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 
 class Scene:
-    def __init__(self, sandbox, kind, new_store, job_lease=None, node_lease=None):
+    def __init__(self, sandbox, kind, new_store, job_lease=None, node_lease=None, detects_quickly=False):
         self.sandbox, self.is_shared, self.gates = sandbox, kind == "postgres", Gates(sandbox)
         self.new_store, self.runners = lambda: new_store(kind), []
         self.new_database = lambda: new_store("postgres")
@@ -50,10 +48,11 @@ class Scene:
         alerts = {"name": "alerts", "url": webhook["url"] + "alerts", "runner": "alerts", "events": ["schedule.missed"]}
         jobs = {"drain_seconds": 0, "max_output_bytes": 2 << 20, "max_running_per_caller": CALLER_LIMIT}
         config = {"webhooks": [webhook, webhook | alerts], "jobs": jobs, "secrets": {"keys": ["ab" * 32]}}
+        config |= QUICK_DETECTION if detects_quickly else {}
         store = self.new_store()
         self.cluster = Cluster(sandbox, with_lease(store, node_lease) if node_lease else store, config=config)
         # With SQLite, a job waits for a killed owner only while its lease lasts.
-        self.job_lease = job_lease or (SHORT_LEASE if self.is_shared else 600)
+        self.job_lease = job_lease or (SAFE_LEASE if self.is_shared else 600)
         # Lets a running job exit. `jobs.Finished` sets it.
         self.end_job = None
         self.owner = self.cluster.nodes[0]
