@@ -163,6 +163,58 @@ webhook list
 webhook delete stored
 rpc cluster.problems
 store compact --data-dir imported
+runner defaults --workers cluster --concurrency 4
+runner defaults
+runner register bounded --max-resource cpus=1
+runner defaults --reset
+runner status bounded
+job run --runner bounded --id needs --resource cpus=0.5 --require ssd --directory /usr 'echo a; sleep 1.1; echo b'
+job show needs
+job logs needs --timestamps
+job run --runner bounded --resource cpus=2 true
+job run --runner bounded --id no-directory --directory /missing --require node=n1 true
+job run --runner bounded --each-node true
+job run --runner bounded --id strict --strict --timeout 60 'false | cat'
+job retry strict --timeout 120
+job wait strict
+job run --pipeline rules.yaml --id rules
+job show rules.check
+job show rules.skipped
+job result rules
+job run --pipeline rules.yaml --resume rules --from check --dry-run
+job submit --runner bounded --id forced --run-at 2090-01-01T00:00:00Z true
+job stop forced --force
+schedule create timed --cron '0 3 29 2 *' --warn-after 20m --runner bounded --strict --resource cpus=1 true
+schedule show timed
+service create pin --runner sized --node n1 --stop-target main --worker --worker-runner bounded 'exec sleep 600'
+service show pin
+service signal pin WINCH
+service signal missing HUP
+service update pin --healthy-after 1s --no-wait
+service delete pin
+rpc template.set '{"name": "noted", "runner": "bounded", "params": {"PERL5LIB": {}}, "job": {"payload": "true"}}'
+key create noted --template noted
+template delete noted
+rpc key.list
+rpc node.features
+store move --yes
+"""
+# These come after the metrics, because a restart resets a node's counters.
+LAST_COMMANDS = """
+service delete clock
+runner remove bounded --yes
+cluster restart n2
+cluster restart missing
+rpc node.status '{"node": "n2"}'
+"""
+RULES = """
+runner: bounded
+strict: true
+steps:
+  check: {allow_failure: true, payload: exit 3}
+  dump: {after: [check], payload: echo reason >&2; false | cat}
+  skipped: {after: [dump], payload: "true"}
+  teardown: {always: true, payload: echo $HERO_RUN_STATUS $HERO_FAILED_STEPS}
 """
 SITE = """
 name: site
@@ -189,7 +241,11 @@ ERRORS = {
     "unknown service": ("service.stop", {"name": "missing"}),
     "taken service name": ("service.create", {"name": "clock", "runner": "sized", "payload": "other"}),
     "unknown webhook": ("webhook.delete", {"name": "missing"}),
+    "job above max_resources": ("jobs.create", {"job": job("other", "bounded", resources={"cpus": 2})}),
+    "strict without a shell": ("jobs.create", {"job": job("other", "bounded", executor="python", strict=True)}),
 }
+ENDED = ["failed", "killed", "slow", "dependent", "expired", "stopped", "no-secret", "no-artifact"]
+ENDED += ["no-directory", "strict", "forced", "rules.check", "rules.skipped", "rules.teardown"]
 WEBHOOK_SECRET = "whsec_c2VjcmV0LWZvci10ZXN0cy1vbmx5LTI0"
 
 
@@ -234,6 +290,7 @@ def collect(binary):
         yield from commands(node, CERTIFICATE_COMMANDS)
         attachments.write_inputs(sandbox.path)
         (sandbox.path / "site.yaml").write_text(SITE)
+        (sandbox.path / "rules.yaml").write_text(RULES)
         for member in (node, peer):
             member.variables |= {"HERO_SECRETS_KEYS": attachments.SECRETS_KEY, "XDG_CONFIG_HOME": str(sandbox.path)}
         node.variables["RECEIVER"] = Receiver(sandbox).url
@@ -252,14 +309,14 @@ def collect(binary):
             yield from shape(f"{name}: data", error.get("data"))
             if cause := error.get("data", {}).get("cause"):
                 yield f"{name}: cause {cause}"
-        for name in ("failed", "killed", "slow", "dependent", "expired", "stopped", "no-secret", "no-artifact"):
+        for name in ENDED:
             yield from values(f"job {name}", node.respond("job.result", [name]).get("result"))
         for path in ("/", "/health", "/ready", "/metrics", "/openrpc.json", "/ws", "/artifacts", "/missing"):
             yield f"GET {path} returns {node.http('GET', path)[0]}"
         notification = json.dumps({"jsonrpc": "2.0", "method": "list_runners"})
         yield f"a notification to /rpc returns {node.http('POST', '/rpc', notification)}"
         yield from metrics(node.http("GET", "/metrics")[1] + peer.http("GET", "/metrics")[1])
-        yield from commands(node, "service delete clock")
+        yield from commands(node, LAST_COMMANDS)
         peer.stop()
         wait_for("n2 to leave", lambda: node.call("cluster.status")["members"]["left"])
         yield from commands(node, "cluster forget n2")

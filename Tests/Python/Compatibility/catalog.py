@@ -10,6 +10,7 @@ from live_nodes import job, wait_for
 from .facts import values
 
 SIGNING_SECRET = b"signing-secret-for-tests"
+UNREACHABLE = "http://127.0.3.1:8199/token"
 APPLIED = """
 name: site
 runners:
@@ -114,7 +115,7 @@ def fill(node):
     fill_services(node)
     settings = {"signing_secret": f"whsec_{base64.b64encode(SIGNING_SECRET).decode()}", "caller_id": "ci"}
     settings["events"] = ["job.failed"]
-    node.call("webhook.create", name="stored", url="http://127.0.3.1:8199/token", allow_private=True, **settings)
+    node.call("webhook.create", name="stored", url=UNREACHABLE, allow_private=True, **settings)
 
     for name in ("single", "removed"):
         node.call("template.set", name=name, runner="gpu", params={"N": {}}, job={"payload": "echo $N; exit 3"})

@@ -6,7 +6,7 @@ import json
 import ssl
 import subprocess
 
-from live_nodes import ENVIRONMENT, PATIENCE, ROOT, Node, Sandbox, wait_for
+from live_nodes import ENVIRONMENT, PATIENCE, Node, Sandbox, wait_for
 
 from . import archives
 from .facts import shape, values
@@ -44,7 +44,6 @@ class Member(Node):
 
 
 def record(binary, fixtures):
-    subprocess.run([ROOT / "scripts/deps", "faketime"], check=True)
     with Sandbox() as sandbox:
         node = Member(sandbox, binary, "n1")
         # The recorded certificate and token have already expired, so that no fact changes until the CA does.

@@ -80,6 +80,9 @@ def python_function(path, function):
             yield f"{path} takes {name} by name"
         if parameter.default is parameter.empty:
             yield path + REQUIRES + name
+        elif inspect.isfunction(parameter.default):
+            # Its repr has an address.
+            yield f"{path} defaults {name} to a function"
         else:
             yield f"{path} defaults {name} to {parameter.default!r}"
 

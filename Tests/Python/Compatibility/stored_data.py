@@ -6,9 +6,9 @@ import json
 import re
 import subprocess
 
-from live_nodes import ENVIRONMENT, Node, Sandbox, job, wait_for
+from live_nodes import ENVIRONMENT, Node, Sandbox, job, postgres_program, wait_for
 
-from . import archives, attachments, catalog
+from . import archives, attachments, catalog, controls
 from .behaviour import WEBHOOK_SECRET, metrics
 from .facts import shape, values
 from .receiver import Receiver
@@ -51,11 +51,10 @@ SCHEDULES = {
 }
 
 
-def node_with_webhook(sandbox, binary, kind, status):
+def node_with_webhook(sandbox, binary, store, status):
     """Returns a node, its database URL if it has one, and the receiver of its webhook."""
     receiver = Receiver(sandbox, status)
     webhook = {"name": "hook", "url": receiver.url, "secret": WEBHOOK_SECRET}
-    store = sandbox.store(kind)
     config = {
         "store": store,
         "cluster": {"listen": f"127.0.0.1:{sandbox.port()}"},
@@ -66,7 +65,7 @@ def node_with_webhook(sandbox, binary, kind, status):
         # Its job runs until the recording node is killed, and ends immediately on the next one.
         "executors": {"hang": {"command": ["/bin/echo", "recovered"] if status == 200 else ["/bin/sleep", "600"]}},
     }
-    return Node(sandbox, binary, "n1", config), store[kind].get("url"), receiver
+    return Node(sandbox, binary, "n1", config), store.get("postgres", {}).get("url"), receiver
 
 
 def fill(node):
@@ -101,12 +100,12 @@ def fill(node):
     limits = {"scopes": ["user", "worker"], "runners": ["main"], "caller_id": "shop", "expires_at": FUTURE}
     keys = {name: node.call("key.create", name=name, **limits)["key"] for name in ("valid", "revoked")}
     node.call("key.revoke", name="revoked")
-    return {"keys": keys, "lease": lease, "cursor": cursor} | catalog.fill(node)
+    return {"keys": keys, "lease": lease, "cursor": cursor} | catalog.fill(node) | controls.fill(node)
 
 
 def record(binary, fixtures, kind):
     with Sandbox() as sandbox:
-        node, url, receiver = node_with_webhook(sandbox, binary, kind, status=503)
+        node, url, receiver = node_with_webhook(sandbox, binary, sandbox.store(kind), status=503)
         catalog.configure(node)
         issued = fill(node.start())
         wait_for("a failed webhook delivery", receiver.messages)
@@ -114,7 +113,7 @@ def record(binary, fixtures, kind):
         node.process.wait()
         (sandbox.path / "issued.json").write_text(json.dumps(issued))
         if url:
-            dump = subprocess.check_output(["pg_dump", "--no-owner", url], env=ENVIRONMENT)
+            dump = subprocess.check_output([postgres_program("pg_dump"), "--no-owner", url], env=ENVIRONMENT)
             # Older versions of psql do not know these commands.
             dump = re.sub(rb"(?m)^\\(un)?restrict .*\n", b"", dump)
             (fixtures / "postgres.sql.gz").write_bytes(gzip.compress(dump, mtime=0))
@@ -132,6 +131,10 @@ def is_first_format(fixtures):
 
 def has_catalog(fixtures):
     return fixtures.name not in ("3b32deae", "ac63b3cb")
+
+
+def has_controls(fixtures):
+    return has_catalog(fixtures) and fixtures.name != "52209536"
 
 
 def output(node, name, attempt):
@@ -184,18 +187,18 @@ def continued(node):
     yield f"start order: {[leased['job']['id'] for fetched in fetches for leased in fetched]}"
 
 
-def reopened(binary, fixtures, kind):
+def reopened(binary, fixtures, store):
+    [kind] = store
     with Sandbox() as sandbox:
-        node, url, receiver = node_with_webhook(sandbox, binary, kind, status=200)
+        node, url, receiver = node_with_webhook(sandbox, binary, store, status=200)
         archives.unpack(fixtures / f"{kind}.tar.xz", node)
         issued = archives.issued(fixtures / f"{kind}.tar.xz")
         if has_catalog(fixtures):
             catalog.configure(node)
         if url:
             dump = gzip.decompress((fixtures / "postgres.sql.gz").read_bytes())
-            subprocess.check_output(
-                ["psql", "-X", "-1", "-v", "ON_ERROR_STOP=1", "-f-", url], input=dump, env=ENVIRONMENT
-            )
+            restore = [postgres_program("psql"), "-X", "-1", "-v", "ON_ERROR_STOP=1", "-f-", url]
+            subprocess.check_output(restore, input=dump, env=ENVIRONMENT)
         yield from jobs(node.start(), has_history=True)
         events = node.call("events.list", after=issued["cursor"], limit=1000)["events"]
         # These two jobs may have continued since the node started.
@@ -213,13 +216,15 @@ def reopened(binary, fixtures, kind):
             yield from attachments.collect(node)
         if has_catalog(fixtures):
             yield from catalog.collect(node, Receiver(sandbox), issued, is_import=False)
+        if has_controls(fixtures):
+            yield from controls.collect(node, issued, is_import=False)
         yield from shape("cluster.status", node.call("cluster.status"))
         yield from (fact for fact in metrics(node.http("GET", "/metrics")[1]) if " is a " in fact)
 
 
-def imported(binary, fixtures, kind):
+def imported(binary, fixtures, store):
     with Sandbox() as sandbox:
-        node, _, receiver = node_with_webhook(sandbox, binary, kind, status=200)
+        node, _, receiver = node_with_webhook(sandbox, binary, store, status=200)
         (sandbox.path / "export.jsonl").write_bytes(gzip.decompress((fixtures / "export.jsonl.gz").read_bytes()))
         if has_catalog(fixtures):
             catalog.configure(node)
@@ -238,3 +243,5 @@ def imported(binary, fixtures, kind):
         if has_catalog(fixtures):
             issued = archives.issued(fixtures / "sqlite.tar.xz")
             yield from catalog.collect(node, Receiver(sandbox), issued, is_import=True)
+        if has_controls(fixtures):
+            yield from controls.collect(node, issued, is_import=True)

@@ -5,6 +5,7 @@ import re
 from collections import Counter
 
 from Compatibility import stored_data
+from Compatibility.parts import Stores
 from Compatibility.recorded import HERE, corrected, recorded_facts
 from live_nodes import BINARY, Sandbox
 
@@ -24,8 +25,9 @@ def check(store, old_binary):
         readers["import-sqlite"] = stored_data.imported
     with Sandbox() as sandbox:
         stored_data.record(BINARY, sandbox.path, store)
+        stores = Stores(sandbox)
         for part, read in readers.items():
-            old, new = (set(read(binary, sandbox.path, store)) for binary in (old_binary, BINARY))
+            old, new = (set(read(binary, sandbox.path, stores.new(store))) for binary in (old_binary, BINARY))
             problems = [f"missing: {name}" for name in fields(recorded_facts(PREVIOUS, part)) - fields(old)]
             problems += [f"only the old version reads: {fact}" for fact in corrected(PREVIOUS, old) - new]
             assert not problems, "\n  ".join([f"{part}, written by the new version:", *sorted(problems)])
