@@ -2,6 +2,7 @@
 
 import contextlib
 import fcntl
+import functools
 import json
 import os
 import re
@@ -9,6 +10,7 @@ import secrets
 import shutil
 import signal
 import subprocess
+import time
 from http.client import HTTPException
 
 from live_nodes import BINARY, ENVIRONMENT, KEY, PATIENCE, ROOT, Node, RPCError, job, postgres_program, wait_for
@@ -27,6 +29,9 @@ SAFE_LEASE = 15
 PATIENT_PROFILE = "wan"
 # Settings with which a silent node fails after about 3 s.
 QUICK_DETECTION = {"cluster": {"profile": "lan"}}
+# In seconds: the shortest time for which a node waits for a peer, and the longest stall that a call sits out.
+SHORTEST_WAIT, LONGEST_STALL = 0.5, 10
+TRAITS = {method["name"]: method["x-traits"] for method in json.loads((ROOT / "openrpc.json").read_text())["methods"]}
 # Variables with which a Python process finds the client package.
 WITH_CLIENT = {"PYTHONPATH": str(ROOT / "clients/python")}
 
@@ -125,8 +130,45 @@ def is_locked(path):
     return True
 
 
+def through_stall(nodes, call, missing):
+    """Repeats a call that has waited in vain for a running node. `missing` returns the names that a result lacks.
+
+    A result is final if those nodes are down, or if it came without a wait: neither is the effect of a stall.
+    """
+    deadline = time.monotonic() + LONGEST_STALL
+    while True:
+        begun, result, now = time.monotonic(), call(), time.monotonic()
+        running = {node.name for node in nodes if node.process and node.process.poll() is None}
+        if now - begun < SHORTEST_WAIT or now > deadline or running.isdisjoint(missing(result)):
+            return result
+
+
+class Member(Node):
+    """A node whose repeatable calls and reading commands outlast the stall of a peer, one of `others`."""
+
+    others = ()
+
+    def respond(self, method, params, key=KEY):
+        def missing(response):
+            if error := response.get("error"):
+                return error.get("data", {}).get("nodes", []) if error["code"] in TRANSIENT else []
+            is_read = TRAITS[method]["audit"] is None and isinstance(response["result"], dict)
+            return is_read and response["result"].get("unreachable") or []
+
+        call = functools.partial(super().respond, method, params, key)
+        return through_stall(self.others, call, missing) if TRAITS.get(method, {}).get("repeatable") else call()
+
+    def cli(self, *arguments, **options):
+        def missing(done):
+            return ", ".join(re.findall(r"((?:\w+, )*\w+) cannot be reached", done.stderr)).split(", ")
+
+        call = functools.partial(super().cli, *arguments, **options)
+        is_read = arguments[1:] and arguments[1] in ("list", "count", "overview", "show", "status", "top", "workers")
+        return through_stall(self.others, call, missing) if is_read else call()
+
+
 class Cluster:
-    """`cluster.nodes` are `live_nodes.Node`s named n1, n2 and so on. `config` is merged into each one's settings.
+    """`cluster.nodes` are `Member`s named n1, n2 and so on. `config` is merged into each one's settings.
 
     A node that stalls on a busy machine stays a member and keeps its lease. A test of failure detection or of short
     leases opts out with `QUICK_DETECTION` or `with_lease`, and is marked `timing`.
@@ -148,8 +190,9 @@ class Cluster:
         settings = merged(settings, config or {})
         self.check_patience(settings["store"].get("postgres", {}), settings["cluster"]["profile"])
         self.seeds.append(address)
-        self.nodes.append(Node(self.sandbox, binary, name or f"n{len(self.seeds)}", settings))
+        self.nodes.append(Member(self.sandbox, binary, name or f"n{len(self.seeds)}", settings))
         self.nodes[-1].variables |= self.variables
+        self.nodes[-1].others = self.nodes
         return self.nodes[-1]
 
     def check_patience(self, settings, profile=PATIENT_PROFILE):

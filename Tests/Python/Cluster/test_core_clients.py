@@ -6,14 +6,13 @@ import json
 import re
 import shlex
 
-from harness import TRANSIENT, merged, members
+from harness import TRAITS, TRANSIENT, merged, members
 from live_nodes import BINARY, KEY, PATIENCE, ROOT, Node, job, wait_for
 from test_join import Machine, store_flags
 
 GUIDE = (ROOT / "docs/guides/core-clients.md").read_text()
 SEED = json.loads((ROOT / "Tests/SupervisorAPITests/Fixtures/openrpc.seed.json").read_text())
 CORE = {method["name"]: method for method in SEED["methods"]}
-TRAITS = {method["name"]: method["x-traits"] for method in json.loads((ROOT / "openrpc.json").read_text())["methods"]}
 MOVE = "`hero-supervisor store move --postgres URL`"
 
 

@@ -19,6 +19,8 @@ CHECKS = {}
 
 def start_cluster(sandbox):
     nodes = first, *others = [Machine(sandbox, f"n{number}") for number in (1, 2, 3)]
+    for node in nodes:
+        node.others = nodes
     token = first.init()
     first.start()
     for node in others:

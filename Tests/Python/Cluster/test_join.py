@@ -12,14 +12,14 @@ import subprocess
 import time
 
 import pytest
-from harness import LONG_LEASE, PATIENT_PROFILE, Cluster, error_code, members, settled
-from live_nodes import BINARY, ENVIRONMENT, PATIENCE, Node, wait_for
+from harness import LONG_LEASE, PATIENT_PROFILE, Cluster, Member, error_code, members, settled
+from live_nodes import BINARY, ENVIRONMENT, PATIENCE, wait_for
 
 DAY = 86400
 NOBODY = 65534
 
 
-class Machine(Node):
+class Machine(Member):
     """A node that gets nothing but its data directory, and the patience of a `Cluster`."""
 
     def __init__(self, sandbox, name):

@@ -43,13 +43,24 @@ def test_health_follows_the_node(sandbox, gates):
     node = Node(sandbox, BINARY, "n1", {"runners": [{"name": "r"}], "jobs": {"drain_seconds": 600}})
     down = node.cli("health", "--json", check=False)
     assert (down.returncode, json.loads(down.stdout)["ok"]) == (1, False)
+
+    def health(*flags):
+        """The command gives a node five seconds."""
+
+        def attempt():
+            done = node.cli("health", *flags, check=False)
+            return "no response" not in done.stderr and done
+
+        done = wait_for("a response", attempt)
+        return done.returncode, done.stdout, done.stderr
+
     node.start()
-    assert node.cli("health", "--ready").stdout == "ready\n"
+    assert health("--ready")[:2] == (0, "ready\n")
     node.call("jobs.create", job=gates.job("held", "r"))
     node.call("job.start", job_id="held")
     gates.wait_for_start("held")
     node.process.terminate()
     wait_for("the drain", lambda: not node.is_ready())
-    draining = node.cli("health", "--ready", check=False)
-    assert draining.returncode == 1 and "503" in draining.stderr
-    assert node.cli("health").stdout == "alive\n"
+    status, _, error = health("--ready")
+    assert status == 1 and "503" in error
+    assert health()[:2] == (0, "alive\n")
