@@ -1,4 +1,4 @@
-"""Parses the examples of a page. `check --help` describes the notation."""
+"""Parses the examples of a page. test_pages.py describes the notation."""
 
 import json
 import re

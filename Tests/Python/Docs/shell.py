@@ -69,6 +69,9 @@ def execute(steps: list[Step], binary: Path, work: Path, results: Path) -> None:
         "PYTHONDONTWRITEBYTECODE": "1",
         "CHECK_RESULTS": str(results),
     }
+    # A node that stalls for a few seconds stays a member. On other pages, this setting would turn clustering on.
+    if any("cluster join" in step.command for step in steps):
+        environment["HERO_CLUSTER_PROFILE"] = "wan"
     with subprocess.Popen(
         ["bash", "-c", "\n".join(script)],
         cwd=work,

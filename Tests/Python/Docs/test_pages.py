@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Checks the manual: links, anchors, page lengths and examples.
 
 Runs the `console` blocks of each page in one bash, in an empty directory, against a new node `n1` with a runner
@@ -17,24 +16,21 @@ those of the reference and the contributors' pages. A page under examples/ start
   <!-- check: peer -->           a second node, `n2`, joins the cluster
 """
 
-import argparse
-import os
-import sys
-import unittest
-from collections.abc import Iterator
-from pathlib import Path
-
-sys.path.append(str(Path(__file__).resolve().parents[1]))
-
+import pytest
 from links import broken_links
+from live_nodes import BINARY, ROOT
 from pages import PageError
-from shell import ROOT, failed_examples
+from shell import failed_examples
 
+PATTERNS = ("*.md", "docs/**/*.md", "clients/*/*.md", "examples/**/README.md")
+PAGES = sorted(str(path.relative_to(ROOT)) for pattern in PATTERNS for path in ROOT.glob(pattern))
 NOT_RUN = ("docs/reference/", "docs/internals/", "docs/performance.md", "CONTRIBUTING.md", "clients/")
+# An example on these pages races a timeout against a short sleep.
+TIMING = ("docs/guides/retries.md",)
 
 
-def problems(path: Path, binary: Path) -> Iterator[str]:
-    name = os.path.relpath(path, ROOT)
+def problems(name):
+    path = ROOT / name
     page = path.read_text("utf-8")
     words, limit = len(page.split()), 999 if name == "README.md" else 3000
     if words > limit and not name.startswith("docs/reference/"):
@@ -44,32 +40,18 @@ def problems(path: Path, binary: Path) -> Iterator[str]:
         if not name.startswith(NOT_RUN):
             files = path.parent if name.startswith("examples/") else None
             clustered = name.startswith("docs/") and name != "docs/getting-started.md"
-            yield from failed_examples(page, binary, files, clustered=clustered)
+            yield from failed_examples(page, BINARY, files, clustered=clustered)
     except PageError as error:
         yield str(error)
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("pages", nargs="*", type=Path, help="default: all pages, after the checker's own tests")
-    pages = parser.parse_args().pages
-    binary = Path(os.environ.get("HERO_BINARY") or ROOT / ".build/debug/hero-supervisor").absolute()
-    for path in [binary, *pages]:
-        if not path.is_file():
-            parser.error(f"{path}: no such file")
-    if not pages:
-        if not unittest.main("test_check", exit=False, verbosity=0).result.wasSuccessful():
-            return 1
-        pages = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("clients/*/*.md")])
-        pages += sorted(ROOT.glob("examples/**/README.md"))
-    count = 0
-    for path in pages:
-        for problem in problems(path, binary):
-            print(f"{os.path.relpath(path)}:{problem}", file=sys.stderr)
-            count += 1
-    print(f"manual: {len(pages)} pages checked, {count} problems")
-    return 1 if count else 0
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=pytest.mark.timing) if name in TIMING else name for name in PAGES]
+)
+def test_page(name):
+    if found := [f"{name}:{problem}" for problem in problems(name)]:
+        pytest.fail("\n".join(found), pytrace=False)
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+def test_the_timing_pages_exist():
+    assert set(TIMING) <= set(PAGES)
