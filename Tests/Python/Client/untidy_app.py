@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import os
 import sys
+import threading
 import time
 
 from hero_supervisor import App
@@ -44,6 +45,15 @@ async def slow():
         print("ended in", os.environ.get("HERO_JOB_ID"))
 
 
+async def in_thread():
+    """Its thread outlives its cancellation, however late that comes."""
+    cancelled = threading.Event()
+    try:
+        await asyncio.to_thread(lambda: cancelled.wait() and time.sleep(0.2))
+    finally:
+        cancelled.set()
+
+
 async def fails():
     await asyncio.sleep(0)
     raise KeyError("fails")
@@ -55,7 +65,7 @@ async def fan_out(how):
         pools.append(asyncio.create_task(slow()))
         await fails()
     with contextlib.suppress(KeyError if how == "caught" else ()):
-        await asyncio.gather(asyncio.to_thread(time.sleep, 300) if how == "thread" else slow(), fails())
+        await asyncio.gather(in_thread() if how == "thread" else slow(), fails())
 
 
 @app.task
