@@ -2,6 +2,7 @@
 
 import argparse
 import http.server
+import itertools
 import threading
 import time
 from typing import Any
@@ -9,6 +10,8 @@ from typing import Any
 from aiosmtpd.controller import Controller  # type: ignore[import-not-found]
 from hosts import ADDRESSES, Host, Network
 from live_nodes import STORES, Sandbox, wait_for
+
+from . import quick
 
 TARGET_SECONDS = 30
 RECEIVER = ADDRESSES["db"]
@@ -80,11 +83,12 @@ def main() -> None:
     parser.add_argument("--binary", required=True)
     parser.add_argument("--store", choices=STORES, action="append")
     parser.add_argument("--fault", choices=list(FAULTS), action="append")
-    options = parser.parse_args()
-    cases = [(store, fault) for store in options.store or STORES for fault in options.fault or FAULTS]
+    options = quick.parse(parser)
+    stores, faults = options.store or STORES, options.fault or FAULTS
+    cases = zip(itertools.cycle(stores), faults) if options.quick else itertools.product(stores, faults)
     worst = max(measure(options.binary, *case) for case in cases)
     if worst > TARGET_SECONDS:
-        raise SystemExit(f"an alert was {worst:.1f} s late; the target is at most {TARGET_SECONDS}")
+        quick.missed_target(options, f"an alert was {worst:.1f} s late; the target is at most {TARGET_SECONDS}")
 
 
 if __name__ == "__main__":

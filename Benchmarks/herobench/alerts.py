@@ -8,6 +8,7 @@ import statistics
 import threading
 import time
 
+from . import quick
 from .cluster.hero import SECRET
 from .node import Node, free_port, until
 
@@ -52,7 +53,7 @@ def start_cluster(binary: str, hook: dict[str, object], stack: contextlib.ExitSt
     return nodes
 
 
-def measure(binary: str, form: str, owner: str) -> float:
+def measure(binary: str, form: str, owner: str, jobs: int) -> float:
     """n1 sends the alert, and `owner` the failures."""
     with contextlib.ExitStack() as stack:
         receiver = stack.enter_context(Receiver(("127.0.0.1", 0), Handler))
@@ -65,9 +66,9 @@ def measure(binary: str, form: str, owner: str) -> float:
         n1.rpc("runner.move", {"name": "r", "node": owner})
         job = {"runner": "r", "executor": "shell", "payload": "exit 1", "timeout": 0, "env_vars": {}}
         job |= dict.fromkeys(("caller_id", "context_id", "created_at", "updated_at"), "")
-        n1.rpc("jobs.submit", {"jobs": [job | {"id": f"j{number}"} for number in range(JOBS)]})
-        query = {"status": "failed", "limit": JOBS}
-        until(300, "the jobs do not fail", lambda: len(n1.rpc("jobs.query", query)["jobs"]) == JOBS)
+        n1.rpc("jobs.submit", {"jobs": [job | {"id": f"j{number}"} for number in range(jobs)]})
+        query = {"status": "failed", "limit": jobs}
+        until(300, "the jobs do not fail", lambda: len(n1.rpc("jobs.query", query)["jobs"]) == jobs)
         n3.kill()
         until(60, "no failure is detected", lambda: n1.rpc("cluster.members", {})[-1]["state"] == "failed")
         detected = time.monotonic()
@@ -82,18 +83,19 @@ def main() -> None:
     parser.add_argument("--binary", required=True)
     parser.add_argument("--against", help="another build to measure in the same run")
     parser.add_argument("--rounds", type=int, default=3)
-    options = parser.parse_args()
+    options = quick.parse(parser, rounds=1)
     if options.rounds < 1:
         parser.error("--rounds must be at least 1")
+    jobs = 2 if options.quick else JOBS
     binaries, worst = [options.binary, *filter(None, [options.against])], 0.0
     for form, owner in [("slack", "n1"), ("slack", "n2"), ("standard", "n1"), ("standard", "n2")]:
         print(f"format {form}, failures on {owner}:", flush=True)
-        runs = [[measure(binary, form, owner) for binary in binaries] for _ in range(options.rounds)]
+        runs = [[measure(binary, form, owner, jobs) for binary in binaries] for _ in range(options.rounds)]
         own, *others = map(statistics.median, zip(*runs, strict=True))
         worst = max(worst, own)
         print(f"  median {own:.1f} s" + "".join(f", ratio {own / other:.2f}" for other in others if other), flush=True)
     if worst > TARGET_SECONDS:
-        raise SystemExit(f"an alert took {worst:.1f} s; the target is at most {TARGET_SECONDS}")
+        quick.missed_target(options, f"an alert took {worst:.1f} s; the target is at most {TARGET_SECONDS}")
 
 
 if __name__ == "__main__":

@@ -8,7 +8,7 @@ import time
 import traceback
 import typing
 
-from . import processes, processor_time, report
+from . import processor_time, quick, report
 
 
 class Build(typing.NamedTuple):
@@ -30,18 +30,24 @@ class Command:
             default=[default] if default else list(parts),
             help=f"any of {', '.join(parts)}; {default or 'all'} by default",
         )
-        add("--quick", action="store_true", help="smoke test with a few short rounds")
         add("--against", metavar="BINARY", help="compare with another build in alternating rounds")
         add("--strict", action="store_true", help="exit status 1 if a figure is worse than the earlier build's")
-        add("--rounds", type=int, help="rounds per figure (default: 5, or 3 with --quick)")
+        add("--rounds", type=int, help="rounds per figure (default: 5, or 1 with --quick)")
         add("--record", action="store_true", help="save the tables in .build/benchmarks")
         add("--binary", required=True, help=argparse.SUPPRESS)
 
-    def parse(self):
-        """Returns the options, with `builds` and `is_binary_given` added; the earlier build comes last."""
-        options = self.parser.parse_args()
-        options.parts = [part for name in options.parts for part in self._matching(name)]
-        options.rounds = options.rounds or (3 if options.quick else 5)
+    def parse(self, **quick_defaults):
+        """Returns the options, with `builds` and `is_binary_given` added; the earlier build comes last.
+
+        By default, --quick runs every part, and compares the build with itself.
+        """
+        options = quick.parse(self.parser, parts=list(self._parts), **quick_defaults)
+        if options.quick:
+            if options.record or options.strict:
+                self.parser.error("--quick cannot be combined with --record or --strict")
+            options.against = options.against or options.binary
+        options.parts = list(dict.fromkeys(part for name in options.parts for part in self._matching(name)))
+        options.rounds = options.rounds or (1 if options.quick else 5)
         options.is_binary_given = bool(os.environ.get("BINARY_IS_GIVEN"))
         options.builds = [Build("node", options.binary)]
         if options.against:
@@ -50,9 +56,6 @@ class Command:
             options.builds.append(Build("earlier", os.path.realpath(options.against)))
         elif options.strict:
             self.parser.error("--strict needs --against")
-        if options.record and options.quick:
-            self.parser.error("--quick cannot be combined with --record")
-        processes.end_tidily()
         return options
 
     def _matching(self, name):
@@ -70,7 +73,7 @@ class Command:
         for name in options.parts:
             load, started, stolen = os.getloadavg()[0], time.monotonic(), processor_time.stolen()
             print(f"\n{name} (load average: {load:.1f})", flush=True)
-            report.begin()
+            report.begin(saves_images=not options.quick)
             if not succeeds(measure, name):
                 failed.append(name)
                 continue

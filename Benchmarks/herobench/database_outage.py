@@ -7,7 +7,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from . import processes
+from . import quick
 from .cluster.hero import SECRET
 from .gated_jobs import Group
 from .node import Node, free_port, until
@@ -63,17 +63,16 @@ def main() -> None:
     parser.add_argument("--outage", type=int, default=90, help="in seconds (default: 90)")
     parser.add_argument("--lease", type=int, default=240, help="store.postgres.lease_seconds (default: 240)")
     parser.add_argument("--jobs", type=int, default=100)
-    options = parser.parse_args()
+    options = quick.parse(parser, outage=2, jobs=4)
     if options.outage < 1 or not 3 <= options.lease <= 600 or not 2 <= options.jobs <= 200:
         parser.error("--outage must be at least 1, --lease from 3 to 600, and --jobs from 2 to 200")
-    processes.end_tidily()
     with contextlib.ExitStack() as stack:
         restarts, seconds = measure(options, stack)
     print(f"an outage of {options.outage} s under a lease of {options.lease} s:")
     print(f"  {restarts} of {options.jobs} jobs started again (target 0)")
     print(f"  results were readable {seconds:.1f} s after its end (target {TARGET_SECONDS})")
     if restarts or seconds > TARGET_SECONDS:
-        raise SystemExit("a target was missed")
+        quick.missed_target(options, "a target was missed")
 
 
 if __name__ == "__main__":

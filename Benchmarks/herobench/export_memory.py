@@ -8,6 +8,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
+from . import quick
 from .cluster.hero import SECRET
 from .node import Node, free_port, resident_mib, until
 from .store import filling
@@ -47,7 +48,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--binary", required=True)
     parser.add_argument("--jobs", type=int, default=1_000_000)
-    options = parser.parse_args()
+    options = quick.parse(parser, jobs=300)
     binary, jobs = options.binary, options.jobs
     if jobs < NODES:
         parser.error(f"--jobs must be at least {NODES}")
@@ -79,7 +80,7 @@ def main() -> None:
         arguments = ["export", "--data-dir", f"{home}/data", "--output", f"{home}/one"]
         peaks.append(measure("store export", binary, arguments, jobs))
     if max(peaks) >= TARGET_MIB:
-        raise SystemExit(f"a process used {max(peaks):.0f} MiB; the target is under {TARGET_MIB}")
+        quick.missed_target(options, f"a process used {max(peaks):.0f} MiB; the target is under {TARGET_MIB}")
 
 
 if __name__ == "__main__":

@@ -6,6 +6,7 @@ import socket
 import tempfile
 import time
 
+from . import quick
 from .node import Node
 from .processor_time import clock
 from .store.servers import Postgres
@@ -35,24 +36,25 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--binary", required=True)
     parser.add_argument("--seconds", type=int, default=60)
-    options = parser.parse_args()
+    options = quick.parse(parser, seconds=3)
     if options.seconds < 1:
         parser.error("--seconds must be at least 1")
+    schedules, settling = (20, 1) if options.quick else (SCHEDULES, SETTLING_SECONDS)
     with contextlib.ExitStack() as stack:
         home = stack.enter_context(tempfile.TemporaryDirectory(prefix="hero-bench-"))
         servers = {"sqlite": None, "postgres": Postgres(home, stack)}
-        nodes = {(name, n): start(options.binary, servers[name], n, stack) for name in servers for n in (0, SCHEDULES)}
-        time.sleep(SETTLING_SECONDS)
+        nodes = {(name, n): start(options.binary, servers[name], n, stack) for name in servers for n in (0, schedules)}
+        time.sleep(settling)
         before = {key: clock(node.pid) for key, node in nodes.items()}
         time.sleep(options.seconds)
         percent = {key: (clock(node.pid) - before[key]) / options.seconds * 100 for key, node in nodes.items()}
     ratios = []
     for name in servers:
-        none, many = percent[name, 0], percent[name, SCHEDULES]
+        none, many = percent[name, 0], percent[name, schedules]
         ratios.append(many / none)
-        print(f"{name}: {none:.2f}% of a core, with {SCHEDULES} schedules {many:.2f}%, ratio {ratios[-1]:.1f}")
+        print(f"{name}: {none:.2f}% of a core, with {schedules} schedules {many:.2f}%, ratio {ratios[-1]:.1f}")
     if max(ratios) > TARGET:
-        raise SystemExit(f"a ratio is {max(ratios):.1f}; the target is at most {TARGET}")
+        quick.missed_target(options, f"a ratio is {max(ratios):.1f}; the target is at most {TARGET}")
 
 
 if __name__ == "__main__":

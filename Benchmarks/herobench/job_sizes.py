@@ -3,8 +3,8 @@
 import argparse
 import random
 import statistics
-import sys
 
+from . import quick
 from .load import job
 from .node import Node, until
 from .processor_time import clock
@@ -47,7 +47,7 @@ def main() -> None:
     parser.add_argument("--starts", type=int, default=20_000, help="how many of them run")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--against", metavar="BINARY", help="compare jobs without sizes with this build instead")
-    options = parser.parse_args()
+    options = quick.parse(parser, jobs=1000, starts=10, rounds=1)
     if not 0 < options.starts <= options.jobs // 2:
         parser.error("--starts must be from 1 to half of --jobs")
     cases, target = [(options.binary, TWENTY), (options.binary, ONE)], 1.5
@@ -59,7 +59,8 @@ def main() -> None:
         ours, baseline = (statistics.median(figures[case][index] for figures in rounds) for case in (0, 1))
         ratios.append(ours / baseline)
         print(f"{title}: {ours:.0f} against {baseline:.0f}; ratio {ratios[-1]:.2f}, target {target}")
-    sys.exit(max(ratios) > target)
+    if max(ratios) > target:
+        quick.missed_target(options, "a target was missed")
 
 
 if __name__ == "__main__":

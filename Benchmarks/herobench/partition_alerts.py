@@ -11,6 +11,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+from . import quick
 from .cluster.hero import SECRET
 from .cluster.hosts import Hosts
 from .node import Node, until
@@ -75,33 +76,37 @@ class Case:
             job = {"runner": name, "payload": "true"}
             node.rpc("schedule.create", {"name": f"on-{name}", "every_seconds": 86400, "job": job})
 
-    def disturb(self, victim: str) -> None:
+    def subjects(self, words: str) -> list[str]:
+        return sorted(name for _, text in self.receiver.messages for name in re.findall(words + r" with (\S+)", text))
+
+    def disturb(self, victim: str, is_quick: bool) -> None:
         host = self.hosts[victim]
         if self.fault == "partition":
             subprocess.run([*host.words, "nft", "-f", "-"], input=PARTITION, text=True, check=True)
-            time.sleep(150)
+            if is_quick:
+                until(150, f"{self.title}: no alert arrives", lambda: victim in self.subjects("Problem"), 0.2)
+            else:
+                time.sleep(150)
             host.heal()
             return
-        for drop in range(5):
+        for drop in range(1 if is_quick else 5):
             time.sleep(25 if drop else 0)
             host.silence()
             time.sleep(7)
             host.heal()
 
-    def measure(self, victim: str) -> list[str]:
+    def measure(self, victim: str, is_quick: bool) -> list[str]:
         """Prints the messages, and returns what is wrong with them."""
         start, messages = time.monotonic(), self.receiver.messages
-        self.disturb(victim)
-        healed = time.monotonic()
-
-        def subjects(words: str) -> list[str]:
-            return sorted(name for _, text in messages for name in re.findall(words + r" with (\S+)", text))
-
-        time.sleep(90)
-        while subjects("Problem") != subjects("Resolved: problem") and time.monotonic() < healed + 700:
+        self.disturb(victim, is_quick)
+        healed, subjects = time.monotonic(), self.subjects
+        shortest, longest = (0, 1) if is_quick else (90, 700)
+        time.sleep(shortest)
+        while subjects("Problem") != subjects("Resolved: problem") and time.monotonic() < healed + longest:
             time.sleep(1)
         lines = "".join(f"\n  {at - start:4.0f} s  {text.splitlines()[0]}" for at, text in messages)
-        print(f"{self.title}: {len(messages)} messages, healed at {healed - start:.0f} s{lines}", flush=True)
+        # One write, because the cases end at the same time.
+        print(f"{self.title}: {len(messages)} messages, healed at {healed - start:.0f} s{lines}\n", end="", flush=True)
         is_early = any(at < healed and "Resolved" in text for at, text in messages)
         faults = {
             f"more than {TARGET_MESSAGES} messages": len(messages) > TARGET_MESSAGES,
@@ -117,7 +122,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--binary", required=True)
     parser.add_argument("--node", choices=NAMES, default="n3", help="the node with the bad network (default: n3)")
-    options = parser.parse_args()
+    options = quick.parse(parser)
     with contextlib.ExitStack() as stack:
         hosts = Hosts(True, stack)
         cases = [
@@ -126,9 +131,10 @@ def main() -> None:
             for fault in ("partition", "drops")
         ]
         with ThreadPoolExecutor(len(cases)) as pool:
-            faults = [fault for found in pool.map(lambda case: case.measure(options.node), cases) for fault in found]
+            outcomes = pool.map(lambda case: case.measure(options.node, options.quick), cases)
+            faults = [fault for found in outcomes for fault in found]
     if faults:
-        raise SystemExit("\n".join(faults))
+        quick.missed_target(options, "\n".join(faults))
 
 
 if __name__ == "__main__":

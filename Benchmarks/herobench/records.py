@@ -7,6 +7,7 @@ import statistics
 import tempfile
 from collections.abc import Callable
 
+from . import quick
 from .node import Node
 from .processor_time import Stopwatch
 from .store.servers import Postgres
@@ -45,21 +46,21 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--binary", required=True)
     parser.add_argument("--rounds", type=int, default=3)
-    options = parser.parse_args()
+    options = quick.parse(parser, rounds=1)
     if options.rounds < 1:
         parser.error("--rounds must be at least 1")
-    ratios = []
+    sizes, ratios = (2, 20) if options.quick else (FEW, MANY), []
     with contextlib.ExitStack() as stack:
         home = stack.enter_context(tempfile.TemporaryDirectory(prefix="hero-bench-"))
         for name, server in [("SQLite", None), ("PostgreSQL", Postgres(home, stack))]:
             for write in (applied, created):
-                runs = [[seconds(options.binary, server, write, n) for n in (FEW, MANY)] for _ in range(options.rounds)]
+                runs = [[seconds(options.binary, server, write, n) for n in sizes] for _ in range(options.rounds)]
                 few, many = map(statistics.median, zip(*runs, strict=True))
                 ratios.append(many / few)
-                times = f"{FEW} in {few:.3f} s, {MANY} in {many:.3f} s"
+                times = f"{sizes[0]} in {few:.3f} s, {sizes[1]} in {many:.3f} s"
                 print(f"{name}, {write.__name__}: {times}, ratio {ratios[-1]:.1f}", flush=True)
     if max(ratios) > TARGET:
-        raise SystemExit(f"a ratio is {max(ratios):.1f}; the target is at most {TARGET}")
+        quick.missed_target(options, f"a ratio is {max(ratios):.1f}; the target is at most {TARGET}")
 
 
 if __name__ == "__main__":

@@ -9,6 +9,7 @@ import time
 
 from large_requests import LargeRequests  # type: ignore[import-not-found]  # in Tests/Python
 
+from . import quick
 from .connection import Connection
 from .node import Node, free_port
 
@@ -46,7 +47,7 @@ def main() -> None:
     parser.add_argument("--bytes", type=int, default=REQUEST_LIMIT - 4096, help="size of the enlarged field")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--only", default="", metavar="REGEX", help="selects requests by their label")
-    options = parser.parse_args()
+    options = quick.parse(parser, bytes=2000)
     figures: dict[bool, list[tuple[float, str]]] = {True: [], False: []}
     with Node.standalone(options.binary, secrets={"keys": ["5a" * 32]}) as node:
         probe = node.connect()
@@ -64,7 +65,7 @@ def main() -> None:
             print(f"{len(rows)} requests {'refused' if was_refused else 'accepted'}: median {median:.0f} ms; slowest:")
             print(*(f"  {latency:6.0f} ms  {label}" for latency, label in sorted(rows, reverse=True)[:10]), sep="\n")
     if over := sum(latency > TARGET_MS for latency, _ in figures[True]):
-        raise SystemExit(f"{over} refusals delayed /health by more than the target of {TARGET_MS} ms")
+        quick.missed_target(options, f"{over} refusals delayed /health by more than the target of {TARGET_MS} ms")
 
 
 if __name__ == "__main__":

@@ -8,9 +8,12 @@ RESULTS = Path(".build/benchmarks")
 # Like standard output, there is one report for the process. Rows with the same columns form one table.
 _tables = {}
 _images = []
+_saves_images = True
 
 
-def begin():
+def begin(saves_images):
+    global _saves_images
+    _saves_images = saves_images
     _tables.clear()
     _images.clear()
 
@@ -29,6 +32,8 @@ def show(cells):
 
 
 def image(name, svg):
+    if not _saves_images:
+        return
     RESULTS.mkdir(parents=True, exist_ok=True)
     path = RESULTS / f"{name}.svg"
     path.write_text(svg)

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from . import processes
+from . import quick
 from .gated_jobs import Group
 from .node import Node, free_port, until
 from .postgres import Server
@@ -121,16 +121,15 @@ def main() -> None:
     parser.add_argument("--jobs", type=int, default=100)
     parser.add_argument("--services", type=int, default=20)
     parser.add_argument("--rounds", type=int, default=5)
-    options = parser.parse_args()
+    options = quick.parse(parser, jobs=2, services=2, rounds=1)
     if not 1 <= options.jobs <= 100 or options.services < 1 or options.rounds < 1:
         parser.error("--jobs must be from 1 to 100, and --services and --rounds at least 1")
-    processes.end_tidily()
     met = []
     for kind in ("sqlite", "postgres"):
         with contextlib.ExitStack() as stack:
             met.append(measure(options, kind, stack))
     if not all(met):
-        raise SystemExit("a target was missed")
+        quick.missed_target(options, "a target was missed")
 
 
 if __name__ == "__main__":

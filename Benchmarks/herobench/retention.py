@@ -6,6 +6,7 @@ import statistics
 import tempfile
 import time
 
+from . import quick
 from .node import Node, until
 from .processor_time import total
 from .store import filling
@@ -66,12 +67,15 @@ def ratio(options: argparse.Namespace, server: Postgres | None) -> float:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--binary", required=True)
-    parser.add_argument("--against", required=True)
+    parser.add_argument("--against", metavar="BINARY", help="required, except with --quick")
     parser.add_argument("--jobs", type=int, default=1_000_000)
     parser.add_argument("--unfinished", type=int, default=1000)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--store", choices=["sqlite", "postgres"])
-    options = parser.parse_args()
+    options = quick.parse(parser, jobs=100, unfinished=10, rounds=1)
+    if not options.against and not options.quick:
+        parser.error("--against is required")
+    options.against = options.against or options.binary
     if options.jobs < 2 or options.unfinished < 1 or options.rounds < 1:
         parser.error("--jobs must be at least 2, and --unfinished and --rounds at least 1")
     ratios = []
@@ -82,7 +86,7 @@ def main() -> None:
             ratios.append(ratio(options, Postgres(home, stack) if store == "postgres" else None))
         print(f"  ratio {ratios[-1]:.2f}; the target is at most {TARGET}", flush=True)
     if max(ratios) > TARGET:
-        raise SystemExit("the target was missed")
+        quick.missed_target(options, "the target was missed")
 
 
 if __name__ == "__main__":

@@ -12,7 +12,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from . import processes
+from . import processes, quick
 from .cluster.hero import SECRET
 from .deployments import celery, gunicorn
 from .node import Node, free_port, resident_mib, until
@@ -100,22 +100,24 @@ def memory(options: argparse.Namespace, stack: contextlib.ExitStack) -> None:
         print("memory: skipped, since only root can read a launcher's memory")
         return
 
+    count = 3 if options.quick else IDLE_SERVICES
+
     def settled_mib(pid: int, program: Program) -> float:
-        programs = {program.next_pid() for _ in range(IDLE_SERVICES)}
+        programs = {program.next_pid() for _ in range(count)}
         time.sleep(SETTLING_SECONDS)
         return pss_mib(pid, programs)
 
     with Node.standalone(options.binary) as node:
         time.sleep(SETTLING_SECONDS)
         program, before = Program(stack), pss_mib(node.pid, set())
-        for number in range(IDLE_SERVICES):
+        for number in range(count):
             create(node, f"s{number}", program.text)
         figures = {"hero": settled_mib(node.pid, program) - before}
     for name in ("supervisord", "runit"):
         program = Program(stack)
-        with peer(name, program, IDLE_SERVICES) as pid:
+        with peer(name, program, count) as pid:
             figures[name] = settled_mib(pid, program)
-    report(f"PSS for {IDLE_SERVICES} idle services (hero: beyond the node's {before:.1f} MiB)", "MiB", figures, 1)
+    report(f"PSS for {count} idle services (hero: beyond the node's {before:.1f} MiB)", "MiB", figures, 1)
 
 
 def failover(options: argparse.Namespace, stack: contextlib.ExitStack) -> None:
@@ -149,14 +151,16 @@ def failover(options: argparse.Namespace, stack: contextlib.ExitStack) -> None:
 
 def log(options: argparse.Namespace, stack: contextlib.ExitStack) -> None:
     program, node = Program(stack), stack.enter_context(Node.standalone(options.binary))
+    size = 10**6 if options.quick else LOG_BYTES
     before, begun = node.resident_mib(), time.monotonic()
-    create(node, "loud", f"yes {'x' * 99} | head -c {LOG_BYTES}\n{program.text}")
+    create(node, "loud", f"yes {'x' * 99} | head -c {size}\n{program.text}")
     program.next_pid()
     seconds = time.monotonic() - begun
     node.rpc("service.stop", {"name": "loud"})
     added = resident_mib(node.pid, "VmHWM") - before
-    dropped = node.rpc("service.logs", {"name": "loud", "tail": 0})["dropped_bytes"] / LOG_BYTES
-    print(f"1 GB of log in {seconds:.1f} s, {dropped:.0%} dropped: {added:.1f} MiB more at the peak (target 32)")
+    dropped = node.rpc("service.logs", {"name": "loud", "tail": 0})["dropped_bytes"] / size
+    written = f"{size / 1e9:g} GB of log in {seconds:.1f} s"
+    print(f"{written}, {dropped:.0%} dropped: {added:.1f} MiB more at the peak (target 32)")
 
 
 def main() -> None:
@@ -165,12 +169,11 @@ def main() -> None:
     parser.add_argument("--binary", required=True)
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("parts", nargs="*", help=f"any of {', '.join(parts)} (default: all)")
-    options = parser.parse_args()
+    options = quick.parse(parser, rounds=1)
     if options.rounds < 1:
         parser.error("--rounds must be at least 1")
     if unknown := set(options.parts) - set(parts):
         parser.error(f"unknown part: {', '.join(sorted(unknown))}")
-    processes.end_tidily()
     for name in options.parts or parts:
         with contextlib.ExitStack() as stack:
             parts[name](options, stack)

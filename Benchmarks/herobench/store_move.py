@@ -7,6 +7,7 @@ import subprocess
 import tempfile
 import time
 
+from . import quick
 from .export_memory import fill
 from .node import Node, resident_mib
 from .store.servers import Postgres
@@ -55,7 +56,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--binary", required=True)
     parser.add_argument("--jobs", type=int, default=1_000_000)
-    options = parser.parse_args()
+    options = quick.parse(parser, jobs=100)
     if options.jobs < 10:
         parser.error("--jobs must be at least 10")
     with contextlib.ExitStack() as stack:
@@ -64,7 +65,7 @@ def main() -> None:
     seconds, memory = large[0] / small[0], large[1] / small[1]
     print(f"time {seconds:.1f} times (at most {TIME_TARGET}), memory {memory:.2f} times (at most {MEMORY_TARGET})")
     if seconds > TIME_TARGET or memory > MEMORY_TARGET:
-        raise SystemExit("the target was missed")
+        quick.missed_target(options, "the target was missed")
 
 
 if __name__ == "__main__":

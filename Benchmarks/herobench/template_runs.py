@@ -6,6 +6,7 @@ import os
 import statistics
 import tempfile
 
+from . import quick
 from .node import Node, until
 from .processor_time import Stopwatch
 from .store.servers import Postgres
@@ -43,20 +44,23 @@ def main() -> None:
     parser.add_argument("--binary", required=True)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--store", choices=["sqlite", "postgres"], help="default: both")
-    options = parser.parse_args()
+    options = quick.parse(parser, rounds=1)
     if options.rounds < 1:
         parser.error("--rounds must be at least 1")
-    ratios = []
+    sizes, ratios = (100, 200) if options.quick else (FEW, MANY), []
     with contextlib.ExitStack() as stack:
         home = stack.enter_context(tempfile.TemporaryDirectory(prefix="hero-bench-"))
         for name in [options.store] if options.store else ["sqlite", "postgres"]:
             server = Postgres(home, stack) if name == "postgres" else None
-            runs = [[seconds(options.binary, server, n) for n in (FEW, MANY)] for _ in range(options.rounds)]
+            runs = [[seconds(options.binary, server, n) for n in sizes] for _ in range(options.rounds)]
             few, many = map(statistics.median, zip(*runs, strict=True))
             ratios.append(many / few)
-            print(f"{name}: {FEW} runs in {few:.3f} s, {MANY} in {many:.3f} s, ratio {ratios[-1]:.1f}", flush=True)
+            print(
+                f"{name}: {sizes[0]} runs in {few:.3f} s, {sizes[1]} in {many:.3f} s, ratio {ratios[-1]:.1f}",
+                flush=True,
+            )
     if max(ratios) > TARGET:
-        raise SystemExit(f"a ratio is {max(ratios):.1f}; the target is at most {TARGET}")
+        quick.missed_target(options, f"a ratio is {max(ratios):.1f}; the target is at most {TARGET}")
 
 
 if __name__ == "__main__":

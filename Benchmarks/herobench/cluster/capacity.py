@@ -43,7 +43,7 @@ def measure(options: argparse.Namespace, hosts: Hosts, stack: contextlib.ExitSta
     rates: dict[int, list[float]] = {size: [] for size in TARGETS}
     for turn in range(options.rounds):
         for size in in_turn(TARGETS, turn):
-            rates[size].append(jobs_per_second(owners[size], "sleep 0.4", size * SLOTS * (3 if options.quick else 10)))
+            rates[size].append(jobs_per_second(owners[size], "sleep 0.4", size * SLOTS * (1 if options.quick else 10)))
     row("jobs per second on 1 node", rates[1], "-")
     for size in list(TARGETS)[1:]:
         row(f"{size} nodes / 1 node", [a / b for a, b in zip(rates[size], rates[1], strict=True)], TARGETS[size])

@@ -13,7 +13,7 @@ def measure(options, hosts, stack, home, figures):
     cluster = Cluster(options.binary, home, hosts.make(5), stack)
     agents = Agents(hosts.make(5), stack)
     generator = random.Random(options.seed)
-    kills, serf_kills = (5, 1) if options.quick else (50, 10)
+    kills, serf_kills = (1, 1) if options.quick else (50, 10)
     ours, theirs = [], []
     for n in range(kills):
         # At any moment of the probe period.
@@ -35,7 +35,7 @@ def measure_silence(options, hosts, stack, home, figures):
     cluster = Cluster(options.binary, home, places, stack)
     generator = random.Random(options.seed)
     found, healed = [], []
-    for _ in range(2 if options.quick else 5):
+    for _ in range(1 if options.quick else 5):
         time.sleep(generator.uniform(0, 1))
         victim = generator.choice(cluster.nodes)
         found.append(seconds_to_detect(cluster, victim, victim.host.silence))

@@ -7,7 +7,7 @@ import os
 
 from .. import processes
 from ..figures import row
-from ..load import PROGRAMS, Target, job, job_run, load_in_turn
+from ..load import PROGRAMS, SLICES, Target, job, job_run, load_in_turn
 from ..node import call, free_port, until, wait_for
 
 from .hero import SECRET, Cluster
@@ -35,7 +35,7 @@ def measure(options, hosts, stack, home, figures):
     for method, loads in LOADS.items():
         for connections, calls in loads:
             name = f"{method}, {connections} connection{'s' if connections > 1 else ''}"
-            calls //= 10 if options.quick else 1
+            calls //= 50 if options.quick else 1
             for n in range(options.rounds + 1):
                 targets = {
                     (build, way): target._replace(
@@ -52,6 +52,7 @@ def measure(options, hosts, stack, home, figures):
                     f"{method}-{connections}-{n}",
                     n,
                     is_coarse=options.quick,
+                    slices=1 if options.quick else SLICES,
                 )
                 for (build, way), found in seen.items():
                     # The first round warms up.

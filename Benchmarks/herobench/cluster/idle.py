@@ -24,7 +24,7 @@ def measure(options, hosts, stack, home, figures):
 def observe(when, options, groups):
     """Watches all processes of all groups in the same seconds; answers the share of a core that each used."""
     shares = {}
-    seconds = 5 if options.quick else 30
+    seconds = 2 if options.quick else 30
     everyone = [each for group in groups.values() for each in group]
     # Asking costs as well: it comes before the first look and after the last one.
     gossip_before = {each: gossip(each) for each in everyone}

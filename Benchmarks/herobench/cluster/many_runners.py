@@ -12,7 +12,7 @@ BATCH = 500
 
 
 def measure(options, hosts, stack, home, figures):
-    each, rounds = (100, 3) if options.quick else (1000, 20)
+    each, rounds = (10, 1) if options.quick else (1000, 20)
     cluster = Cluster(options.binary, home, hosts.make(5), stack)
     total = each * len(cluster.nodes)
     times = []
@@ -36,7 +36,7 @@ def measure(options, hosts, stack, home, figures):
 
     joined, ready = [], []
     host = hosts.make(1)[0]
-    for _ in range(2 if options.quick else 5):
+    for _ in range(1 if options.quick else 5):
         node = cluster.add(host)
         is_ready, has_all = seconds_to_join(node, total)
         ready.append(is_ready)

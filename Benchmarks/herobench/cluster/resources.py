@@ -36,7 +36,7 @@ def measure(options: argparse.Namespace, hosts: Hosts, stack: contextlib.ExitSta
         name = f"cpus-{size}"
         node.rpc("register_runner", {"name": name, "queue": name, "workers": "cluster", "resources": {"cpus": size}})
     node.rpc("register_runner", {"name": "bench", "queue": "bench", "workers": "cluster"})
-    count = 60 if options.quick else 240
+    count = 30 if options.quick else 240
     for title, is_one_queue in ("a queue for each size", False), ("one queue", True):
         shares = [utilisation(node, count, options.seed + turn, is_one_queue) for turn in range(options.rounds)]
         row(f"share of CPUs in use, {title}", shares, "0.9")

@@ -80,7 +80,7 @@ def measure(
     contenders["xargs"] = functools.partial(lines_per_second, ["xargs", f"-P{SLOTS}", "-n1", "sh", "-c", SCRIPT])
     contenders["Gearman"] = functools.partial(lines_per_second, start_gearman(stack))
 
-    count, rates, owner_times = 300 if options.quick else 3000, collections.defaultdict(list), []
+    count, rates, owner_times = 40 if options.quick else 3000, collections.defaultdict(list), []
     for turn in range(options.rounds):
         seconds = dict.fromkeys(contenders, 0.0)
         watches = {name: Stopwatch(owners[name].pid) for name in ("local", "earlier") if name in owners}

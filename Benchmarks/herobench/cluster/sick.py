@@ -26,7 +26,7 @@ def measure(options: argparse.Namespace, hosts: Hosts, stack: contextlib.ExitSta
     rates: dict[str, list[float]] = {name: [] for name in owners}
     for turn in range(options.rounds):
         for name in in_turn(owners, turn):
-            rates[name].append(jobs_per_second(owners[name], "sleep 0.4", 3 * SLOTS * (3 if options.quick else 10)))
+            rates[name].append(jobs_per_second(owners[name], "sleep 0.4", 3 * SLOTS * (1 if options.quick else 10)))
     row("jobs per second on 3 healthy nodes", rates[HEALTHY], "-")
     for name in SICK:
         if owners[name].rpc("jobs.query", {"status": "failed", "limit": 1})["jobs"]:

@@ -22,7 +22,7 @@ def measure(
     for build in options.builds:
         clusters[build.name] = Cluster(build.binary, f"{home}/{build.name}", hosts.loopback(3), stack).nodes
         own_queue(clusters[build.name][0], concurrency=16)
-    count = 2000 if options.quick else 20_000
+    count = 640 if options.quick else 20_000
     for index, (method, body) in enumerate(CALLS.items()):
         figure = f"{method}, 3 nodes, 64 connections"
         targets = {name: Target(nodes[0].port, body, [node.pid for node in nodes]) for name, nodes in clusters.items()}

@@ -6,7 +6,7 @@ from ..command import Command
 from ..figures import Figures
 from . import calls, lag, profile, self_check
 
-PARTS = {"calls": calls.measure, "lag": lag.measure}
+PARTS = {"calls": calls.measure, "lag": lag.measure, "self-check": self_check.measure}
 PARTS |= {f"profile-{name}": functools.partial(profile.measure, name) for name in ("list", "status", "echo", "process")}
 
 
@@ -16,7 +16,7 @@ def main():
     command.parser.add_argument("--seconds", type=int, default=15, help="of each load of the part lag (15)")
     options = command.parse()
     if options.self_check:
-        return self_check.run()
+        options.parts = ["self-check"]
     figures = Figures(options)
     command.run(options, lambda name, _: PARTS[name](options, figures))
     sys.exit(figures.compare())

@@ -45,7 +45,7 @@ def measure(options, figures):
         row(f"{build.name}: of that, not mapped from files", [own for _, own in idle[build.name]], "-", " MiB")
         row(f"{build.name}: exec to ready, a new data directory", [ms for ms, _ in starts[build.name]], "-", " ms")
         row(f"{build.name}: CPU time of that start", [cpu for _, cpu in starts[build.name]], "-", " ms")
-        show_restarts(build, options.rounds)
+        show_restarts(build, options.rounds, 500 if options.quick else 100_000)
 
 
 def measure_calls(options, figures):
@@ -69,14 +69,14 @@ def measure_calls(options, figures):
 
 
 def measure_round(options, figures, nodes, n, stack):
-    part = 10 if options.quick else 1
+    part, slices = (25, 2) if options.quick else (1, SLICES)
     port = free_port()
     limit = processes.start([os.path.join(PROGRAMS, "http_limit"), str(port)])
     stack.callback(processes.end, limit)
     wait_for(port, limit)
     listing, status = call("list_runners", []), call("job.status", ["known"])
 
-    def add(figure, targets, expected, calls, connections, slices=SLICES):
+    def add(figure, targets, expected, calls, connections, slices=slices):
         # What was never done before takes longer: a tenth comes before what counts.
         load_in_turn(targets, expected, calls // part // 10, connections, f"{figure}-{n}-warm", n, is_coarse=True)
         for name, found in load_in_turn(
@@ -111,13 +111,13 @@ def measure_round(options, figures, nodes, n, stack):
         (TRUE_ALONE, 2_500, 1, "true"),
     ):
         ask(figure, calls, connections, '"result":', lambda node: job_run(node.secret, executor), are_jobs=True)
-    measure_backlogs(options, figures, nodes["node"].control_groups(), part)
+    measure_backlogs(options, figures, nodes["node"].control_groups())
 
 
-def measure_backlogs(options, figures, groups, part):
+def measure_backlogs(options, figures, groups):
     """Adds several rounds, because single ones differ by more than the aim for what a node adds. Those that are compared
     follow each other, forwards and backwards in turn."""
-    means, total = (launcher_of(options.builds[0].binary), groups), 3000 // part
+    means, total = (launcher_of(options.builds[0].binary), groups), 100 if options.quick else 3000
     with tempfile.TemporaryDirectory() as workspaces:
         runs = [
             (BARE, partial(spawned, total)),
@@ -125,7 +125,7 @@ def measure_backlogs(options, figures, groups, part):
             (HOUSED, partial(spawned, total, *means, WORKSPACES=workspaces)),
             (LAUNCHED, partial(spawned, total, *means)),
             *(
-                (build.name, partial(ran_backlog, build.binary, 4000 // part, options.quick))
+                (build.name, partial(ran_backlog, build.binary, 100 if options.quick else 4000, options.quick))
                 for build in options.builds
             ),
         ]
@@ -214,12 +214,12 @@ def show_ratios(figures):
         row(f"/bin/true from a filled queue: what {who} adds to {base}", added, aim, " us")
 
 
-def show_restarts(build, rounds):
+def show_restarts(build, rounds, queued):
     with Node.standalone(build.binary, runners=[{"name": "bench", "queue": "bench", "concurrency": 1}]) as node:
         row(f"{build.name}: exec to ready, an empty store", [node.restart_ms() for _ in range(rounds)], "-", " ms")
         node.rpc("stop_runner", ["bench", False])
-        node.fill([job(f"q-{n:06}-{'i' * 28}", "echo", "x" * 100) for n in range(100_000)])
-        if node.rpc("get_runner_status", ["bench"])["queued"] != 100_000:
+        node.fill([job(f"q-{n:06}-{'i' * 28}", "echo", "x" * 100) for n in range(queued)])
+        if node.rpc("get_runner_status", ["bench"])["queued"] != queued:
             raise SystemExit("no figure: not all jobs are queued")
-        row(f"{build.name}: resident with 100000 queued jobs", [node.resident_mib()], "100", " MiB")
+        row(f"{build.name}: resident with {queued} queued jobs", [node.resident_mib()], "100", " MiB")
         row(f"{build.name}: exec to ready with those jobs", [node.restart_ms() for _ in range(rounds)], "-", " ms")

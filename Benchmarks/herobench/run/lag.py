@@ -34,7 +34,7 @@ def measure(options, _):
         ("wrong keys", wrong_keys),
     ):
         with Node.standalone(options.binary, tls=load is handshakes) as node:
-            report.show({"load": name, **observe(node, load, 2 if options.quick else options.seconds)})
+            report.show({"load": name, **observe(node, load, 1 if options.quick else options.seconds)})
 
 
 def observe(node, load, seconds):

@@ -8,7 +8,7 @@ import subprocess
 import sys
 import time
 
-from .. import processes
+from .. import processes, quick
 from ..load import PROGRAMS, Target, load_in_turn
 from ..node import call, free_port, wait_for
 from ..processor_time import Stopwatch
@@ -19,10 +19,13 @@ BURN_US = (10, 15)
 SHARE_S = 0.25
 
 
-def run():
+def measure(options, _):
     with contextlib.ExitStack() as stack:
-        checks = [added_time(stack), children(stack), failed_calls(stack)]
-    sys.exit(0 if all(checks) else 1)
+        is_accurate = all([added_time(stack, *((1, 300) if options.quick else (5, 30_000))), children(stack)])
+        if not failed_calls(stack):
+            raise SystemExit("failed calls go unnoticed")
+    if not is_accurate:
+        quick.missed_target(options, "CPU time is not measured accurately")
 
 
 def check(words, is_right):
@@ -30,13 +33,13 @@ def check(words, is_right):
     return is_right
 
 
-def added_time(stack):
+def added_time(stack, rounds, calls):
     """The ceiling with a loop that uses some microseconds for each call, and with one that uses a few more."""
     targets, times = {}, {burn: [] for burn in BURN_US}
     for burn in BURN_US:
         targets[burn] = start_ceiling(stack, str(burn * 1000))
-    for n in range(5):
-        for burn, found in load_in_turn(targets, "runner-44", 30_000, 32, "").items():
+    for n in range(rounds):
+        for burn, found in load_in_turn(targets, "runner-44", calls, 32, "").items():
             times[burn].append(found.cpu)
     less, more = times[BURN_US[0]], times[BURN_US[1]]
     expected, added = BURN_US[1] - BURN_US[0], statistics.median(b - a for a, b in zip(less, more))

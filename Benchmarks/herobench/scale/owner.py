@@ -21,7 +21,7 @@ def measure(options: argparse.Namespace, stack: contextlib.ExitStack, is_shared:
                 store = database.store(f"{build.name}_{peers}") if database else {"sqlite": {}}
                 fleet = Fleet(build.binary, store, nodes).grow(1, slots=0).grow(1 + peers, slots)
                 owners[build.name] = own_queue(fleet.nodes[0], workers="cluster")
-            count = 250 if options.quick else 1000
+            count = 10 if options.quick else 1000
             times = {name: [0.0] * options.rounds for name in owners}
             for turn in range(options.rounds):
                 for part in range(SLICES):

@@ -51,6 +51,10 @@ class Run:
         self.size = options.jobs
         self.earlier_package = options.against_package
 
+    def count(self, usual):
+        """A number of calls or jobs, which --quick reduces."""
+        return max(1, usual // 100) if self.is_quick else usual
+
     @functools.cached_property
     def postgres(self):
         return servers.Postgres(self.home, self._stack)
@@ -67,7 +71,7 @@ def main():
     parser.add_argument("--jobs", type=int, default=1_000_000, help="in the big store (1000000)")
     parser.add_argument("--against-package", metavar="DIR", help="clients/python of an earlier checkout")
     parser.add_argument("--libraries", required=True, help=argparse.SUPPRESS)
-    options = command.parse()
+    options = command.parse(jobs=2000, against_package="clients/python")
     if options.against_package and not os.path.isdir(f"{options.against_package}/hero_supervisor"):
         parser.error(f"--against-package: {options.against_package} does not contain hero_supervisor")
     print("server CPU: CPU time of the database server")

@@ -24,7 +24,7 @@ def measure(run: Any, stack: contextlib.ExitStack) -> None:
         command = ["parallel", "--plain", "--jobs", "16", "--keep-order", "echo {}"]
         return subprocess.check_output(command, input=numbers(count), env=environment)
 
-    count = 300 if run.is_quick else 10_000
+    count = 50 if run.is_quick else 10_000
     rounds = [(rate(array, count), rate(parallel, count // 5)) for _ in range(run.rounds)]
     row(f"job run --array 1-{count}", [ours for ours, _ in rounds], "-", " /s")
     row(f"GNU parallel, {count // 5} jobs", [theirs for _, theirs in rounds], "-", " /s")

@@ -35,7 +35,7 @@ def measure(run, stack):
                 run.figures.add(figure, name, found)
         for name, node in running.items():
             for way, is_atomic in WAYS.items():
-                run.figures.add(way, name, submit(node, is_atomic, f"{n}-{is_atomic}"))
+                run.figures.add(way, name, submit(node, run.count(AT_ONCE), is_atomic, f"{n}-{is_atomic}"))
     for figure in (*SINGLE.values(), *WAYS):
         run.figures.show(figure)
     for way in WAYS:
@@ -48,14 +48,14 @@ def measure(run, stack):
             )
 
 
-def submit(node, is_atomic, tag):
-    jobs = [job(f"{tag}-{n}", "echo") for n in range(AT_ONCE)]
+def submit(node, count, is_atomic, tag):
+    jobs = [job(f"{tag}-{n}", "echo") for n in range(count)]
     own = Stopwatch(node.pid)
     own.start()
     started = time.monotonic()
     answers = node.rpc("jobs.submit", {"secret": node.secret, "jobs": jobs, "start": False, "atomic": is_atomic})
-    rate = AT_ONCE / (time.monotonic() - started)
+    rate = count / (time.monotonic() - started)
     own.stop()
     if any("error" in answer for answer in answers):
         raise SystemExit(f"no figure: {answers[:3]}")
-    return Load(rate, None, None, own.per_call(AT_ONCE, is_coarse=True))
+    return Load(rate, None, None, own.per_call(count, is_coarse=True))

@@ -11,7 +11,7 @@ from . import cli
 def measure(run: Any, stack: contextlib.ExitStack) -> None:
     runners = [{"name": "bench", "concurrency": 4}]
     nodes = [stack.enter_context(Node.standalone(run.binary, runners, jobs={"confine": on})) for on in (False, True)]
-    slices, count = (2, 200) if run.is_quick else (4, 750)
+    slices, count = (1, 20) if run.is_quick else (4, 750)
 
     def seconds(node: Node) -> float:
         started = time.monotonic()

@@ -28,7 +28,7 @@ def measure(run: Any, stack: contextlib.ExitStack) -> None:
                 raise SystemExit("no figure: the artifacts differ from the inputs")
         return elapsed
 
-    few, many = (20, 200) if run.is_quick else (200, 2000)
+    few, many = (2, 20) if run.is_quick else (200, 2000)
     rounds = [(seconds(few), seconds(many)) for _ in range(run.rounds)]
     row(f"--each-file, {few} files", [small for small, _ in rounds], "-", " s")
     row(f"--each-file, {many} files", [large for _, large in rounds], "-", " s")

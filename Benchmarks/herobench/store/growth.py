@@ -154,7 +154,7 @@ def ask(node, method, params):
 def compare(run, name, words, call):
     """One row: the ratio of the medians of each round, calls in turn."""
     ratios, medians = [], {SMALL: [], run.size: []}
-    calls = 40 if run.is_quick else 100
+    calls = 3 if run.is_quick else 100
     for _ in range(run.rounds):
         seconds = {SMALL: [], run.size: []}
         deadline = time.monotonic() + 3

@@ -41,8 +41,8 @@ def measure(run, stack):
     targets["remote workers"] = workers.target(remote)
     celery, rq = Celery(*run.redis), RQ(*run.redis)
     procrastinate = Procrastinate(run.postgres.create("procrastinate"), run.postgres.pid)
-    count = 1000 if run.is_quick else 2000
-    ways = {peer: best(peer, count // 2) for peer in (celery, rq, procrastinate)}
+    count = 2 * IN_FLIGHT if run.is_quick else 2000
+    ways = {peer: best(peer, count // 2, run.is_quick) for peer in (celery, rq, procrastinate)}
     for n in range(run.rounds):
         for peer, way in ways.items():
             run.figures.add(JOBS, peer.name, peer.measure(way, count))
@@ -69,9 +69,9 @@ def measure(run, stack):
             )
 
 
-def best(peer, count):
+def best(peer, count, is_quick):
     rates = {}
-    for way in peer.ways:
+    for way in (peer.ways[0], peer.ways[-1]) if is_quick else peer.ways:
         rates[way] = peer.measure(way, count).rate
         print(f"  {peer.name} tried: {way}: {rates[way]:.0f} jobs/s", flush=True)
     return max(rates, key=rates.get)

@@ -24,7 +24,7 @@ def measure(run, stack):
             answers = collections.defaultdict(list)
             with run.postgres.connect(database) as connection, fault(run.postgres, connection):
                 with ThreadPoolExecutor(ROUNDS * len(calls(0))) as callers:
-                    for index in range(ROUNDS):
+                    for index in range(run.count(ROUNDS)):
                         for method, params in calls(index).items():
                             answers[method].append(callers.submit(ask, node, method, params))
                         time.sleep(PAUSE_SECONDS)

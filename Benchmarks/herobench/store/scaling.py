@@ -39,7 +39,7 @@ class Dimension(typing.NamedTuple):
     def measure(self, run, _):
         processes.raise_open_files()
         points = []
-        for size in self.sizes[:2] if run.is_quick else self.sizes:
+        for size in (50, 100) if run.is_quick else self.sizes:
             us, mib, *ready = self.cost(run, size)
             verdict = "grows" if points and us > points[-1][1] * self._allowed(size / points[-1][0]) else ""
             cells = {self.title: f"{size:,}", self.unit: number(us), "resident MiB": number(mib)}
@@ -57,19 +57,21 @@ def loaded(node, target, calls, connections):
     return found["node"].cpu, node.resident_mib()
 
 
-def echo_cost(node):
-    return loaded(node, Target(node.port, job_run(node.secret, "echo"), [node.pid], jobs_at=node), 5000, 16)
+def echo_cost(run, node):
+    return loaded(node, Target(node.port, job_run(node.secret, "echo"), [node.pid], jobs_at=node), run.count(5000), 16)
 
 
 def connections(run, size):
     with Node.standalone(run.binary, **LIMITS) as node:
-        return loaded(node, Target(node.port, call("list_runners", []), [node.pid]), max(20_000, 30 * size), size)
+        return loaded(
+            node, Target(node.port, call("list_runners", []), [node.pid]), max(run.count(20_000), 30 * size), size
+        )
 
 
 def runners(run, size):
     names = [{"name": f"r{n}", "queue": f"q{n}"} for n in range(size - 1)] + [nodes.RUNNERS[0]]
     with Node.standalone(run.binary, names) as node:
-        return echo_cost(node)
+        return echo_cost(run, node)
 
 
 def siblings(run, size):
@@ -80,11 +82,13 @@ def siblings(run, size):
     nodes.start(run.binary, store).stop()
     filler.finished(1, filling.now_ms())
     filler.queued(
-        100_000, filling.now_ms(), runner=f"CASE i % {size} WHEN 0 THEN 'parked' ELSE 'r' || (i % {size}) END"
+        run.count(100_000),
+        filling.now_ms(),
+        runner=f"CASE i % {size} WHEN 0 THEN 'parked' ELSE 'r' || (i % {size}) END",
     )
     runners = [{"name": name, "queue": "parked", "workers": "remote"} for name in names]
     with Node.standalone(run.binary, runners, store=store, retention=nodes.RETENTION) as node:
-        return worker_cost(node, 1000, "work.finish", success="")
+        return worker_cost(node, run.count(1000), "work.finish", success="")
 
 
 def drained(run, size):
@@ -139,35 +143,35 @@ def ranked_jobs(run, size):
     with with_backlog(
         run, "ranked", size, options="'priority=' || (i % 201 - 100) || ' limit=2,key-' || (i % 1000)"
     ) as node:
-        return worker_cost(node, 1000, "work.release")
+        return worker_cost(node, run.count(1000), "work.release")
 
 
 def waiting_jobs(run, size):
     with with_backlog(run, "waiting", size) as node:
-        return *echo_cost(node), node.ready_ms
+        return *echo_cost(run, node), node.ready_ms
 
 
 def scheduled_jobs(run, size):
     with with_backlog(run, "scheduled", size, not_before=f"{filling.now_ms() + 86_400_000} + i") as node:
-        return *echo_cost(node), node.ready_ms
+        return *echo_cost(run, node), node.ready_ms
 
 
 def deadline_jobs(run, size):
     with with_backlog(
         run, "deadlines", size, options=f"'start_before=' || ({filling.now_ms() + 86_400_000} + i)"
     ) as node:
-        return *echo_cost(node), node.ready_ms
+        return *echo_cost(run, node), node.ready_ms
 
 
 def released_jobs(run, size):
     with with_backlog(run, "released", size, options="'after=deleted'", is_released=True) as node:
-        return *echo_cost(node), node.ready_ms
+        return *echo_cost(run, node), node.ready_ms
 
 
 def chained_jobs(run, size):
     """Each job waits for the one before it. The node looks them up while it is measured."""
     with with_backlog(run, "chained", size, options="CASE WHEN i > 1 THEN 'after=q-' || (i - 1) END") as node:
-        return *echo_cost(node), node.ready_ms
+        return *echo_cost(run, node), node.ready_ms
 
 
 def limited_jobs(run, size):
@@ -180,7 +184,7 @@ def limited_jobs(run, size):
         second = node.rpc("work.fetch", fetch)
         if [taken["job"]["id"] for taken in second] != ["last"]:
             raise SystemExit("no figure: the job behind the limited ones has not started")
-        cost = echo_cost(node)
+        cost = echo_cost(run, node)
         # A node that stops would wait for them.
         for taken in [first, *second]:
             node.rpc("work.release", {"secret": node.secret, "lease": taken["lease"]})
@@ -194,7 +198,7 @@ def unwanted_jobs(run, size):
         taken = node.rpc("work.fetch", {**workers.fetch(node), "runner": "parked", "executors": ["rare"]})
         if [each["job"]["id"] for each in taken] != ["last"]:
             raise SystemExit("no figure: the job behind those of another executor has not started")
-        cost = echo_cost(node)
+        cost = echo_cost(run, node)
         node.rpc("work.release", {"secret": node.secret, "lease": taken[0]["lease"]})
         return *cost, node.ready_ms
 
@@ -204,13 +208,13 @@ def shared_jobs(run, size):
     options = "CASE WHEN i % 3 = 0 THEN 'priority=' || (i % 7 - 7) END"
     not_before = f"CASE WHEN i % 3 = 1 THEN {filling.now_ms() + 86_400_000} + i END"
     with with_backlog(run, "shared", size, is_shared=True, options=options, not_before=not_before) as node:
-        return worker_cost(node, 3000, "work.finish", success="")
+        return worker_cost(node, run.count(3000), "work.finish", success="")
 
 
 def retried_jobs(run, size):
     """Every attempt fails, as when a service that all jobs need is down."""
     with with_backlog(run, "retried", size, is_shared=True, options="'max_attempts=100 retry_on=failed'") as node:
-        cost = worker_cost(node, 1000, "work.finish", error="down")
+        cost = worker_cost(node, run.count(1000), "work.finish", error="down")
         if node.rpc("get_runner_status", ["parked"])["failed"]:
             raise SystemExit("no figure: a job was not retried")
         return cost
@@ -218,7 +222,7 @@ def retried_jobs(run, size):
 
 def ended_jobs(run, size):
     with with_backlog(run, f"ended-{size}", 1, ended=size) as node:
-        return *echo_cost(node), node.ready_ms
+        return *echo_cost(run, node), node.ready_ms
 
 
 def payloads(run, size):
@@ -232,7 +236,7 @@ def outputs(run, size):
 
 def result_cost(run, size, executor, payload):
     with Node.standalone(run.binary, **LIMITS) as node:
-        own, count = Stopwatch(node.pid), min(300, 50 * MIB // size)
+        own, count = Stopwatch(node.pid), min(run.count(300), 50 * MIB // size)
         own.start()
         for n in range(count):
             result = node.rpc("job.run", {"job": job(f"j{n}", executor, payload)})
@@ -244,7 +248,7 @@ def result_cost(run, size, executor, payload):
 
 def subscribers(run, size):
     with Node.standalone(run.binary, **LIMITS) as node:
-        return asyncio.run(notify(node, size))
+        return asyncio.run(notify(node, size, run.count(100)))
 
 
 async def subscribe(node, method, params):
@@ -256,10 +260,10 @@ async def subscribe(node, method, params):
     return client
 
 
-async def notify(node, size):
+async def notify(node, size, jobs):
     """Runs jobs one at a time. Each subscriber has its own WebSocket and must receive every completion."""
     clients = [await subscribe(node, "events.subscribe", {"kinds": ["job.completed"]}) for _ in range(size)]
-    changes = [("job.run", {"job": job(f"j{n}", "echo")}, f'"j{n}"') for n in range(min(100, 50_000 // size))]
+    changes = [("job.run", {"job": job(f"j{n}", "echo")}, f'"j{n}"') for n in range(min(jobs, 50_000 // size))]
     return await broadcast_cost(node, clients, changes)
 
 
@@ -278,14 +282,14 @@ async def broadcast_cost(node, clients, changes):
 
 def followers(run, size):
     with Node.standalone(run.binary, [nodes.RUNNERS[0], {"name": "parked", "workers": "remote"}], **LIMITS) as node:
-        return asyncio.run(follow(node, size))
+        return asyncio.run(follow(node, size, run.count(1000)))
 
 
-async def follow(node, size):
+async def follow(node, size, jobs):
     """Each subscriber follows a waiting job of its own, while other jobs run one at a time."""
     node.fill([{**job(f"f{n}", "echo"), "runner": "parked"} for n in range(size)])
     clients = [await subscribe(node, "job.subscribe", [f"f{n}"]) for n in range(size)]
-    cost = sequential_cost(node, "echo", 1000)
+    cost = sequential_cost(node, "echo", jobs)
     await asyncio.gather(*(client.close() for client in clients))
     return cost
 
@@ -314,7 +318,7 @@ def descriptors(run, size):
     """The cost includes the job's own processes, which must not pay for the node's descriptors."""
     with Node.standalone(run.binary, **LIMITS) as node:
         clients = open_connections(node, size)
-        cost = sequential_cost(node, "true", 500)
+        cost = sequential_cost(node, "true", run.count(500))
         for client in clients:
             client.close()
         return cost
@@ -361,7 +365,7 @@ def waiters(run, size):
 
 def remote_workers(run, size):
     with Node.standalone(run.binary, [{**nodes.RUNNERS[0], "workers": "remote"}], **LIMITS) as node:
-        return loaded(node, workers.target(node), max(2000, min(10 * size, 50_000)), size)
+        return loaded(node, workers.target(node), max(run.count(2000), min(10 * size, 50_000)), size)
 
 
 COUNTS = (1, 10, 100, 1000, 10_000)

@@ -26,7 +26,7 @@ def measure(run: Any, stack: contextlib.ExitStack) -> None:
     node = nodes.start(run.binary, nodes.sqlite(os.path.join(run.home, "tasks.db")), stack, workers="remote")
     app.client = stack.enter_context(Client(f"{node.address}:{node.port}", node.secret))
     celery = queues.Celery(*run.redis)
-    count = 200 if run.is_quick else 1500
+    count = 20 if run.is_quick else 1500
     theirs, ours = [], collections.defaultdict(list)
     for _ in range(run.rounds):
         theirs.append(celery.measure("prefork 2, all in flight", count).rate)
@@ -70,7 +70,7 @@ def compare_packages(run: Any, stack: contextlib.ExitStack) -> None:
         stack.enter_context(worker(node, 2, PYTHONPATH=path))
         connection = {"HERO_SECRET": node.secret, "HERO_ENDPOINTS": f"{node.address}:{node.port}"}
         variables[name] = {**os.environ, **connection, "PYTHONPATH": path}
-    command = [sys.executable, "-m", "herobench.store.task_app", "200" if run.is_quick else "1500"]
+    command = [sys.executable, "-m", "herobench.store.task_app", "20" if run.is_quick else "1500"]
     ratios = collections.defaultdict(list)
     for number in range(run.rounds):
         order = sorted(paths, reverse=number % 2 == 0)
