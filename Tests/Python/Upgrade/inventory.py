@@ -1,5 +1,6 @@
 """Checks that replacing a node changes nothing that the cluster has stored."""
 
+import itertools
 import re
 
 from Compatibility.facts import values
@@ -7,6 +8,8 @@ from Compatibility.facts import values
 # These describe the present, and are not stored.
 CHANGING = ["next", "last", "last_run", "runs", "warnings", "waiting", "dependents", "copies", "ready", "desired"]
 CHANGING += ["state", "reason", "problem", "delivered", "failed", "given_up", "missing_on", "unreachable"]
+# A batch has one timeout, however many calls it has.
+BATCH_SIZE = 25
 
 
 def field(fact):
@@ -25,8 +28,9 @@ def definitions(node):
 
 
 def jobs(node, names):
-    for method in ("job.get", "job.history", "job.logs", "job.artifacts"):
-        for name, response in zip(names, node.batch([(method, {"job_id": name}) for name in names]), strict=True):
+    batches = [names[start : start + BATCH_SIZE] for start in range(0, len(names), BATCH_SIZE)]
+    for method, batch in itertools.product(("job.get", "job.history", "job.logs", "job.artifacts"), batches):
+        for name, response in zip(batch, node.batch([(method, {"job_id": name}) for name in batch]), strict=True):
             assert "result" in response, f"{method} of {name}: {response}"
             if method == "job.get":
                 # With PostgreSQL, this is the runner's present owner. The history has the executing node.

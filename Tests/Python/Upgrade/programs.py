@@ -18,6 +18,7 @@ CHANGES = Path(__file__).with_name("changed-expectations.toml")
 RELEASES = {
     "0.2.0": ("ac63b3cb", "clients/python/tests", "Tests/Docs/check"),
     "0.3.0": ("52209536", "Tests/Python/Client", "Tests/Python/Docs/check"),
+    "0.4.0": ("cd1a2cfd", "Tests/Python/Client", "Tests/Python/Docs/check"),
 }
 PACKAGE = "clients/python/hero_supervisor"
 # It compares the package's source text with other files of its own commit, and starts no node.
