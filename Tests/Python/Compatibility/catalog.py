@@ -170,7 +170,7 @@ def templates(node, key):
         for step in ("", ".build.1", ".ship"):
             name = f"deploy:{run}{step}"
             yield from values(f"job {name}", node.call("job.get", job_id=name), changing)
-    yield from values("schedule release", node.call("schedule.get", name="release"), ["next", "warnings"])
+    yield from values("schedule release", node.call("schedule.get", name="release"), ["next", "last_run", "warnings"])
     yield from values("key trigger", node.respond("key.current", {}, key))
     yield from values("its run: result", node.respond("job.result", ["single:1"], key))
     yield f"it reads another job with error {node.respond('job.result', ['files'], key)['error']['code']}"

@@ -136,7 +136,8 @@ def definitions(node):
     node.call("register_runner", name="newer", queue="newer")
     yield from values("a new runner", node.call("runner.get", name="newer"))
     yield from values("template backup", node.call("template.get", name="backup"))
-    changing = ["next", "last", "last_run", "runs", "warnings"]
+    # A run that has waited since the recording changes the state of its schedule.
+    changing = ["next", "last", "last_run", "runs", "warnings", "state", "problem"]
     for name in ("backup", "flaky", "needs"):
         yield from values(f"schedule {name}", node.call("schedule.get", name=name), changing)
     wait_for_services(node, pinned="running")
