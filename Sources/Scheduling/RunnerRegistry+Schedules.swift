@@ -11,6 +11,13 @@ extension RunnerRegistry {
     [entry.last?.jobTime ?? Firing.noJob] + schedules.notes(of: entry.schedule.name).triggers
   }
 
+  /// Waits until the clock of the schedules no longer shows this second.
+  package nonisolated func waitForScheduleTime(after second: Int64) async throws(SupervisorError) {
+    while scheduleTime == second {
+      do { try await loop.sleep(for: .milliseconds(20)) } catch { throw .store(.cancelled) }
+    }
+  }
+
   /// Why a schedule cannot create or start jobs; `nil` if it can, or is paused.
   package func problem(of schedule: Schedule) async -> String? {
     guard !schedule.isPaused else { return nil }

@@ -30,19 +30,7 @@ extension SupervisorAPI {
         try grant.require(schedule.job)
         try authenticator.countCall(creating: CollectionOfOne(schedule.job))
         schedule.jitterSeconds = 0
-        let now = registry.scheduleTime
-        try await mapCatalogErrors { [schedule] in
-          let unfinished = try await registry.unfinishedRuns(of: schedule, including: nil)
-          try await catalog.schedules.note(triggers: unfinished + [now], of: name)
-        }
-        let run = try await schedule.run(at: now, of: registry.overrides.templates)
-        try await changing(by: grant) { [schedule] () async throws(SupervisorError) in
-          if schedule.overlap == .replace {
-            try await registry.replaceRuns(of: schedule, including: registry.schedules[name]?.last?.jobTime, by: run)
-          }
-          try await registry.runControl.submit(run: run, starts: schedule.startsImmediately)
-        }
-        return .string(run.root.id.rawValue)
+        return .string(try await trigger(schedule, grant).rawValue)
       },
       "schedule.get": Method(parameters: ["name", "runs"], byName: ["secret"]) {
         (params, call) async throws(JSONRPCError) in
@@ -55,6 +43,40 @@ extension SupervisorAPI {
         return .array(await json(of: entries, runs: try params.runCount()))
       },
     ]
+  }
+
+  /// Starts a run of the schedule, and returns its id.
+  ///
+  /// An id names a second. If this second's run has ended or has another definition, the next second is tried.
+  private func trigger(_ schedule: Schedule, _ grant: Grant) async throws(JSONRPCError) -> JobID {
+    var secondsLeft = 5
+    while true {
+      let (now, lastFiring) = (registry.scheduleTime, registry.schedules[schedule.name]?.last?.jobTime)
+      let isUsed = lastFiring == now || registry.schedules.notes(of: schedule.name).triggers.contains(now)
+      let unfinished = try await mapCatalogErrors {
+        try await registry.unfinishedRuns(of: schedule, including: isUsed ? now : nil)
+      }
+      if !isUsed || unfinished.contains(now) || secondsLeft == 0 {
+        try await mapCatalogErrors { try await catalog.schedules.note(triggers: unfinished + [now], of: schedule.name) }
+        let run = try await schedule.run(at: now, of: registry.overrides.templates)
+        let isStarted = try await changing(by: grant) { [secondsLeft] () async throws(SupervisorError) in
+          do throws(SupervisorError) {
+            if schedule.overlap == .replace {
+              try await registry.replaceRuns(of: schedule, including: lastFiring, by: run)
+            }
+            try await registry.runControl.submit(run: run, starts: schedule.startsImmediately)
+            return true
+          } catch {
+            guard case .store(.conflict(let id)) = error, secondsLeft > 0, run.jobs.contains(where: { $0.id == id })
+            else { throw error }
+            return false
+          }
+        }
+        if isStarted { return run.root.id }
+      }
+      secondsLeft -= 1
+      try await mapCatalogErrors { try await registry.waitForScheduleTime(after: now) }
+    }
   }
 
   private func update(_ name: ScheduleName, _ params: Params, _ grant: Grant) async throws(JSONRPCError) -> JSON {
