@@ -16,12 +16,18 @@ extension ClusterNode {
 
   package func endRestart(of peer: MemberName) async {
     guard restarting.removeValue(forKey: peer) != nil else { return }
+    restartEndTimes[peer] = .now
     let isLinked = await links?.link(to: peer) != nil
     await gossip?.perform { swim, now in
       swim.setExcused(peer, false)
       return isLinked ? [] : swim.linkLost(peer, at: now)
     }
     restartEnds.resumeAll()
+  }
+
+  /// Whether a peer is restarting in place, or was until less than `time` ago.
+  package func isRestarting(_ peer: MemberName, orWasWithin time: Duration) -> Bool {
+    restarting[peer] != nil || restartEndTimes[peer].map { $0.duration(to: .now) < time } == true
   }
 
   func awaitRestart(of peer: MemberName, atMost limit: Duration?) async throws(ClusterError) {

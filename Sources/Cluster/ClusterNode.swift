@@ -33,6 +33,8 @@ public actor ClusterNode {
   private var closing: Task<Void, Never>?
   /// The peers that are restarting in place, each with the `startedAt` of its former run.
   package internal(set) var restarting: [MemberName: UInt64] = [:]
+  /// When each peer's latest restart in place ended.
+  var restartEndTimes: [MemberName: ContinuousClock.Instant] = [:]
   let restartEnds: Waiters
   /// The peer snapshot as the previous run of this node left it on disk.
   private let previousRun: PeerSnapshot

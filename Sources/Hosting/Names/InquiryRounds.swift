@@ -23,9 +23,8 @@ package struct NameFindings: Sendable {
 /// Puts claims to all reachable peers, in rounds of one call per peer. Claims gather while a round is in flight, as
 /// steps do for a group commit, and are answered in the order in which they came.
 actor InquiryRounds: NodeActor {
-  /// A peer that takes longer counts as unreachable until it replies again.
-  private static let timeout = Duration.seconds(1)
-  private static let timeoutAfterRestart = Duration.seconds(20)
+  /// A peer is busy after a restart in place, and is not skipped for this long.
+  private static let settlingTime = Duration.seconds(20)
   /// The most claims in a round, which keeps a peer's work far below the timeout.
   private static let capacity = 512
 
@@ -41,9 +40,10 @@ actor InquiryRounds: NodeActor {
   /// The peers that are not asked, with the incarnation that failed to reply. A restart ends that at once.
   private var silent: [NodeName: Incarnation] = [:]
 
-  /// Until when each peer that was found restarting gets the longer timeout.
-  private var settling: [NodeName: ContinuousClock.Instant] = [:]
   init(_ services: NodeServices) { self.services = services }
+
+  /// A peer that takes longer counts as unreachable until it replies again.
+  private var timeout: Duration { max(.seconds(1), (view.cluster?.configuration.settings.probeTimeout ?? .zero) * 2) }
 
   func ask(_ claims: [NameClaim]) async -> NameFindings {
     var all = NameFindings()
@@ -80,7 +80,7 @@ actor InquiryRounds: NodeActor {
     for member in view.ownership.members.values where member.name != node.member {
       if member.isPresent, silent[member.nodeName] != member.incarnation {
         asked.append(member)
-      } else if member.isPresent, await isRestarting(member) {
+      } else if member.isPresent, await isSettling(member) {
         asked.append(member)
       } else {
         findings.unchecked.insert(member.nodeName)
@@ -105,22 +105,25 @@ actor InquiryRounds: NodeActor {
 
   private func inquire(_ member: Member, _ claims: [NameClaim]) async throws(SupervisorError) -> NameReply {
     let inquiry = NameInquiry(asker: node, since: marks[member.nodeName], claims: claims)
+    var limit = timeout
     while true {
-      let isSettling = settling[member.nodeName].map { ContinuousClock.now < $0 } == true
-      let limit = isSettling ? Self.timeoutAfterRestart : Self.timeout
       do throws(SupervisorError) {
         return try await peers.ask(member.nodeName, within: limit, "a check of job ids") {
           try await $0.call(Calls.inquire, inquiry)
         }
       } catch {
-        // A peer that restarts in place is about to respond, but is busy at first.
-        guard !Task.isCancelled, await isRestarting(member) else { throw error }
-        settling[member.nodeName] = .now + Self.timeoutAfterRestart * 2
+        guard !Task.isCancelled, await isSettling(member), view.isPresent(member.name) else { throw error }
+        // A longer limit lets a slow reply arrive, and the pause keeps a quick failure from spinning.
+        limit = min(limit * 2, Self.settlingTime)
+        try? await services.loop.sleep(for: .milliseconds(20))
       }
     }
   }
 
-  private func isRestarting(_ member: Member) async -> Bool { await view.cluster?.restarting[member.name] != nil }
+  private func isSettling(_ member: Member) async -> Bool {
+    await view.cluster?.isRestarting(member.name, orWasWithin: Self.settlingTime) == true
+  }
+
   // MARK: Silent peers
 
   private func noteSilence(of member: Member) {
