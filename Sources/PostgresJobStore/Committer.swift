@@ -118,7 +118,7 @@ final class Committer {
     var outage = pool.writer.outage
     for attempt in 1...3 {
       guard let connection = await pool.ready([pool.writer], until: deadline)?.connection else { break }
-      let time = ContinuousClock.now.duration(to: deadline)
+      let time = ConnectionPool.timeLeft(until: deadline)
       switch await connection.run([.begin] + statements + [.commit], within: time) {
       case .success(let results):
         health.succeeded(.other)

@@ -25,6 +25,11 @@ final class ConnectionPool {
   /// For how long a caller waits for the database.
   static let timeout = Duration.seconds(4)
 
+  /// The timeout of a request that is about to be sent. The server gets a second even if the node has used up the time.
+  static func timeLeft(until deadline: ContinuousClock.Instant) -> Duration {
+    max(ContinuousClock.now.duration(to: deadline), .seconds(1))
+  }
+
   var onEvent: (Event) -> Void = { _ in }
   /// Returns whether connections to a read-only server must be rejected.
   var requiresPrimary: () -> Bool = { false }
@@ -147,7 +152,7 @@ final class ConnectionPool {
       let isLong = limit > SessionSettings.readTimeout
       let time = Statement(sql: "SET LOCAL statement_timeout = \(limit.components.seconds * 1000)")
       let all = isLong ? [.begin, time] + statements + [.commit] : statements
-      switch await connector.connection!.run(all, within: ContinuousClock.now.duration(to: deadline), isRead: true) {
+      switch await connector.connection!.run(all, within: Self.timeLeft(until: deadline), isRead: true) {
       case .success(let results): return isLong ? Array(results.dropFirst(2).dropLast()) : results
       case .failure(let error):
         if isClosed { throw .closed }

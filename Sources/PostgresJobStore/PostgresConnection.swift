@@ -28,7 +28,7 @@ final class PostgresConnection: @unchecked Sendable {
 
     func setTimeout(_ time: Duration, on loop: EventLoop, _ expired: @escaping () -> Void) {
       timer = Timer(on: loop)
-      timer!.schedule(after: time, expired)
+      timer!.schedule(timeout: time, expired)
     }
 
     func answer(_ answer: Answer) {
@@ -199,7 +199,8 @@ final class PostgresConnection: @unchecked Sendable {
 
   private func expire(_ call: Call, _ limit: Duration) {
     waiting.removeAll { $0 === call }
-    call.answer(.failure(.unanswered("the server did not respond within \(limit)")))
+    let rounded = Duration.milliseconds((limit / .milliseconds(100)).rounded() * 100)
+    call.answer(.failure(.unanswered("the server did not respond within \(rounded)")))
   }
 
   /// Fails the reads that are queued or in flight, as a timeout would. Other calls, such as a lease renewal, remain.

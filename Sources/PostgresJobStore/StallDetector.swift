@@ -46,7 +46,7 @@ final class StallDetector {
   private func checkTimeout(after time: Duration) {
     isArmed = true
     timer = timer ?? Timer(on: context.loop)
-    timer?.schedule(after: time) { [weak self] in self?.checkTimeout() }
+    timer?.schedule(timeout: time) { [weak self] in self?.checkTimeout() }
   }
 
   private func checkTimeout() {
