@@ -14,6 +14,8 @@ struct NodeConnection: Sendable {
   private let quietClient: SupervisorClient
   private let endpoints: [Endpoint]
   private let hasKey: Bool
+  /// For how long a command that follows logs or events waits for a failover or for the database.
+  private static let followerPatience = Duration.seconds(30)
 
   /// Prepares the connection; nothing is sent before the first call.
   static func open(_ options: ClientOptions) throws(CommandFailure) -> NodeConnection {
@@ -74,12 +76,24 @@ struct NodeConnection: Sendable {
   func answer(
     to method: String, _ params: JSON, timeout: Duration? = nil
   ) async throws(CommandFailure) -> SupervisorClient.Answer {
+    let isLongPoll = ["job.logs", "events.list"].contains(method) && params["wait_seconds"]?.isNull == false
     // A node that restarts in place cuts off long polls, and keeps new connections waiting.
-    var repeats = ["job.logs", "events.list"].contains(method) && params["wait_seconds"]?.isNull == false ? 5 : 0
+    var repeats = isLongPoll ? 5 : 0
+    var failingSince: ContinuousClock.Instant?
     while true {
       do throws(ClientError) { return try await client.answer(to: method, params, timeout: timeout) } catch {
-        guard case .connectionLost = error, repeats > 0 else { throw failure(error, calling: method) }
-        repeats -= 1
+        if case .connectionLost = error, repeats > 0 {
+          repeats -= 1
+          continue
+        }
+        let failure = failure(error, calling: method)
+        let outage = failingSince?.duration(to: .now) ?? .zero
+        guard isLongPoll, timeout == nil, failure.isTransient, outage < Self.followerPatience else { throw failure }
+        if failingSince == nil, client !== quietClient {
+          StandardStreams.error("warning: \(failure.message.printable()); retrying\n")
+        }
+        failingSince = failingSince ?? .now
+        try? await Task.sleep(for: .milliseconds(500))
       }
     }
   }

@@ -1,0 +1,116 @@
+"""Calls that follow each other within a second, or meet a node that has just stalled."""
+
+import contextlib
+import subprocess
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from database import outage
+from harness import Cluster, paused, settled, submit
+from live_nodes import ENVIRONMENT, KEY, PATIENCE, job, wait_for
+
+
+def run_output(node, name):
+    run = node.call("schedule.trigger", name=name)
+    assert run.startswith(f"{name}@20") and run.endswith("Z")
+    return run, node.call("job.result", job_id=run)
+
+
+@pytest.mark.parametrize("overlap", ["queue", "replace"])
+def test_a_changed_schedule_runs_although_it_was_just_triggered(sandbox, store, gates, overlap):
+    [node] = Cluster(sandbox, store, 1, {"runners": [{"name": "r"}]}).nodes
+    held = {"runner": "r", "payload": gates.job("held", "r")["payload"]}
+    node.call("schedule.create", name="s", cron="@yearly", overlap=overlap, job=held)
+    time.sleep(1 - time.time() % 1)
+    first = node.call("schedule.trigger", name="s")
+    node.call("schedule.update", name="s", job={"runner": "r", "payload": "echo new"})
+    second = node.call("schedule.trigger", name="s")
+    if overlap == "queue":
+        gates.open("held")
+    assert node.call("job.result", job_id=second) == {"success": "new\n"}
+    assert ("success" in node.call("job.result", job_id=first)) == (overlap == "queue")
+
+
+def test_a_changed_template_runs_although_it_was_just_triggered(sandbox, store, gates):
+    [node] = Cluster(sandbox, store, 1, {"runners": [{"name": "r", "concurrency": 4}]}).nodes
+    node.call("template.set", name="t", runner="r", steps={"a": {"payload": gates.job("held", "r")["payload"]}})
+    node.call("schedule.create", name="s", cron="@yearly", overlap="allow", template="t")
+    time.sleep(1 - time.time() % 1)
+    node.call("schedule.trigger", name="s")
+    node.call("template.set", name="t", runner="r", steps={"a": {"payload": "echo new"}})
+    run, _ = run_output(node, "s")
+    assert node.call("job.result", job_id=f"{run}.a") == {"success": "new\n"}
+
+
+def test_a_trigger_never_returns_a_run_that_has_ended(sandbox, store, gates):
+    [node] = Cluster(sandbox, store, 1, {"runners": [{"name": "r"}]}).nodes
+    quick = {"runner": "r", "payload": gates.job("quick", "r", held=False)["payload"]}
+    node.call("schedule.create", name="s", cron="@yearly", job=quick)
+    assert len({run_output(node, "s")[0] for _ in range(3)}) == len(gates.starts()) == 3
+
+
+@pytest.mark.parametrize("restarts, seconds", [(False, 2), (True, 7)], ids=["slow", "just-restarted"])
+def test_a_slow_peer_still_refuses_a_duplicate_id(sandbox, new_store, restarts, seconds):
+    cluster = Cluster(sandbox, new_store("sqlite"), 2)
+    n1, n2 = cluster.nodes
+    cluster.runner("one", n1)
+    cluster.runner("two", n2)
+    submit(n1, job("taken", "one", "true"))
+    if restarts:
+        n2.cli("cluster", "restart", "n1")
+    with ThreadPoolExecutor() as pool, paused(n1.process):
+        duplicate = pool.submit(settled, n2, "jobs.submit", jobs=[job("taken", "two", "false")])
+        time.sleep(seconds)
+    assert duplicate.result()[0]["error"]["code"] == -32004
+
+
+def test_a_stalled_node_does_not_blame_its_database(sandbox, new_store):
+    [node] = Cluster(sandbox, new_store("postgres"), 1, {"runners": [{"name": "r"}]}).nodes
+    errors, is_busy = [], True
+
+    def work(number):
+        count = 0
+        while is_busy:
+            name = f"{number}-{(count := count + 1)}"
+            calls = [("jobs.create", {"job": job(name, "r")}), ("job.status", {"job_id": name})]
+            errors.extend(response["error"] for call in calls if "error" in (response := node.respond(*call)))
+
+    with ThreadPoolExecutor(4) as pool:
+        workers = [pool.submit(work, number) for number in range(4)]
+        try:
+            wait_for("some jobs", lambda: len(node.jobs()) > 20)
+            with paused(node.process):
+                time.sleep(6)
+        finally:
+            is_busy = False
+    assert [worker.result() for worker in workers] == [None] * 4
+    assert errors == []
+    assert "stalled" not in (sandbox.path / "n1.log").read_text()
+
+
+def test_followers_outlast_a_database_outage(sandbox, gates):
+    store = sandbox.store("postgres")
+    [node] = Cluster(sandbox, store, 1, {"runners": [{"name": "r"}]}).nodes
+    submit(node, job("j", "r", "echo before; " + gates.job("j", "r")["payload"]))
+    variables = ENVIRONMENT | {"HERO_ENDPOINTS": node.address, "HERO_SECRET": KEY}
+    with contextlib.ExitStack() as stack:
+        followers = {}
+        for name, words in {"logs": ["job", "logs", "-f", "j"], "events": ["events", "-f"]}.items():
+            out, err = (stack.enter_context((sandbox.path / f"{name}.{kind}").open("w")) for kind in ("out", "err"))
+            followers[name] = subprocess.Popen([node.binary, *words], env=variables, stdout=out, stderr=err)
+            stack.callback(followers[name].wait)
+            stack.callback(followers[name].kill)
+
+        def await_text(name, kind, text):
+            wait_for(f"{text} from {name}", lambda: text in (sandbox.path / f"{name}.{kind}").read_text())
+
+        await_text("logs", "out", "before")
+        await_text("events", "out", "job.started")
+        with outage(store):
+            for name in followers:
+                wait_for(f"{name} to notice", (sandbox.path / f"{name}.err").read_text)
+        gates.open("j")
+        assert followers["logs"].wait(PATIENCE) == 0
+        assert (sandbox.path / "logs.out").read_text() == "before\nj\n"
+        await_text("events", "out", "job.completed")
