@@ -17,8 +17,7 @@ struct DashboardTests {
 
   @Test("shows failures and output as it comes; stops, retries, moves and drains; goes on when its node is killed")
   func people() async throws {
-    // On a busy machine, a debug node that serves a large log must not be declared failed and lose its runner.
-    try await ClusterScene.run(profile: "wan") { scene async throws in
+    try await ClusterScene.run { scene async throws in
       try await scene.start("n2", environment: ["HERO_CLUSTER_LABELS=gpu"])
       let missing = "http://\(try #require(await scene.endpoints["n2"]))/missing"
       let hook = #"{"name": "crm", "url": "\#(missing)", "secret": "a secret of tests", "allow_private": true}"#

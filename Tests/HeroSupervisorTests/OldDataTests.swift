@@ -86,7 +86,7 @@ struct OldDataTests {
     let database = String(url.split(separator: "/").last!)
     let dump = try String(contentsOfFile: "\(Self.root)/\(version)/postgres.sql", encoding: .utf8)
     let store = #"{"postgres": {"url": "\#(url)", "lease_seconds": 5}}"#
-    try await ClusterScene.run(store: store) { scene async throws in
+    try await ClusterScene.run(profile: "lan", store: store) { scene async throws in
       var dump = dump
       for name in ["n1", "n2"] {
         let old = try String(contentsOfFile: "\(Self.root)/\(version)/\(name).instance", encoding: .utf8)

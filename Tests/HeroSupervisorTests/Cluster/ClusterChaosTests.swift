@@ -104,7 +104,7 @@ struct ClusterChaosTests {
         ClusterScene, _ survivor: String?, inout SplitMix, _ end: ContinuousClock.Instant
       ) async throws -> Void
   ) async throws {
-    try await ClusterScene.run(network: network, surroundings: surroundings) { scene async throws in
+    try await ClusterScene.run(profile: "lan", network: network, surroundings: surroundings) { scene async throws in
       try await scene.start(names)
       let runners = names.map { "runner-\($0)" }
       for (runner, name) in zip(runners, names) { try await scene.register(runner, at: name) }
@@ -212,7 +212,7 @@ struct ClusterChaosTests {
     .needsNetworks)
   func silentHost() async throws {
     let network = await TestNetwork.make(names)
-    try await ClusterScene.run(network: network) { scene async throws in
+    try await ClusterScene.run(profile: "lan", network: network) { scene async throws in
       try await scene.start(names)
       let others = ["n1", "n2", "n4", "n5"]
       await network.aside { $0.partition(["n3"], others) }

@@ -14,8 +14,7 @@ struct ClusterEventTests {
     arguments: [false, true])
   func failover(sharesStore: Bool) async throws {
     if sharesStore, !PostgresServer.isInstalled { return print("not tried with PostgreSQL, which is not installed") }
-    let store =
-      sharesStore ? #"{"postgres": {"url": "\#(try PostgresServer.shared.get().makeDatabase())"}}"# : #"{"sqlite": {}}"#
+    let store = try ClusterScene.store(isShared: sharesStore)
     try await ClusterScene.run(store: store) { scene async throws in
       try await scene.start(names)
       for name in names { try await scene.register("at-\(name)", at: name) }

@@ -100,7 +100,7 @@ struct ClusterMembershipTests {
 
   @Test("nodes that were all stopped find each other again without being told where")
   func memory() async throws {
-    try await ClusterScene.run { scene async throws in
+    try await ClusterScene.run(profile: "lan") { scene async throws in
       try await scene.start(names)
       try await scene.register("r", at: "n3")
       // What a node remembers of its peers is written soon, and at the latest when it stops.

@@ -15,7 +15,8 @@ struct ClusterScheduleTests {
   @Test("each firing runs once, however often the owner of the runner dies around it", arguments: [false, true])
   func owners(sharesStore: Bool) async throws {
     let kills = ProcessInfo.processInfo.environment["HERO_SCHEDULE_KILLS"].flatMap(Int.init) ?? 3
-    try await ClusterScene.run(store: try ClusterScene.store(isShared: sharesStore)) { scene async throws in
+    let store = try ClusterScene.store(isShared: sharesStore, leaseSeconds: 15)
+    try await ClusterScene.run(profile: "lan", store: store) { scene async throws in
       try await scene.start(names)
       try await scene.register("r", at: "n1")
       let schedule: JSONObject = [

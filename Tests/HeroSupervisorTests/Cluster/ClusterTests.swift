@@ -306,7 +306,7 @@ struct ClusterTests {
 
   @Test("finds a node again that was stopped for longer than its peers waited, or came back at another port")
   func pauseAndNewPort() async throws {
-    try await ClusterScene.run { scene async throws in
+    try await ClusterScene.run(profile: "lan") { scene async throws in
       try await scene.start(names)
       try await scene.register("r", at: "n2")
       await scene.pause("n2")

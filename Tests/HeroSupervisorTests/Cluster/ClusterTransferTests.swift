@@ -23,9 +23,9 @@ struct ClusterTransferTests {
 
   /// Runs a test with a runner `r`, one job at a time, that runs `long` until the gate is open.
   private func whileLongRuns(
-    at owner: String, _ body: @escaping @Sendable (ClusterScene) async throws -> Void
+    at owner: String, profile: String = "wan", _ body: @escaping @Sendable (ClusterScene) async throws -> Void
   ) async throws {
-    try await ClusterScene.run { scene async throws in
+    try await ClusterScene.run(profile: profile) { scene async throws in
       try await scene.start(names)
       try await scene.register("r", at: owner)
       try await scene.start(job: "long", on: "r", held(scene), at: owner)
@@ -101,7 +101,7 @@ struct ClusterTransferTests {
 
   @Test("are answered by where they ran, though they were created again elsewhere while that node seemed dead")
   func createdWhereItNeverRuns() async throws {
-    try await whileLongRuns(at: "n3") { scene async throws in
+    try await whileLongRuns(at: "n3", profile: "lan") { scene async throws in
       await scene.pause("n3")
       for name in ["n1", "n2"] { try await scene.sees(name, ["n3": "failed"]) }
       try await scene.eventually("r has an owner") { try await scene.owners("n1")["r"].map { $0 != "nobody" } ?? false }
@@ -132,7 +132,7 @@ struct ClusterTransferTests {
 
   @Test("keep a start that was acknowledged, though the same job was created again elsewhere")
   func createdTwice() async throws {
-    try await whileLongRuns(at: "n3") { scene async throws in
+    try await whileLongRuns(at: "n3", profile: "lan") { scene async throws in
       try await scene.start(job: "twice", on: "r", short, at: "n3")
       await scene.pause("n3")
       for name in ["n1", "n2"] { try await scene.sees(name, ["n3": "failed"]) }

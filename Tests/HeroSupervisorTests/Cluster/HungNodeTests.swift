@@ -43,7 +43,8 @@ struct HungNodeTests {
 
   @Test("reads at the next one, and goes on to wait for a job there", arguments: [false, true])
   func stopped(isShared: Bool) async throws {
-    try await ClusterScene.run(store: try ClusterScene.store(isShared: isShared)) { scene async throws in
+    let store = try ClusterScene.store(isShared: isShared, leaseSeconds: 15)
+    try await ClusterScene.run(profile: "lan", store: store) { scene async throws in
       try await check(scene) { await scene.pause("n1") }
     }
   }
@@ -51,7 +52,7 @@ struct HungNodeTests {
   @Test("does so as well when a firewall drops what the node sends", .needsNetworks)
   func unheard() async throws {
     let network = await TestNetwork.make(["n1", "n2"])
-    try await ClusterScene.run(network: network) { scene async throws in
+    try await ClusterScene.run(profile: "lan", network: network) { scene async throws in
       try await check(scene) { await network.aside { $0.silence("n1", incoming: false) } }
     }
   }
@@ -59,7 +60,7 @@ struct HungNodeTests {
   @Test("does so as well when a firewall drops what is sent to the node", .needsNetworks)
   func unreached() async throws {
     let network = await TestNetwork.make(["n1", "n2"])
-    try await ClusterScene.run(network: network) { scene async throws in
+    try await ClusterScene.run(profile: "lan", network: network) { scene async throws in
       try await check(scene, isHeard: true) { await network.aside { $0.silence("n1", incoming: true) } }
     }
   }

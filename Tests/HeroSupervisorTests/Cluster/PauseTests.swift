@@ -22,7 +22,7 @@ struct PauseTests {
 
   @Test("runs what waited in order, once, and not beside what the node that stood still was running", .chaos)
   func embeddedPauses() async throws {
-    try await ClusterScene.run { scene async throws in
+    try await ClusterScene.run(profile: "lan") { scene async throws in
       try await scene.start(names)
       var dice = Chaos.current.generator("pauses")
       for round in 0..<(rounds ?? 3) {
@@ -45,7 +45,7 @@ struct PauseTests {
   func sharedPauses() async throws {
     let url = try await PostgresServer.aside { try PostgresServer.shared.get().makeDatabase() }
     let store = #"{"postgres": {"url": "\#(url)", "lease_seconds": 3}}"#
-    try await ClusterScene.run(store: store) { scene async throws in
+    try await ClusterScene.run(profile: "lan", store: store) { scene async throws in
       try await scene.start(names)
       var dice = Chaos.current.generator("pauses")
       for round in 0..<(rounds ?? 1) {

@@ -202,7 +202,7 @@ struct SharedStoreChaosTests {
     try await Surroundings.with(names) { surroundings async throws in
       let reached = surroundings.network.map { url.replacing("127.0.0.1", with: $0.host) } ?? url
       let store = #"{"postgres": {"url": "\#(reached)", "lease_seconds": 5}}"#
-      try await ClusterScene.run(surroundings: surroundings, store: store) { scene async throws in
+      try await ClusterScene.run(profile: "lan", surroundings: surroundings, store: store) { scene async throws in
         try await scene.start(names)
         let runners = (0..<4).map { "runner-\($0)" }
         for (place, runner) in runners.enumerated() { try await scene.register(runner, at: names[place % 3]) }

@@ -13,14 +13,16 @@ struct SharedStoreTests {
 
   /// - Parameter body: gets the scene, and the database's URL.
   private func withCluster(
-    leaseSeconds: Double = 15, runners: String = "[]", network: TestNetwork? = nil, server: PostgresServer? = nil,
+    profile: String = "wan", leaseSeconds: Int = ClusterScene.longLeaseSeconds, runners: String = "[]",
+    network: TestNetwork? = nil, server: PostgresServer? = nil,
     _ body: @escaping @Sendable (ClusterScene, PostgresServer) async throws -> Void
   ) async throws {
     let server = try server ?? PostgresServer.shared.get()
     var url = try server.makeDatabase()
     if let network { url = url.replacing("127.0.0.1", with: network.host) }
-    let store = #"{"postgres": {"url": "\#(url)", "lease_seconds": \#(leaseSeconds)}}"#
-    try await ClusterScene.run(runners: runners, network: network, store: store) { scene async throws in
+    let store = ClusterScene.store(url: url, leaseSeconds: leaseSeconds)
+    try await ClusterScene.run(runners: runners, profile: profile, network: network, store: store) {
+      scene async throws in
       try await body(scene, server)
     }
   }
@@ -254,7 +256,7 @@ struct SharedStoreTests {
   func leaseEndedFromOutside() async throws {
     let server = try PostgresServer(settings: [])
     defer { server.remove() }
-    try await withCluster(leaseSeconds: 10, server: server) { scene, server in
+    try await withCluster(server: server) { scene, server in
       try await scene.start(["n1"])
       try await scene.register("r", at: "n1")
       // A descendant in a session of its own holds the killed job's output, so that its end takes some time.
@@ -343,7 +345,7 @@ struct SharedStoreTests {
   @Test("a node that is stopped for longer than its lease has its jobs killed before a peer starts them again")
   func paused() async throws {
     // Longer than peers need to miss it: its port still takes connections, so that its lease has to be waited for.
-    try await withCluster(leaseSeconds: 8) { scene, _ in
+    try await withCluster(profile: "lan", leaseSeconds: 8) { scene, _ in
       try await scene.start(names)
       try await scene.register("r", at: "n2")
       try await scene.start(job: "job", on: "r", Self.beating(scene), at: "n1")
@@ -376,7 +378,7 @@ struct SharedStoreTests {
     let network = TestNetwork(names)
     let server = try PostgresServer(settings: ["listen_addresses = '*'"])
     defer { server.remove() }
-    try await withCluster(leaseSeconds: 3, network: network, server: server) { scene, server in
+    try await withCluster(profile: "lan", leaseSeconds: 3, network: network, server: server) { scene, server in
       try await scene.start(names)
       try await scene.register("r", at: "n2")
       try await scene.start(job: "job", on: "r", Self.beating(scene), at: "n1")
@@ -417,7 +419,7 @@ struct SharedStoreTests {
     let network = TestNetwork(names)
     let server = try PostgresServer(settings: ["listen_addresses = '*'"])
     defer { server.remove() }
-    try await withCluster(network: network, server: server) { scene, server in
+    try await withCluster(profile: "lan", leaseSeconds: 15, network: network, server: server) { scene, server in
       try await scene.start(names)
       try await scene.register("r", at: "n1")
       network.partition(["n1"], ["n2", "n3"])
@@ -456,7 +458,7 @@ struct SharedStoreTests {
       server.remove()
       FakeTime.sweep()
     }
-    try await withCluster(leaseSeconds: 6, server: server) { scene, server in
+    try await withCluster(profile: "lan", leaseSeconds: 6, server: server) { scene, server in
       try await scene.start(names)
       for name in names {
         try await scene.register(name, at: name)
@@ -482,7 +484,7 @@ struct SharedStoreTests {
 
   @Test("nodes that were all killed find their runners and jobs again, also at nodes of other names")
   func allDown() async throws {
-    try await withCluster(leaseSeconds: 3, runners: #"[{"name": "configured"}]"#) { scene, _ in
+    try await withCluster(profile: "lan", leaseSeconds: 3, runners: #"[{"name": "configured"}]"#) { scene, _ in
       try await scene.start(names)
       try await scene.register("r", at: "n3")
       try await scene.start(job: "job", on: "r", Self.beating(scene), at: "n1")
@@ -528,7 +530,7 @@ struct SharedStoreTests {
   func stopWithoutDatabase() async throws {
     let server = try PostgresServer(settings: [])
     defer { server.remove() }
-    try await withCluster(server: server) { scene, server in
+    try await withCluster(profile: "lan", leaseSeconds: 15, server: server) { scene, server in
       try await scene.start(["n1"])
       try await scene.register("r", at: "n1")
       try await scene.start(job: "job", on: "r", "sleep 0.3; echo done", at: "n1")

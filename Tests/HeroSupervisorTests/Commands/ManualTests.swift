@@ -19,7 +19,7 @@ struct ManualTests {
       ("/usr/bin/mandoc", ["-Tlint", "-Wwarning"]), ("/usr/bin/groff", ["-man", "-ww", "-z", "-Tutf8"]),
     ] {
       guard access(program, X_OK) == 0 else {
-        Issue.record("there is no \(program); scripts/test installs it")
+        Issue.record("there is no \(program); make test-integration installs it")
         continue
       }
       let tool = try CommandLineTool(arguments + files, program: program)

@@ -26,7 +26,7 @@ struct WorkerCrowdTests {
     defer { server?.remove() }
     let url = try server?.makeDatabase().replacing("127.0.0.1", with: network?.host ?? "127.0.0.1")
     let store = url.map { #"{"postgres": {"url": "\#($0)", "lease_seconds": 5}}"# } ?? #"{"sqlite": {}}"#
-    try await ClusterScene.run(network: network, store: store) { scene async throws in
+    try await ClusterScene.run(profile: "lan", network: network, store: store) { scene async throws in
       try await scene.start(Self.names)
       for queue in 0..<queues {
         try await scene.register("q\(queue)", at: Self.names[queue % 3])

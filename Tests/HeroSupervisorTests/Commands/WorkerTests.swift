@@ -90,7 +90,7 @@ struct WorkerTests {
   ) async throws {
     if isShared, !PostgresServer.isInstalled { try Test.cancel("PostgreSQL's server is not installed") }
     let url = isShared ? try PostgresServer.shared.get().makeDatabase() : ""
-    let store = isShared ? #"{"postgres": {"url": "\#(url)", "lease_seconds": 5}}"# : #"{"sqlite": {}}"#
+    let store = isShared ? ClusterScene.store(url: url) : #"{"sqlite": {}}"#
     try await ClusterScene.run(store: store) { scene async throws in
       let names = ["n1", "n2", "n3"]
       try await scene.start(names)

@@ -75,7 +75,8 @@ struct ClockTests {
     .enabled(if: PostgresServer.isInstalled, "PostgreSQL's server is not installed"))
   func shared() async throws {
     let url = try PostgresServer.shared.get().makeDatabase()
-    try await ClusterScene.run(store: #"{"postgres": {"url": "\#(url)"}}"#) { scene async throws in
+    let store = ClusterScene.store(url: url, leaseSeconds: 15)
+    try await ClusterScene.run(profile: "lan", store: store) { scene async throws in
       let clocks = ["n1": nil, "n2": "+10d", "n3": "-10d", "n4": "-1h"]
       for (name, time) in clocks.sorted(by: { $0.key < $1.key }) {
         try await scene.start(name, environment: time.map { FakeTime.environment($0) } ?? [])
@@ -111,7 +112,8 @@ struct ClockTests {
   func leaps(isShared: Bool) async throws {
     let names = ["n1", "n2", "n3"]
     let times = ["+10d", "-10d", "+1h", "-1h", "+0d"]
-    try await ClusterScene.run(store: try ClusterScene.store(isShared: isShared)) { scene async throws in
+    let store = try ClusterScene.store(isShared: isShared, leaseSeconds: 15)
+    try await ClusterScene.run(profile: "lan", store: store) { scene async throws in
       for (name, time) in zip(names, times) {
         try await scene.start(
           name, environment: FakeTime.environment(file: scene.write("\(time)\n", to: "\(name).time")))

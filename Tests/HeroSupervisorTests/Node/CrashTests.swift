@@ -59,7 +59,7 @@ struct CrashTests {
     let log = await scene.log
     #expect(end == 0, "\(log.suffix(1000))")
     #expect(await scene.children() == [])
-    print("\(await scene.jobs) jobs; a child was seen for \(await scene.longestSurvival) ms at most")
+    print("\(await scene.jobs) jobs")
     await loop.stop()
   }
 }

@@ -12,7 +12,7 @@ struct KeptOutputTests {
   func `is read by its attempt, once the job has run again`(isShared: Bool) async throws {
     if isShared, !PostgresServer.isInstalled { return }
     let url = isShared ? try PostgresServer.shared.get().makeDatabase() : ""
-    let store = isShared ? #"{"postgres": {"url": "\#(url)", "lease_seconds": 5}}"# : #"{"sqlite": {}}"#
+    let store = isShared ? ClusterScene.store(url: url) : #"{"sqlite": {}}"#
     try await ClusterScene.run(store: store) { scene async throws in
       try await scene.start(isShared ? ["n1", "n2"] : ["n1"])
       try await scene.register("r", at: "n1")

@@ -10,7 +10,7 @@ struct PrometheusTests {
 
   @Test(
     "its own tool has nothing to say against what a node of a cluster shows",
-    .enabled(if: access(promtool, X_OK) == 0, "there is no promtool; scripts/test installs it"))
+    .enabled(if: access(promtool, X_OK) == 0, "there is no promtool; make test-integration installs it"))
   func check() async throws {
     let node = try CommandLineTool(["node", "--api", "127.0.0.1:0", "--cluster", "127.0.0.1:0", "--name", "n1"])
     try node.start()

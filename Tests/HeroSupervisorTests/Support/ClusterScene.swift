@@ -27,11 +27,13 @@ actor ClusterScene {
   /// Runs a test with a scene, and leaves no process.
   /// - Parameters:
   ///   - runners: of the configuration, as JSON.
+  ///   - profile: of gossip. With "wan", a killed node fails in about a second, but a silent one only after 10 s or
+  ///     more, so a busy machine does not look like a failure. Tests of failure detection use "lan".
   ///   - surroundings: of all nodes; their network is that of the scene.
   ///   - hasKeys: whether a key is configured; else each node makes its own, and is open to this machine.
   ///   - store: as well; each node has a database of its own if it is not said otherwise.
   static func run(
-    runners: String = "[]", profile: String = "lan", network: TestNetwork? = nil, surroundings: Surroundings? = nil,
+    runners: String = "[]", profile: String = "wan", network: TestNetwork? = nil, surroundings: Surroundings? = nil,
     hasKeys: Bool = true, store: String = #"{"sqlite": {}}"#, _ body: @Sendable (ClusterScene) async throws -> Void
   ) async throws {
     let loop = try EventLoop()
@@ -70,11 +72,19 @@ actor ClusterScene {
   }
 
   /// The section `store` for nodes with a database each, or with a new one in PostgreSQL. Skips the test without that.
-  static func store(isShared: Bool) throws -> String {
+  static func store(isShared: Bool, leaseSeconds: Int = ClusterScene.longLeaseSeconds) throws -> String {
     guard isShared else { return #"{"sqlite": {}}"# }
     guard PostgresServer.isInstalled else { try Test.cancel("PostgreSQL's server is not installed") }
-    return #"{"postgres": {"url": "\#(try PostgresServer.shared.get().makeDatabase())"}}"#
+    return store(url: try PostgresServer.shared.get().makeDatabase(), leaseSeconds: leaseSeconds)
   }
+
+  /// The section `store` for nodes that share the PostgreSQL database at `url`.
+  static func store(url: String, leaseSeconds: Int = ClusterScene.longLeaseSeconds) -> String {
+    #"{"postgres": {"url": "\#(url)", "lease_seconds": \#(leaseSeconds)}}"#
+  }
+
+  /// A node lease that outlasts the stalls of a busy machine. Peers do not wait for the lease of a killed node.
+  static let longLeaseSeconds = 60
 
   /// A key for tests, as it stands in a file.
   static func key(_ number: UInt8) -> String {

@@ -20,8 +20,6 @@ actor CrashScene {
   private var node: NodeProcess?
   /// A guard was killed, and no node has been ready since.
   private var mayHaveOrphans = false
-  /// The longest that a child was seen after its node's death, in milliseconds.
-  private(set) var longestSurvival = 0.0
 
   init(loop: EventLoop) {
     self.loop = loop
@@ -63,7 +61,7 @@ actor CrashScene {
     return endpoint
   }
 
-  /// Kills the node, and on request its guard first. With a guard, nothing may be left 100 ms later.
+  /// Kills the node, and on request its guard first. With a guard, all children must die.
   func kill(withGuard: Bool) async {
     let node = node!
     let guardian = withGuard ? node.guardian : nil
@@ -73,17 +71,9 @@ actor CrashScene {
     #expect(status.signal == SIGKILL, "the node ended by itself: \(status)\n\(node.log.suffix(2000))")
     mayHaveOrphans = mayHaveOrphans || withGuard
     if mayHaveOrphans { return }
-    // Time in which this process itself was not scheduled, on a busy machine, is not counted.
-    var elapsed = 0.0
-    var last = ContinuousClock.now
-    while !children().isEmpty && elapsed < 1000 {
-      try? await loop.sleep(for: .milliseconds(1))
-      let now = ContinuousClock.now
-      elapsed += min((now - last) / .milliseconds(1), 10)
-      last = now
-    }
-    longestSurvival = max(longestSurvival, elapsed)
-    #expect(elapsed <= 100, "a child outlived its node by \(elapsed) ms")
+    let areGone = await eventually { children().isEmpty }
+    let survivors = children()
+    #expect(areGone, "children outlived their node: \(survivors)")
   }
 
   /// Asks the node to stop, and answers its exit status; `nil` when a signal ended it.

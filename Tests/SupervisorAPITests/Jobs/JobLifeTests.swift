@@ -10,7 +10,7 @@ struct JobLifeTests {
   @Test("a created job waits until it is started, and answers all its fields and its times")
   func createAndStart() async throws {
     try await TestNode.run { node async throws in
-      let given = job("j", "cat; echo done", timeout: 2.5, environment: ["A": "1", "B": "zwei"])
+      let given = job("j", "cat; echo done", timeout: 120.5, environment: ["A": "1", "B": "zwei"])
       try await node.create(given)
       let created = try await node.call("job.status", ["j"])
       #expect(created["job_id"] == "j" && created["status"] == "created")
