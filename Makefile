@@ -1,14 +1,16 @@
-# The commands of the README are `make run`, `make check`, `make test` and `make test-long`; `make help` lists the rest.
+# The commands of the README are `make run`, `make test` and `make test-integration`; `make help` lists the rest.
 BUILD ?= .build
 NODES ?= 1
 # BINARIES=directory packages or installs binaries that are already built.
 PROGRAMS = $(or $(BINARIES),$(BUILD)/release)
 LLHTTP = $(if $(shell grep -sE '^(12|bookworm)' /etc/debian_version),node-llhttp,libllhttp-dev)
 PACKAGES = libuv1-dev $(LLHTTP) libsimdjson-dev libjansson-dev libssl-dev libsqlite3-dev libpq-dev libseccomp-dev libwslay-dev libyaml-dev libpcre2-dev libcctz-dev tzdata libcurl4-openssl-dev musl-dev pkg-config
+LINT_PACKAGES = python3 python3-venv python3-jsonschema black pyflakes3 shellcheck
+TEST_PACKAGES = $(PACKAGES) $(LINT_PACKAGES) openssl ca-certificates
 PYTHON_SOURCES = Benchmarks/herobench Tests/Python/attack_checks.py
 BLACK = /usr/bin/black --quiet --line-length 120
 
-.PHONY: help run cluster check test test-long test-upgrade reference quick build release simulator deps lint format bench bench-cluster bench-store bench-all python dist test-dist install clean
+.PHONY: help run cluster check test test-integration test-deps test-long test-upgrade reference quick build release simulator deps lint format bench bench-cluster bench-store bench-all python dist test-dist install clean
 
 help:  ## List the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 15
@@ -20,13 +22,19 @@ cluster: NODES = 3
 cluster: quick  ## Start three nodes and demonstrate scaling and failover (options: NODES=5, STORE=postgres)
 	@scripts/cluster $(BUILD)/debug/hero-supervisor $(NODES)
 
-check: deps  ## Lint, build and run the unit tests
-	@scripts/check
+check: test-deps  ## Lint, build and run the unit tests
+	@scripts/test --lint unit
 
-test: deps  ## Lint, build and run all tests with fixed seeds (ONLY=part selects parts)
-	@scripts/test $(ONLY)
+test: test-deps  ## Lint, build, and run the unit, simulation, API and core cluster tests (ONLY=part selects parts)
+	@scripts/test --lint $(ONLY)
 
-test-long: deps  ## Run hours of chaos tests and fuzzing with new seeds; resumable (ONLY=name selects jobs)
+test-integration: test-deps  ## Run all other tests; installs up to 1.7 GB of packages (ONLY=part selects parts)
+	@scripts/test --tier=integration $(ONLY)
+
+test-deps:
+	@scripts/deps $(TEST_PACKAGES)
+
+test-long: test-deps  ## Run hours of chaos tests and fuzzing with new seeds; resumable (ONLY=name selects jobs)
 	@scripts/test-long $(ONLY)
 
 test-upgrade: build  ## Test an upgrade, its rollback and old programs (needs git history; ONLY=part selects parts)
@@ -62,10 +70,12 @@ simulator: deps  ## Build the gossip simulator
 
 lint:  ## Check formatting and run the linters
 	swift format lint --strict --parallel --recursive --configuration .swift-format Package.swift Sources Tests Benchmarks Fuzz
-	@scripts/deps black pyflakes3
+	@scripts/deps $(LINT_PACKAGES)
 	$(BLACK) --check $(PYTHON_SOURCES) || { $(BLACK) --diff $(PYTHON_SOURCES); exit 1; }
 	pyflakes3 $(PYTHON_SOURCES)
 	scripts/lint
+	/usr/bin/python3 Tests/Python/openrpc_check.py
+	scripts/test-names
 
 format:  ## Format the sources
 	swift format format --in-place --recursive --configuration .swift-format Package.swift Sources Tests Benchmarks Fuzz

@@ -390,3 +390,7 @@ let package = Package(
   ],
   swiftLanguageModes: [.v6]
 )
+
+// SwiftPM compiles all test targets or none, so `make test` names those that it does not run.
+let omittedTargets = Context.environment["HERO_OMITTED_TEST_TARGETS"]?.split(separator: " ") ?? []
+package.targets.removeAll { omittedTargets.contains($0.name[...]) }

@@ -1,0 +1,51 @@
+"""Selects, groups and orders the tests for pytest-xdist."""
+
+import pytest
+from parts import SWIFT_TABLE, is_listed, is_selected, part_of
+from swift_tests import SwiftTest, SwiftTests
+
+
+def pytest_addoption(parser):
+    parser.addoption("--tier", default="all", choices=["quick", "integration", "all"])
+    parser.addoption("--only", action="append", default=[], help="a part, or any text of a test's id")
+
+
+def pytest_collect_file(file_path, parent):
+    return SwiftTests.from_parent(parent, path=file_path) if file_path == SWIFT_TABLE else None
+
+
+def id_of(item):
+    return item.test if isinstance(item, SwiftTest) else item.nodeid
+
+
+def shared_setup(item):
+    """Names what the test shares with others, so that one worker runs them all; None if it shares nothing."""
+    if isinstance(item, SwiftTest):
+        return item.suite.name.rstrip("./") + (item.suite.seed or "")
+    scopes = {definitions[-1].scope for definitions in item._fixtureinfo.name2fixturedefs.values()}
+    return item.path.stem if scopes & {"module", "class"} else None
+
+
+def start_order(item):
+    """Long groups start first, and single tests last, so that all workers end at about the same time."""
+    is_long = is_listed(id_of(item), "first") or part_of(id_of(item)) == "guarantees"
+    return not is_long, item.get_closest_marker("xdist_group") is None
+
+
+@pytest.hookimpl(tryfirst=True)  # Before xdist reads the groups, and appends them to the ids.
+def pytest_collection_modifyitems(config, items):
+    items[:] = [item for item in items if is_selected(id_of(item), config.option.tier, config.option.only)]
+    for item in items:
+        item.user_properties.append(("id", id_of(item)))
+        if item.get_closest_marker("xdist_group") is None and (group := shared_setup(item)):
+            item.add_marker(pytest.mark.xdist_group(group))
+    items.sort(key=start_order)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item, call):
+    report = yield
+    if isinstance(item, SwiftTest) and call.when == "call":
+        # Otherwise the first test would be charged with its whole suite.
+        report.duration = item.seconds
+    return report
