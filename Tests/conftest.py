@@ -1,7 +1,7 @@
 """Selects, groups and orders the tests for pytest-xdist."""
 
 import pytest
-from parts import SWIFT_TABLE, is_listed, is_selected, part_of
+from parts import ROOT, SWIFT_TABLE, is_listed, is_selected, part_of
 from swift_tests import SwiftTest, SwiftTests
 
 
@@ -15,7 +15,9 @@ def pytest_collect_file(file_path, parent):
 
 
 def id_of(item):
-    return item.test if isinstance(item, SwiftTest) else item.nodeid
+    return (
+        item.name if isinstance(item, SwiftTest) else f"{item.path.relative_to(ROOT)}::{item.nodeid.partition('::')[2]}"
+    )
 
 
 def shared_setup(item):

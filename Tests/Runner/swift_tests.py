@@ -73,7 +73,7 @@ class Suite:
         if not hasattr(self, "_results"):
             items = [item for item in session.items if getattr(item, "suite", None) is self]
             self._results = {item.function: Result() for item in items}
-            self._run(items[0].test)
+            self._run(items[0].name)
         return self._results
 
     def _run(self, sample):
@@ -122,7 +122,7 @@ def stop(process):
 class SwiftTest(pytest.Item):
     def __init__(self, *, function, suite, **arguments):
         super().__init__(**arguments)
-        self.function, self.suite, self.test = function, suite, self.name
+        self.function, self.suite = function, suite
         self.seconds = 0
         if is_listed(function, "timing"):
             self.add_marker(pytest.mark.timing)
