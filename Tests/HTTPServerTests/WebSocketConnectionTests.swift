@@ -303,7 +303,7 @@ struct WebSocketConnectionTests {
   private static let suite = ProcessInfo.processInfo.environment["HERO_WSTEST"]
 
   /// PyPI's autobahntestsuite needs Python 2.7, which Debian has no more: `HERO_WSTEST` names its program.
-  @Test(.enabled(if: suite != nil, "HERO_WSTEST names no wstest"))
+  @Test(.enabled(if: suite != nil, "takes minutes; make test-long ONLY=Autobahn runs it"))
   func `passes the whole Autobahn suite, nothing of it merely by leniency`() async throws {
     var configuration = HTTPServerConfiguration.echoing()
     configuration.maxRequestBytes = 64 << 20

@@ -6,9 +6,9 @@ from collections import defaultdict
 from pathlib import Path
 from xml.etree import ElementTree
 
-# Skips that no package can prevent, because the kernel or the container lacks a feature. Each is a part of a reason or
-# of an id.
+# One long test, and features that the kernel or the container may lack. Each is a part of a reason or of an id.
 EXPECTED_SKIPS = [
+    "make test-long ONLY=Autobahn",
     "no writable cgroup v2",
     "needs user namespaces",
     "needs Landlock",
