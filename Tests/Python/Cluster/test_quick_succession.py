@@ -7,8 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from database import outage
-from harness import Cluster, paused, settled, submit
-from live_nodes import ENVIRONMENT, KEY, PATIENCE, job, wait_for
+from harness import Cluster, paused, settled, sql, submit
+from live_nodes import ENVIRONMENT, KEY, PATIENCE, job, postgres_program, wait_for
 
 
 def run_output(node, name):
@@ -65,28 +65,34 @@ def test_a_slow_peer_still_refuses_a_duplicate_id(sandbox, new_store, restarts, 
     assert duplicate.result()[0]["error"]["code"] == -32004
 
 
-def test_a_stalled_node_does_not_blame_its_database(sandbox, new_store):
-    [node] = Cluster(sandbox, new_store("postgres"), 1, {"runners": [{"name": "r"}]}).nodes
-    errors, is_busy = [], True
+@pytest.mark.timing  # The node must be paused before its requests time out.
+@pytest.mark.parametrize(
+    "method, params",
+    [("job.status", {"job_id": "old"}), ("jobs.create", {"job": job("new", "r")})],
+    ids=["read", "write"],
+)
+def test_a_stalled_node_does_not_blame_its_database(sandbox, new_store, method, params):
+    store = new_store("postgres")
+    url = store["postgres"]["url"]
+    [node] = Cluster(sandbox, store, 1, {"runners": [{"name": "r"}]}).nodes
+    node.call("jobs.create", job=job("old", "r"))
 
-    def work(number):
-        count = 0
-        while is_busy:
-            name = f"{number}-{(count := count + 1)}"
-            calls = [("jobs.create", {"job": job(name, "r")}), ("job.status", {"job_id": name})]
-            errors.extend(response["error"] for call in calls if "error" in (response := node.respond(*call)))
+    def await_lock(condition):
+        ours = "database = (SELECT oid FROM pg_database WHERE datname = current_database())"
+        query = f"SELECT 1 FROM pg_locks WHERE {ours} AND relation = 'hero_jobs'::regclass AND {condition}"
+        wait_for(f"a lock with {condition}", lambda: sql(url, query))
 
-    with ThreadPoolExecutor(4) as pool:
-        workers = [pool.submit(work, number) for number in range(4)]
-        try:
-            wait_for("some jobs", lambda: len(node.jobs()) > 20)
+    with subprocess.Popen([postgres_program("psql"), "-Xq", url], stdin=subprocess.PIPE, text=True) as session:
+        print("BEGIN; LOCK hero_jobs;", file=session.stdin, flush=True)
+        await_lock("mode = 'AccessExclusiveLock' AND granted")
+        with ThreadPoolExecutor() as pool:
+            response = pool.submit(node.respond, method, params)
+            await_lock("NOT granted")
             with paused(node.process):
+                # The database responds now, and the node reads that after its timeout.
+                session.stdin.close()
                 time.sleep(6)
-        finally:
-            is_busy = False
-    assert [worker.result() for worker in workers] == [None] * 4
-    assert errors == []
-    assert "stalled" not in (sandbox.path / "n1.log").read_text()
+    assert "result" in response.result()
 
 
 def test_followers_outlast_a_database_outage(sandbox, gates):
