@@ -59,14 +59,20 @@ build: deps  ## Build the debug binaries
 # A section for each function lets the linker drop the unused ones, also of dependencies. The other two options spare each
 # start the runtime's search for types and conformances by name.
 FRONTEND = -function-sections -prespecialize-generic-metadata -disable-concrete-type-metadata-mangled-name-accessors
-RELEASE = -c release --static-swift-stdlib --disable-local-rpath --no-color-diagnostics $(FRONTEND:%=-Xswiftc -Xfrontend -Xswiftc %)
+# The integrated driver lets a module wait only for the interfaces of its dependencies, and not for their machine code.
+# SwiftPM has deprecated it, so it is used only where it exists. `make dist DRIVER=` builds without it.
+DRIVER = $(filter --use-integrated-swift-driver,$(shell swift build --help-hidden))
+RELEASE = -c release --static-swift-stdlib --disable-local-rpath --no-color-diagnostics $(DRIVER) \
+	$(if $(SYMBOLS),,-debug-info-format none) $(FRONTEND:%=-Xswiftc -Xfrontend -Xswiftc %)
+# With huge pages, the compiler takes a tenth less time.
+SWIFT_BUILD = GLIBC_TUNABLES=glibc.malloc.hugetlb=1 swift build
 
-release: deps  ## Build the optimised binaries
-	swift build $(RELEASE) --product hero-launcher
-	swift build $(RELEASE) --product hero-supervisor
+release: deps  ## Build the optimised binaries (SYMBOLS=1 adds debug information)
+	$(SWIFT_BUILD) $(RELEASE) --product hero-launcher
+	$(SWIFT_BUILD) $(RELEASE) --product hero-supervisor
 
 simulator: deps  ## Build the gossip simulator
-	swift build $(RELEASE) --product gossip-simulator
+	$(SWIFT_BUILD) $(RELEASE) --product gossip-simulator
 
 lint:  ## Check formatting and run the linters
 	swift format lint --strict --parallel --recursive --configuration .swift-format Package.swift Sources Tests Benchmarks Fuzz
@@ -95,7 +101,7 @@ bench-store: deps  ## Benchmark the stores and other job queues (about 25 minute
 
 bench-all: deps  ## Run all benchmarks and save results in .build/benchmarks (about an hour)
 	@failed=; \
-	Benchmarks/run --record $(BENCH) calls lag profile || failed="$$failed run"; \
+	Benchmarks/run --record $(BENCH) calls crash lag profile || failed="$$failed run"; \
 	Benchmarks/cluster --record $(BENCH) || failed="$$failed cluster"; \
 	Benchmarks/store --record $(BENCH) || failed="$$failed store"; \
 	for name in services alerts records database-outage scale; do Benchmarks/$$name || failed="$$failed $$name"; done; \

@@ -8,6 +8,13 @@ let swift: [SwiftSetting] = [.enableUpcomingFeature("NonisolatedNonsendingByDefa
 // Lets client modules specialize the generic code on the request path.
 let generic = swift + [.unsafeFlags(["-cross-module-optimization"], .when(configuration: .release))]
 
+// The upper layers form a chain. Without cross-module optimization, each can start as soon as the interface of the one
+// below exists (see RELEASE in the Makefile).
+let chained = swift + [.unsafeFlags(["-disable-cmo"], .when(configuration: .release))]
+
+// Code off the hot paths compiles faster when it is optimised for size.
+let compact = chained + [.unsafeFlags(["-Osize"], .when(configuration: .release))]
+
 // Unoptimised, the simulated clusters of the tests would compute for five minutes. Assertions stay on.
 let simulated = swift + [.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))]
 
@@ -153,49 +160,49 @@ let package = Package(
         "TLS",
         "Terminal",
         .product(name: "HeapModule", package: "swift-collections"),
-      ], swiftSettings: swift),
+      ], swiftSettings: compact),
     // The layers of a node, lowest first. This one holds a node's runners and knows no peers.
     .target(
       name: "Runners",
       dependencies: [
         "Catalog", "Cluster", "EventLoop", "ExactText", "Execution", "Gossip", "JobModel", "Queueing",
         .product(name: "Logging", package: "swift-log"),
-      ], swiftSettings: swift),
+      ], swiftSettings: chained),
     // Who owns what, and how to call a peer.
-    .target(name: "Placement", dependencies: ["Cluster", "EventLoop", "Gossip", "Runners"], swiftSettings: swift),
+    .target(name: "Placement", dependencies: ["Cluster", "EventLoop", "Gossip", "Runners"], swiftSettings: chained),
     // Keeps a node's copies of services.
     .target(
       name: "Services",
       dependencies: [
         "Cluster", "EventLoop", "ExactText", "Gossip", "Placement", .product(name: "Logging", package: "swift-log"),
-      ], swiftSettings: swift),
+      ], swiftSettings: compact),
     // Acquires and releases runners, and moves their jobs.
     .target(
       name: "Hosting",
       dependencies: [
         "Cluster", "EventLoop", "ExactText", "Gossip", "JobFiles", "JobModel", "Queueing", "Services",
         .product(name: "Logging", package: "swift-log"), .product(name: "DequeModule", package: "swift-collections"),
-      ], swiftSettings: swift),
+      ], swiftSettings: compact),
     // Routes calls to the responsible node, and wires the layers below.
     .target(
       name: "Registry",
       dependencies: [
         "Cluster", "EventLoop", "ExactText", "Gossip", "Hosting", "JobFiles", "JobModel",
         .product(name: "Logging", package: "swift-log"),
-      ], swiftSettings: swift),
+      ], swiftSettings: compact),
     // Fires schedules and starts pending runs.
     .target(
       name: "Scheduling",
       dependencies: [
         "Cluster", "EventLoop", "ExactText", "Gossip", "Registry", .product(name: "Logging", package: "swift-log"),
-      ], swiftSettings: swift),
+      ], swiftSettings: compact),
     // The library product: it re-exports the layers, and keeps deprecated names.
     .target(
       name: "Supervisor",
       dependencies: [
         "Catalog", "Cluster", "Execution", "Hosting", "JobModel", "Placement", "Queueing", "Registry", "Runners",
         "Scheduling", "Services",
-      ], swiftSettings: swift),
+      ], swiftSettings: chained),
     // What both stores share.
     .target(
       name: "JobStoreSupport", dependencies: ["EventLoop", "JobFiles", "JobModel", "JSON"], swiftSettings: generic),
@@ -222,7 +229,7 @@ let package = Package(
         "COpenSSL",
         "EventLoop", "ExactText",
         .product(name: "Logging", package: "swift-log"),
-      ], swiftSettings: swift),
+      ], swiftSettings: chained),
     .target(
       name: "SupervisorClient", dependencies: ["EventLoop", "CLLHTTP", "JobFiles", "JSONRPC", "TLS"],
       swiftSettings: swift),
@@ -234,7 +241,7 @@ let package = Package(
         "Catalog", "Cluster", "EventLoop", "ExactText", "Execution", "Gossip", "HTTPServer", "JSONRPC", "JobModel",
         "JobStoreSupport", "PostgresJobStore", "Supervisor", "SupervisorAPI", "TLS", "Terminal", "Webhooks",
         .product(name: "Logging", package: "swift-log"),
-      ], swiftSettings: swift),
+      ], swiftSettings: compact),
     // Exports a store's jobs to a file, and imports them.
     .target(
       name: "StoreTransfer",
@@ -243,21 +250,21 @@ let package = Package(
         "JSONRPC",
         "PostgresJobStore", "SQLiteJobStore", "Supervisor", "SupervisorAPI", "TLS", "Terminal",
         .product(name: "Logging", package: "swift-log"),
-      ], swiftSettings: swift),
+      ], swiftSettings: compact),
     // Notifies HTTP endpoints when jobs end.
     .target(
       name: "Webhooks",
       dependencies: [
         "CCurl", "COpenSSL", "EventLoop", "ExactText", "JSONRPC", "Supervisor", "SupervisorAPI", "TLS",
         .product(name: "Logging", package: "swift-log"), .product(name: "DequeModule", package: "swift-collections"),
-      ], swiftSettings: swift),
+      ], swiftSettings: compact),
     // Decides which node tells the webhooks about a problem, and when.
     .target(
       name: "Alerts",
       dependencies: [
         "Cluster", "EventLoop", "ExactText", "Gossip", "JSONRPC", "Registry", "Webhooks",
         .product(name: "Logging", package: "swift-log"),
-      ], swiftSettings: swift),
+      ], swiftSettings: compact),
     // One node, wired from the parts above.
     .target(
       name: "Node",
@@ -267,7 +274,7 @@ let package = Package(
         "PostgresJobStore", "StoreTransfer",
         "Supervisor", "SQLiteJobStore", "SupervisorAPI", "TLS", "Terminal", "Webhooks",
         .product(name: "Logging", package: "swift-log"),
-      ], swiftSettings: swift),
+      ], swiftSettings: compact),
     .target(
       name: "Commands",
       dependencies: [
@@ -276,7 +283,7 @@ let package = Package(
         "Supervisor", "SupervisorAPI",
         "SupervisorClient", "TLS", "Terminal", .product(name: "ArgumentParser", package: "swift-argument-parser"),
         .product(name: "Logging", package: "swift-log"),
-      ], swiftSettings: swift),
+      ], swiftSettings: compact),
     .executableTarget(
       name: "hero-supervisor",
       dependencies: [
