@@ -236,7 +236,12 @@ package actor WorkLoop {
 
     func keep(_ pieces: [OutputPiece]) async throws(WorkSourceError) {
       try await work.insist(lease, at: base, "cannot upload job output") { () async throws(WorkSourceError) in
-        try await base.keep(pieces)
+        // The owner would still store a cancelled upload, and could overwrite the report's pieces with it.
+        let upload = Task(executorPreference: work.loop) { () async -> WorkSourceError? in
+          do throws(WorkSourceError) { try await base.keep(pieces) } catch { return error }
+          return nil
+        }
+        if let error = await upload.value { throw error }
       }
     }
 

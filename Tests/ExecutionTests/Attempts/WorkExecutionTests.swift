@@ -1,6 +1,7 @@
 import EventLoop
 import JobFixtures
 import Logging
+import Synchronization
 import TestKit
 import Testing
 
@@ -56,6 +57,39 @@ struct WorkExecutionTests {
       #expect(outcomes[0] == nil && outcomes[1]?.exitStatus == 4 && outcomes[2]?.result == .success("done\n"))
       let next = try await scene.run("exit 5", seconds: 60)
       #expect(next?.exitStatus == 5)
+    }
+  }
+
+  /// An owner whose uploads last beyond the exit of the job's process.
+  private final class SlowOwner: WorkSource {
+    let job: Job
+    let directory = TemporaryDirectory()
+    let calls = Mutex<[String]>([])
+
+    init(_ lease: WorkLease) {
+      let script = "echo first; until [ -e \(directory.path)/uploading ]; do sleep 0.05; done; echo second >&2"
+      job = Job(id: lease.job, callerID: "", contextID: "", payload: script, runner: lease.runner, executor: .shell)
+    }
+
+    func fetch() async -> Assignment? { Assignment(job) }
+    func renew(within time: Duration) async -> RenewalState { .active }
+    func finish(_ report: AttemptReport) async { calls.withLock { $0.append("finish") } }
+
+    func keep(_ pieces: [OutputPiece]) async {
+      directory.write("", to: "uploading")
+      let isComplete = (try? await Task.sleep(for: .seconds(1))) != nil
+      calls.withLock { $0.append(isComplete ? "upload" : "cancelled upload") }
+    }
+  }
+
+  @Test func `an upload in flight completes before the report, whose pieces it could overwrite`() async throws {
+    try await withExecution { scene in
+      let lease = WorkLease(job: JobID(trusted: "job"), runner: Self.runner, number: 1)
+      let owner = SlowOwner(lease)
+      let work = WorkLoop(scene.execution, logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
+      await work.run(owner.job, by: lease, lasting: .seconds(600), requestedAt: .now, from: owner)
+      let calls = owner.calls.withLock { $0 }
+      #expect(Set(calls.dropLast()) == ["upload"] && calls.last == "finish", "\(calls)")
     }
   }
 
