@@ -3,6 +3,7 @@ import EventLoop
 import Glibc
 import JSONRPC
 import SupervisorClient
+import Synchronization
 import Terminal
 
 /// The command line's connection to a node: a `SupervisorClient` on its own event loop, with errors translated into
@@ -16,6 +17,7 @@ struct NodeConnection: Sendable {
   private let hasKey: Bool
   /// For how long a command that follows logs or events waits for a failover or for the database.
   private static let followerPatience = Duration.seconds(30)
+  private static let lastRetryWarning = Mutex<ContinuousClock.Instant?>(nil)
 
   /// Prepares the connection; nothing is sent before the first call.
   static func open(_ options: ClientOptions) throws(CommandFailure) -> NodeConnection {
@@ -89,12 +91,19 @@ struct NodeConnection: Sendable {
         let failure = failure(error, calling: method)
         let outage = failingSince?.duration(to: .now) ?? .zero
         guard isLongPoll, timeout == nil, failure.isTransient, outage < Self.followerPatience else { throw failure }
-        if failingSince == nil, client !== quietClient {
-          StandardStreams.error("warning: \(failure.message.printable()); retrying\n")
-        }
+        if client !== quietClient { Self.warnOfRetry(after: failure) }
         failingSince = failingSince ?? .now
         try? await Task.sleep(for: .milliseconds(500))
       }
+    }
+  }
+
+  /// Warns once for an outage, although each followed stream meets it.
+  private static func warnOfRetry(after failure: CommandFailure) {
+    lastRetryWarning.withLock { last in
+      if let last, last.duration(to: .now) < followerPatience { return }
+      last = .now
+      StandardStreams.error("warning: \(failure.message.printable()); retrying\n")
     }
   }
 

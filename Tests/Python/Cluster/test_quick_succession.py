@@ -119,4 +119,5 @@ def test_followers_outlast_a_database_outage(sandbox, gates):
         gates.open("j")
         assert followers["logs"].wait(PATIENCE) == 0
         assert (sandbox.path / "logs.out").read_text() == "before\nj\n"
+        assert (sandbox.path / "logs.err").read_text().count("; retrying") >= 1
         await_text("events", "out", "job.completed")
