@@ -38,6 +38,10 @@ EXPECTED_WITHOUT_ROOT = [
 VARIABLES = ["HERO_SEED", "HERO_FREEZE", "HERO_PYTHONS", "HERO_PYPI"]
 
 
+def cases(files):
+    return [case for file in files for case in ElementTree.parse(file).iterfind(".//testcase[@name]")]
+
+
 def id_of(case):
     if (given := case.find("properties/property[@name='id']")) is not None:
         return given.get("value")
@@ -63,7 +67,7 @@ def summarize(files: list[Path], command: list[str], problems: list[str]) -> boo
     `command` repeats a test when the test's id is appended. `problems` are failures that belong to no test.
     """
     passed, failed, skipped = 0, {}, defaultdict(list)
-    for case in (case for file in files for case in ElementTree.parse(file).iterfind(".//testcase[@name]")):
+    for case in cases(files):
         if failures := case.findall("failure") + case.findall("error"):
             failed[id_of(case)] = failures[0].get("message", "").partition("\n")[0]
         elif (skip := case.find("skipped")) is None:
