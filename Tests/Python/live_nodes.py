@@ -30,9 +30,9 @@ class RPCError(Exception):
         self.code = error["code"]
 
 
-def wait_for(description, condition):
+def wait_for(description, condition, patience=PATIENCE):
     """Returns the first true value of `condition()`. `description` may be a function, called on failure."""
-    deadline, pause = time.monotonic() + PATIENCE, 0.002
+    deadline, pause = time.monotonic() + patience, 0.002
     while not (value := condition()):
         if time.monotonic() > deadline:
             raise AssertionError(f"timed out waiting for {description() if callable(description) else description}")
@@ -116,6 +116,11 @@ class Node:
         self.variables = {"HERO_CONFIG": str(self.config), "HERO_DATA_DIR": str(self.data), "HERO_NODE_NAME": name}
         self.process, self.connect = None, http.client.HTTPConnection
 
+    @property
+    def endpoint(self):
+        """Where the command line calls it."""
+        return self.address
+
     def launch(self, wrapper=()):
         """Starts the process without waiting for it. `wrapper` is a command prefix."""
         self.process = self.sandbox.spawn(self.name, [*wrapper, self.binary, "node"], **self.variables)
@@ -129,7 +134,7 @@ class Node:
         assert self.process.poll() is None, f"{self.name} exited with status {self.process.returncode}"
         try:
             return self.http("GET", "/ready")[0] == 200
-        except ConnectionError:
+        except (ConnectionError, FileNotFoundError):
             return False
 
     def stop(self):
@@ -173,7 +178,7 @@ class Node:
     def cli(self, *arguments, binary=None, check=True):
         done = subprocess.run(
             [binary or self.binary, *arguments],
-            env=ENVIRONMENT | self.variables | {"HERO_ENDPOINTS": self.address, "HERO_SECRET": KEY},
+            env=ENVIRONMENT | self.variables | {"HERO_ENDPOINTS": self.endpoint, "HERO_SECRET": KEY},
             cwd=self.sandbox.path,
             stdin=subprocess.DEVNULL,
             capture_output=True,

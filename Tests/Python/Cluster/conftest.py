@@ -1,14 +1,13 @@
 """Fixtures of the cluster tests. Each worker has one PostgreSQL server, with a new database for each use."""
 
 import http.server
-import itertools
 import json
 import os
 import threading
 
 import pytest
 from freezes import Freezer
-from harness import Cluster, Gates, patient, sql
+from harness import Cluster, Gates, Stores
 from live_nodes import STORES, Sandbox
 
 pytest.register_assert_rewrite("guarantees")
@@ -49,18 +48,7 @@ def pytest_runtest_call(item):
 def new_store():
     """A function from "sqlite" or "postgres" to the `store` settings of an empty store."""
     with Sandbox() as sandbox:
-        servers, numbers = [], itertools.count()
-
-        def make(kind):
-            if kind == "sqlite":
-                return sandbox.store(kind)
-            if not servers:
-                servers.append(sandbox.store(kind)["postgres"]["url"])
-            number = next(numbers)
-            sql(servers[0], f"CREATE DATABASE hero{number}")
-            return patient({"postgres": {"url": f"{servers[0]}{number}"}})
-
-        yield make
+        yield Stores(sandbox)
 
 
 @pytest.fixture(params=STORES)

@@ -3,6 +3,7 @@
 import contextlib
 import fcntl
 import functools
+import itertools
 import json
 import os
 import re
@@ -54,6 +55,21 @@ def patient(store):
 def sql(url, statement):
     command = [postgres_program("psql"), "-XqAt", "-vON_ERROR_STOP=1", "-c", statement, url]
     return subprocess.run(command, check=True, env=ENVIRONMENT, stdout=subprocess.PIPE, text=True).stdout.strip()
+
+
+class Stores:
+    """A function from "sqlite" or "postgres" to the `store` settings of an empty store. It starts one server."""
+
+    def __init__(self, sandbox):
+        self.sandbox, self.server, self.numbers = sandbox, None, itertools.count()
+
+    def __call__(self, kind):
+        if kind == "sqlite":
+            return self.sandbox.store(kind)
+        self.server = self.server or self.sandbox.store(kind)["postgres"]["url"]
+        number = next(self.numbers)
+        sql(self.server, f"CREATE DATABASE hero{number}")
+        return patient({"postgres": {"url": f"{self.server}{number}"}})
 
 
 def error_code(node, method, /, **params):

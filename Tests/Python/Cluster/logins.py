@@ -1,14 +1,13 @@
 """The requests with which the dashboard logs in, without a browser."""
 
 import contextlib
-import http.client
 import json
 
 from live_nodes import KEY, PATIENCE
 
 
 def post(node, path, headers, body=None):
-    with contextlib.closing(http.client.HTTPConnection(node.address, timeout=PATIENCE)) as connection:
+    with contextlib.closing(node.connect(node.address, timeout=PATIENCE)) as connection:
         connection.request("POST", path, body, headers)
         response = connection.getresponse()
         assert response.status == 200, response.read()

@@ -1,123 +1,76 @@
-"""Checks every feature and event of docs/guarantees.md. Each event gets one cluster with all features in use."""
+"""Checks docs/guarantees.md: each event with every feature, each order, and some pairs. `make test-long` has all pairs."""
 
-import itertools
-import traceback
-from concurrent.futures import ThreadPoolExecutor
+import functools
 
 import pytest
-from guarantees import jobs, queues, settings
-from guarantees.events import EVENTS, OUTAGES, SETTINGS
-from guarantees.scene import Feature, Scene
-from live_nodes import ROOT, STORES
-from volumes import Volume
+from guarantees import driver, plans
+from guarantees.features import FEATURES, Features, promises, table
+from guarantees.plans import EVENTS, Plan, Step
+from harness import SAFE_LEASE
+from live_nodes import STORES
 
-FEATURES = {
-    value.title: value
-    for module in (settings, queues, jobs)
-    for value in vars(module).values()
-    if isinstance(value, type) and issubclass(value, Feature) and value.title
+EVENT_TITLES = [title for title, _ in table("Events")]
+# The settings of the events that need their own.
+SETTINGS = {
+    "long-absence": {"job_lease": SAFE_LEASE},
+    "silent-host": {"job_lease": 600, "node_lease": SAFE_LEASE, "profile": "lan"},
+    "database-outage": {"job_lease": SAFE_LEASE, "node_lease": 120},
+    # Nothing renews a lease while the new program starts.
+    "restart-in-place": {"job_lease": 600},
+    # With PostgreSQL, no node is left to see that the others have died, so the new ones wait for their leases.
+    "lost-disk": {"node_lease": SAFE_LEASE},
 }
-KINDS = {"SQLite": ["sqlite"], "PostgreSQL": ["postgres"], "Both": ["sqlite", "postgres"]}
-IMPOSSIBLE = [("Database outage", "sqlite"), ("Move to PostgreSQL", "postgres")]
-CHECKS = {
-    "Holds": "check",
-    "Waits": "check_waiting",
-    "Lost": "check_lost",
-    "Reset": "check_reset",
-    "Overlaps": "check_overlapping",
-}
-
-
-def section(heading):
-    return (ROOT / "docs/guarantees.md").read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
-
-
-def table(heading):
-    lines = [line for line in section(heading).splitlines() if line.startswith("|")]
-    return [[cell.strip() for cell in line.strip("|").split("|")] for line in lines[2:]]
-
-
-def promises(kind):
-    """Expands the manual's rule and its exceptions for a store, as {feature: {event: cell}}."""
-    groups = {}
-    for group in section("Features").split("\n### ")[1:]:
-        name, *lines = group.splitlines()
-        groups[name] = [line.removeprefix("- ") for line in lines if line.startswith("- ")]
-    rule = {event: "Holds" for event, _ in table("Events")}
-    cells = {title: dict(rule) for titles in groups.values() for title in titles}
-    for store, names, events, result in table("Exceptions"):
-        if kind not in KINDS[store] or result == "Reruns":
-            continue
-        titles = [title for name in names.split("; ") for title in groups.get(name, [name])]
-        for title, event in itertools.product(titles, events.split("; ")):
-            assert cells[title][event] == "Holds", f"two exceptions for {title} and {event}"
-            cells[title][event] = result
-    return cells
-
-
-def reruns(kind, event):
-    """The running work that starts again. That comes on top of any other exception."""
-    rows = [row for row in table("Exceptions") if row[3] == "Reruns"]
-    return {title for store, title, events, _ in rows if kind in KINDS[store] and event in events.split("; ")}
-
-
-def each(features, step):
-    """Runs a step of all features concurrently, and returns the failures."""
-
-    def attempt(feature):
-        try:
-            step(feature)
-        except Exception:
-            return f"{feature.title}: {traceback.format_exc(-3)}"
-
-    with ThreadPoolExecutor(len(FEATURES)) as pool:
-        return list(filter(None, pool.map(attempt, features)))
+# Add a pair that has found a fault, unless a cheaper test shows that fault. Each order occurs here.
+PAIRS = [
+    "postgres/patient/move,restart-in-place",
+    "postgres/patient/drain+upgrade",
+    "sqlite/patient/drain,store-move",
+    "sqlite/patient/stop-runner+restart-in-place",
+    "postgres/patient/stop-runner+kill",
+    "postgres/patient/stop-job+kill",
+    "sqlite/patient/remove-runner+kill",
+    "postgres/patient/pause-runner+full-restart",
+]
 
 
 @pytest.mark.parametrize("kind", STORES)
 def test_the_manual_lists_every_feature_and_event(kind):
-    assert {title: list(row) for title, row in promises(kind).items()} == dict.fromkeys(FEATURES, list(EVENTS))
+    assert sorted(promises(kind)) == sorted(FEATURES)
+    listed = EVENT_TITLES + [title for title, _ in table("Orders")]
+    assert sorted(listed) == sorted(event.title for event in EVENTS.values())
 
 
-def cases():
-    for event, kind in itertools.product(EVENTS, STORES):
-        if (event, kind) not in IMPOSSIBLE:
-            is_timing = SETTINGS.get(EVENTS[event], {}).get("detects_quickly")
-            yield pytest.param(event, kind, marks=[pytest.mark.timing] if is_timing else [])
+def single_events():
+    for name, event in EVENTS.items():
+        for kind in event.stores if event.title in EVENT_TITLES else ():
+            marks = [pytest.mark.timing] if "profile" in SETTINGS.get(name, {}) else []
+            yield pytest.param(name, kind, marks=marks)
 
 
-@pytest.mark.parametrize("event, kind", list(cases()))
-def test_guarantees(sandbox, new_store, kind, event):
-    volume = Volume(sandbox, sandbox.path / "n1", 64) if event == "Full disk" else None
-    scene = Scene(sandbox, kind, new_store, **SETTINGS.get(EVENTS[event], {}))
-    scene.volume = volume
-    scene.reruns = reruns(kind, event)
-    promised = {FEATURES[title](scene): row[event] for title, row in promises(kind).items()}
-    [firings] = [feature for feature in promised if isinstance(feature, settings.Firings)]
-    [finished] = [feature for feature in promised if isinstance(feature, jobs.Finished)]
+@pytest.mark.parametrize("name, kind", list(single_events()))
+def test_every_feature(sandbox, new_store, name, kind):
+    # With SQLite, a job waits for a killed owner only while its lease lasts.
+    settings = {"job_lease": SAFE_LEASE if kind == "postgres" else 600} | SETTINGS.get(name, {})
+    work = functools.partial(Features, event=EVENTS[name])
+    driver.play(Plan(kind, "patient", (Step(name),)), sandbox, new_store, work, **settings)
 
-    def check(feature):
-        getattr(feature, CHECKS[promised[feature]])()
 
-    def report(failures):
-        if failures:
-            pytest.fail("\n".join(failures), pytrace=False)
+@pytest.mark.parametrize("text", PAIRS)
+def test_a_pair(sandbox, new_store, text):
+    driver.play(Plan.parse(text), sandbox, new_store)
 
-    report(each(promised, lambda feature: feature.arrange()))
-    if EVENTS[event] not in OUTAGES:
-        finished.end()
-        finished.wait("job")
-    finish = EVENTS[event](scene)
-    # The cluster works again, and a job that should wait has had the time to start wrongly.
-    firings.wait_for_more()
-    early = [feature for feature in promised if finish and feature.is_busy]
-    report(each(early, check))
-    if finish:
-        finish()
-    failures = each([feature for feature in promised if feature not in early], check)
-    if waiting := [feature for feature, cell in promised.items() if cell == "Waits"]:
-        scene.cluster.start(scene.owner)
-        firings.wait_for_more()
-        failures += each(waiting, lambda feature: feature.check())
-    kept = [feature for feature, cell in promised.items() if cell != "Lost"]
-    report(failures or each(kept, lambda feature: feature.check_starts()))
+
+def test_every_possible_pair_has_one_plan_that_its_text_repeats():
+    found = {tuple(step.event for step in plan.steps): plan for plan in plans.pairs(seed=1)}
+    missing = {(first, second) for first in EVENTS for second in EVENTS} - found.keys()
+    assert missing == {("database-outage", "store-move"), ("store-move", "store-move")}
+    for plan in [*found.values(), *plans.sequences(seed=1, count=20)]:
+        assert Plan.parse(str(plan)) == plan
+
+
+def test_a_failure_shrinks_to_the_events_that_cause_it():
+    def play(plan):
+        return "failure" if {"move", "kill"} <= {step.event for step in plan.steps} else None
+
+    plan = Plan.parse("sqlite/defaults/drain+restart,move+kill@owner,restore")
+    assert plans.shrink(plan, "failure", play) == (Plan.parse("sqlite/defaults/move,kill@owner"), "failure")

@@ -1,1 +1,1 @@
-"""The rows (features) and columns (events) of docs/guarantees.md."""
+"""Plays sequences of events against a working cluster, and checks docs/guarantees.md. See docs/internals/testing.md."""

@@ -1,188 +1,329 @@
-"""What happens to the cluster. An event may return a function that waits for its end once no job is running."""
+"""The faults and restarts of docs/guarantees.md."""
 
+import contextlib
+import os
 import signal
 import time
 
 from database import outage
-from harness import SAFE_LEASE, Cluster, members, settled, wait_for_postgres
-from live_nodes import KEY, PATIENCE, job, wait_for
-from service_probes import wait_for_state
+from live_nodes import BINARY, job
 from volumes import disk, low_disks
 
+from .event import Event
+from .scene import EVERYWHERE
 
-def kill(scene):
-    scene.kill(scene.owner)
-    scene.end_job()
-    wait_for("the failure", lambda: members(scene.node)["n1"] == "failed")
-
-
-def long_absence(scene):
-    scene.kill(scene.owner)
-    back = time.monotonic() + SAFE_LEASE + 1
-    scene.end_job()
-    time.sleep(max(back - time.monotonic(), 0))
-    scene.cluster.start(scene.owner)
+# What SQLite nodes report about the work of a member that is down, or has returned.
+OF_ABSENCE = ("run_lost", "run_out_of_order", "results_held", "service_unplaced", "node_alone")
 
 
-def silent_host(scene):
-    def owners():
-        return {scene.call("get_runner_status", actor_id=name)["node"] for name in scene.runners}
+class NodeFault(Event):
+    is_outage, problems = True, OF_ABSENCE
 
-    scene.owner.process.send_signal(signal.SIGSTOP)
-    scene.end_job()
-    wait_for("the failure", lambda: members(scene.node)["n1"] == "failed")
-    wait_for("the takeover", lambda: owners() <= {"n2", "n3"})
-    scene.owner.process.send_signal(signal.SIGCONT)
-    scene.cluster.start()
+    def state(self):
+        return {row["name"]: row["state"] for row in self.scene.peek("cluster.members") or []}.get(self.target.name)
 
+    def expect_failure(self):
+        if len(self.scene.cluster.nodes) > 1:
+            self.expect("the failure", lambda: self.state() == "failed")
 
-def database_outage(scene):
-    with outage(scene.cluster.config["store"]):
-        scene.end_job()
-        time.sleep(SAFE_LEASE + 1)
-    for node in scene.cluster.nodes:
-        wait_for(f"{node.name} to recover", node.is_ready)
+    def stop(self, node):
+        status = self.scene.stop(node)
+        assert status == 0 or self.other, f"{node.name} exited with status {status}"
 
 
-def move(scene):
-    for node in scene.cluster.nodes[1:]:
-        for runner in scene.runners:
-            scene.cluster.move(runner, node)
+class Kill(NodeFault):
+    title, lasts, ends_job = "Kill", True, True
+
+    def begin(self):
+        self.target = self.scene.take(self.target)
+        with self.scene.work.killing():
+            self.scene.stop(self.target, signal.SIGKILL)
+        self.scene.work.outage_began()
+        self.expect_failure()
+
+    def recover(self):
+        self.scene.start(self.target)
 
 
-def sick_node(scene):
-    (scene.owner.data / "work").rename(scene.owner.data / "misplaced")
-    scene.cluster.runner("sick", scene.owner)
-    assert scene.call("job.run", job=job("sick", "sick", "echo $HERO_NODE"))["success"] != "n1\n"
+class LongAbsence(Kill):
+    title, lasts = "Owner down longer than the lease", False
+
+    def recover(self):
+        time.sleep(max(self.target.down_since + self.scene.job_lease + 1 - time.time(), 0))
+        super().recover()
 
 
-def empty_owner(scene, *arguments):
-    command = [scene.node.binary, "cluster", *arguments]
-    process = scene.sandbox.spawn("command", command, HERO_ENDPOINTS=scene.node.address, HERO_SECRET=KEY)
-    wait_for("the runners to move", lambda: scene.owner.call("cluster.status")["runners"]["owned"] == 0)
-    assert process.poll() is None, "the command ended while jobs were running"
-    return process
+class SilentHost(NodeFault):
+    title, may_fail_restarts, ends_job = "Silent host", True, True
+
+    def begin(self):
+        scene = self.scene
+        self.target, self.since = scene.take(self.target), time.time()
+        scene.note(f"{self.target.name} freezes")
+        scene.true_problems |= {"node_down", "lease_too_short", "database_unavailable"}
+        if scene.is_shared:
+            scene.may_interrupt(self.target.name)
+        scene.was_split |= not scene.is_shared
+        self.target.process.send_signal(signal.SIGSTOP)
+        scene.work.outage_began()
+        self.expect_failure()
+
+    def recover(self):
+        scene = self.scene
+
+        def is_taken_over():
+            if self.other and time.time() > self.since + (scene.node_lease if scene.is_shared else 0) + 15:
+                return True
+            if not scene.is_shared or time.time() > self.since + scene.node_lease - 5:
+                return (owners := scene.owners()) and self.target.name not in owners.values()
+
+        if any(not scene.is_drained(node) for node in scene.cluster.nodes if node is not self.target):
+            self.wait_for("the takeover", is_taken_over)
+        scene.note(f"{self.target.name} continues")
+        self.target.process.send_signal(signal.SIGCONT)
+        scene.note_absence(self.target, self.since)
+        scene.release(self.target)
 
 
-def drain(scene):
-    process = empty_owner(scene, "drain", "n1", "--wait")
+class DatabaseOutage(Event):
+    """It is longer than the job leases if the node lease allows that. Otherwise it is longer than the node lease."""
 
-    def finish():
-        assert process.wait(PATIENCE) == 0
+    title, stores = "Database outage", ("postgres",)
+    is_outage = may_fail_restarts = ends_job = True
+    problems = ("database_unavailable", "schedule_failing", "queue_unserved")
 
-    return finish
+    @classmethod
+    def may_overlap(cls, earlier):
+        return super().may_overlap(earlier) and earlier is not cls
 
+    def begin(self):
+        scene = self.scene
+        self.seconds = min(scene.job_lease, scene.node_lease) + 1
+        self.stack, self.since = scene.sandbox.enter_context(contextlib.ExitStack()), time.time()
+        scene.note("the database stops")
+        self.stack.enter_context(outage(scene.database))
+        scene.work.outage_began()
 
-def decommission(scene):
-    process = empty_owner(scene, "decommission", "n1")
-
-    def finish():
-        assert process.wait(PATIENCE) == 0
-        assert scene.owner.process.wait(PATIENCE) == 0
-        assert "n1" not in members(scene.node)
-
-    return finish
-
-
-def restart(scene):
-    scene.cluster.stop(scene.owner)
-    scene.cluster.start(scene.owner)
-
-
-def restart_in_place(scene):
-    def pinned_pids():
-        return [copy["pid"] for copy in wait_for_state(scene.node, "pinned")["copies"]]
-
-    before = pinned_pids()
-    scene.node.cli("cluster", "restart", "--all")
-    scene.cluster.start()
-    assert pinned_pids() == before
-
-
-def rolling_restart(scene):
-    for node in scene.cluster.nodes:
-        scene.cluster.stop(node)
-        scene.cluster.start(node)
+    def recover(self):
+        scene = self.scene
+        time.sleep(max(self.since + self.seconds - time.time(), 0))
+        self.stack.close()
+        scene.note("the database is back")
+        if time.time() - self.since > scene.node_lease * 0.8 - 5:
+            scene.true_problems |= {"lease_too_short", "service_unplaced"}
+            for node in scene.cluster.nodes:
+                scene.may_interrupt(node.name, self.since)
+        # Without the database, only the owner can renew a job's lease.
+        lacks_owner = self.other and self.other.is_outage or self.seconds > scene.node_lease * 0.8
+        if lacks_owner and scene.outlasts_job_leases(self.since):
+            scene.may_interrupt(EVERYWHERE, self.since)
 
 
-def full_restart(scene):
-    # The owner stops last, so it cannot hand anything over.
-    scene.cluster.stop(*reversed(scene.cluster.nodes))
-    scene.cluster.start(*scene.cluster.nodes[1:])
+class BrokenMachine(Event):
+    problems = ("node_unhealthy", "queue_unserved", "service_failing", "service_unplaced")
+
+    def prepare(self):
+        super().prepare()
+        self.probe = f"probe{len(self.scene.owners())}"
+        self.has_peer = sum(not self.scene.is_drained(node) for node in self.scene.cluster.nodes) > 1
+        if self.has_peer and not self.scene.is_drained(self.target):
+            self.scene.cluster.runner(self.probe, self.target)
+
+    def expect_detour(self):
+        if not self.other and self.probe in self.scene.owners():
+            result = self.scene.call("job.run", job=job(self.probe, self.probe, "echo $HERO_NODE"))
+            assert result["success"] != f"{self.target.name}\n"
 
 
-def full_disk(scene):
-    scene.cluster.runner("spare", scene.owner)
-    scene.volume.fill()
-    wait_for("the problem", lambda: "n1" in low_disks(scene.node))
-    wait_for("the refusal", lambda: scene.is_shared or disk(scene.owner)["full"])
-    assert scene.call("job.run", job=job("spare", "spare", "echo $HERO_NODE"))["success"] != "n1\n"
-    scene.volume.free()
-    wait_for("the recovery", scene.owner.is_ready)
+class SickNode(BrokenMachine):
+    title, lasts = "Sick node", True
+
+    @classmethod
+    def may_overlap(cls, earlier):
+        return super().may_overlap(earlier) and earlier is not cls
+
+    def begin(self):
+        self.work, self.misplaced = self.target.data / "work", self.target.data / "misplaced"
+        self.work.rename(self.misplaced)
+        self.expect_detour()
+
+    def recover(self):
+        # A node that has started meanwhile has made a new one.
+        with contextlib.suppress(FileExistsError):
+            self.work.mkdir(0o711)
+        for path in self.misplaced.iterdir():
+            path.rename(self.work / path.name)
+        self.misplaced.rmdir()
 
 
-def lost_disk(scene):
-    cluster = scene.cluster
-    lost = cluster.running if scene.is_shared else [scene.owner]
-    scene.kill(*lost)
-    cluster.wipe(*lost)
-    cluster.start(scene.owner, *[cluster.add() for _ in lost[1:]])
+class FullDisk(BrokenMachine):
+    title, needs_volumes = "Full disk", True
+    problems = (*BrokenMachine.problems, "disk_low", "schedule_failing")
+
+    @classmethod
+    def may_overlap(cls, earlier):
+        return super().may_overlap(earlier) and earlier is not cls
+
+    def begin(self):
+        scene = self.scene
+        scene.volumes[self.target.name].fill()
+        self.expect("the problem", lambda: self.target.name in low_disks(scene.node))
+        self.expect("the refusal", lambda: scene.is_shared or disk(self.target)["full"])
+        self.expect_detour()
+
+    def recover(self):
+        self.scene.volumes[self.target.name].free()
 
 
-def restore(scene):
-    backup, old = str(scene.sandbox.path / "backup"), scene.cluster
-    # Firings after a backup are rightly repeated by its restore.
-    settled(scene.node, "schedule.pause", name="firings")
-    scene.node.cli("store", "export", *([] if scene.is_shared else ["--cluster"]), "-o", backup)
-    scene.kill(*old.nodes)
-    scene.cluster = Cluster(scene.sandbox, {}, size=0, config=old.config | {"store": scene.new_store()})
-    nodes = [scene.cluster.add(f"restored{number}") for number in (1, 2)]
-    nodes[0].cli("store", "import", backup)
-    scene.cluster.start(*nodes)
-    settled(scene.node, "schedule.resume", name="firings")
+class Restart(NodeFault):
+    title = "Restart"
+
+    def begin(self):
+        self.target = self.scene.take(self.target)
+        self.stop(self.target)
+
+    def recover(self):
+        self.scene.start(self.target)
 
 
-def move_to_postgres(scene):
-    store, nodes = scene.new_database(), scene.cluster.nodes
-    url = store["postgres"]["url"]
-    assert scene.call("store.move", postgres=url)["state"] == "waiting"
-    assert scene.call("store.move", cancel=True)["state"] == "cancelled"
+class RollingRestart(NodeFault):
+    title = "Rolling restart"
 
-    def finish():
-        scene.node.cli("store", "move", "--postgres", url, "--yes")
-        wait_for_postgres(*nodes)
-        scene.cluster.start()
+    def begin(self):
+        self.rest = list(self.scene.available)
+        self.stop_next()
 
-    return finish
+    def stop_next(self):
+        self.rest = [node for node in self.rest if node in self.scene.available]
+        self.current = self.rest and self.scene.take(self.rest.pop(0))
+        if self.current:
+            self.stop(self.current)
+
+    def recover(self):
+        while self.current:
+            self.scene.start(self.current)
+            self.stop_next()
 
 
-EVENTS = {
-    "Kill": kill,
-    "Owner down longer than the lease": long_absence,
-    "Silent host": silent_host,
-    "Database outage": database_outage,
-    "Move": move,
-    "Sick node": sick_node,
-    "Drain": drain,
-    "Decommission": decommission,
-    "Restart": restart,
-    "Restart in place": restart_in_place,
-    "Rolling restart": rolling_restart,
-    "Full restart": full_restart,
-    "Full disk": full_disk,
-    "Lost disk": lost_disk,
-    "Restore": restore,
-    "Move to PostgreSQL": move_to_postgres,
-}
-# The events that call `scene.end_job` once their fault is in effect.
-OUTAGES = (kill, long_absence, silent_host, database_outage)
-# The arguments of `Scene` for the events that need their own.
-SETTINGS = {
-    long_absence: {"job_lease": SAFE_LEASE},
-    silent_host: {"job_lease": 600, "node_lease": SAFE_LEASE, "detects_quickly": True},
-    database_outage: {"job_lease": SAFE_LEASE, "node_lease": 120},
-    # Nothing renews a lease while the new program starts.
-    restart_in_place: {"job_lease": 600},
-    # With PostgreSQL, no node is left to see that the others have died, so the new ones wait for their leases.
-    lost_disk: {"node_lease": SAFE_LEASE},
-}
+class FullRestart(NodeFault):
+    title, lasts = "Full restart", True
+
+    def begin(self):
+        scene = self.scene
+        self.target = scene.take(self.target)
+        others = [scene.take(node) for node in reversed(scene.available)]
+        # The owner stops last, so it cannot hand anything over.
+        for node in (*others, self.target):
+            self.stop(node)
+        scene.start(*others)
+
+    def recover(self):
+        self.scene.start(self.target)
+
+
+class RestartInPlace(Event):
+    title = "Restart in place"
+    problems = ("service_unplaced",)
+
+    def begin(self):
+        self.copies = None if self.other else self.pids()
+        self.since = time.time()
+        self.process = self.scene.command("cluster", "restart", "--all")
+        # The next event meets a restart, and not only its check.
+        time.sleep(1 if self.other else 0)
+
+    def pids(self):
+        services = self.scene.call("service.list")
+        running = [self.scene.call("service.get", name=each["name"]) for each in services if each["state"] == "running"]
+        return {(service["name"], copy["pid"]) for service in running for copy in service["copies"]}
+
+    def recover(self):
+        self.finish(self.process, "cluster", "restart", "--all", unless=self.replace_the_dead)
+        if self.copies is not None:
+            self.scene.settle()
+            self.wait_for(lambda: f"the copies {self.copies} among {self.pids()}", lambda: self.copies <= self.pids())
+
+    def replace_the_dead(self):
+        """Does what systemd would. A restart that meets an outage may miss its limit, and then ends like a crash."""
+        scene = self.scene
+        for node in scene.cluster.nodes:
+            if node not in scene.taken and node.process.poll() is not None and self.other.may_fail_restarts:
+                scene.note(f"{node.name} has died in its restart")
+                scene.taken.add(node)
+                scene.may_interrupt(node.name, self.since)
+                scene.true_problems |= {("node_down", node.name), *OF_ABSENCE}
+                node.down_since = self.since
+                scene.start(node)
+
+
+class Upgrade(RestartInPlace):
+    """The node goes back to the previous release, and is upgraded again. Without HERO_OLD_BINARY, both are this one."""
+
+    title = "Upgrade"
+
+    def prepare(self):
+        super().prepare()
+        self.target.install(os.environ.get("HERO_OLD_BINARY") or BINARY)
+        self.scene.node.cli("cluster", "restart", self.target.name)
+        self.scene.settle()
+        self.target.install(BINARY)
+
+    @classmethod
+    def may_overlap(cls, earlier):
+        # The previous release forgets an order that waits.
+        return super().may_overlap(earlier) and not earlier.waits_for_job
+
+
+class LostDisk(Event):
+    title, is_exclusive, problems = "Lost disk", True, (*OF_ABSENCE, "dependency_missing", "queue_unserved")
+
+    def begin(self):
+        scene = self.scene
+        self.lost = [scene.take(node) for node in (scene.available if scene.is_shared else [self.target])]
+        with scene.work.killing():
+            for node in self.lost:
+                scene.stop(node, signal.SIGKILL)
+        scene.cluster.wipe(*self.lost)
+        scene.loses_jobs |= not scene.is_shared
+        # No node is left to see that the others have died, so the new ones wait for their leases.
+        scene.true_problems |= {"node_down"} if scene.is_shared else set()
+
+    def recover(self):
+        self.scene.start(*self.lost)
+
+
+class Restore(Event):
+    title, is_exclusive, problems = "Restore", True, (*OF_ABSENCE, "queue_unserved")
+
+    def begin(self):
+        scene, self.backup = self.scene, str(self.scene.sandbox.path / f"backup-{time.time_ns()}")
+        # Firings after a backup are rightly repeated by its restore.
+        self.schedules = [each["name"] for each in scene.call("schedule.list") if not each["paused"]]
+        for name in self.schedules:
+            scene.call("schedule.pause", name=name)
+        scene.may_interrupt(EVERYWHERE)
+        scene.was_restored = True
+        scene.node.cli("store", "export", *([] if scene.is_shared else ["--cluster"]), "-o", self.backup)
+        self.nodes = [scene.take(node) for node in scene.available]
+        with scene.work.killing():
+            for node in self.nodes:
+                scene.stop(node, signal.SIGKILL)
+        scene.cluster.wipe(*self.nodes)
+
+    def recover(self):
+        scene = self.scene
+        if scene.is_shared:
+            scene.database = scene.new_store("postgres")
+            for node in self.nodes:
+                (node.data / "postgres.url").write_text(scene.url + "\n")
+        self.nodes[-1].cli("store", "import", self.backup)
+        scene.start(*reversed(self.nodes))
+        scene.settle()
+        for name in self.schedules:
+            scene.call("schedule.resume", name=name)
+
+
+FAULTS = (
+    *(Kill, LongAbsence, SilentHost, DatabaseOutage, SickNode, FullDisk, LostDisk, Restore),
+    *(Restart, RollingRestart, FullRestart, RestartInPlace, Upgrade),
+)

@@ -5,9 +5,9 @@ import hashlib
 import os
 
 from harness import exchange, settled
-from live_nodes import KEY, wait_for
+from live_nodes import wait_for
 
-from .scene import ON_OWNER, ON_PEERS, Feature
+from .feature import ON_OWNER, ON_PEERS, Feature
 
 
 class Caller:
@@ -216,7 +216,7 @@ class Peers(Running):
     settings = {"workers": "cluster"}
 
     def arrange(self):
-        self.scene.owner.call("runner.update", name=self.runner, lease_seconds=self.scene.job_lease)
+        self.scene.first.call("runner.update", name=self.runner, lease_seconds=self.scene.job_lease)
         # The owner may fill its own slots first.
         for number in range(os.cpu_count() + 1):
             self.hold(number)
@@ -233,14 +233,11 @@ class Finished(Feature):
 
     def arrange(self):
         scene, self.exited = self.scene, self.gates.path / self.id("exited")
-        scene.owner.call("runner.update", name=self.runner, lease_seconds=scene.job_lease)
-        endpoints = ",".join(node.address for node in reversed(scene.cluster.nodes))
-        command = [scene.node.binary, "worker", "--runner", self.runner]
-        scene.sandbox.spawn("worker", command, HERO_ENDPOINTS=endpoints, HERO_SECRET=KEY)
+        scene.first.call("runner.update", name=self.runner, lease_seconds=scene.job_lease)
+        scene.cluster.start_worker("worker", self.runner)
         payload = self.job("job", held=True)["payload"] + f"; printf data >a; touch {self.exited}"
         self.submit("job", payload=payload, artifacts=["a"])
         self.gates.wait_for_start(self.id("job"))
-        scene.end_job = self.end
 
     def end(self):
         self.gates.open(self.id("job"))
@@ -303,11 +300,11 @@ class Webhooks(Feature):
 
     def arrange(self):
         self.complete("job")
-        wait_for("a failed delivery", lambda: (self.id("job"), 500) in self.scene.receiver.requests)
+        wait_for("a failed delivery", lambda: (self.id("job"), 500) in self.scene.work.receiver.requests)
 
     def check(self):
-        self.scene.receiver.is_up = True
-        wait_for("the delivery", lambda: (self.id("job"), 204) in self.scene.receiver.requests)
+        self.scene.work.receiver.is_up = True
+        wait_for("the delivery", lambda: (self.id("job"), 204) in self.scene.work.receiver.requests)
 
 
 class Files(Feature):

@@ -1,6 +1,6 @@
 """Features that decide when a job starts."""
 
-from .scene import CALLER_LIMIT, Feature
+from .feature import CALLER_LIMIT, Feature
 
 
 class Order(Feature):

@@ -1,148 +1,167 @@
-"""Three nodes with a webhook receiver. The first node owns every runner, and the events happen to it."""
+"""The cluster under test, and what the events have done to it so far. Two events may use it at a time."""
 
 import contextlib
-import fcntl
-import http.server
-import json
+import math
+import signal
 import threading
-from collections import Counter
+import time
+from http.client import HTTPException
 
-from harness import QUICK_DETECTION, SAFE_LEASE, Cluster, Gates, settled, with_lease
-from live_nodes import job, wait_for
+from harness import TRANSIENT, merged
+from live_nodes import KEY, PATIENCE, RPCError, wait_for
+from volumes import Volume
 
-CALLER_LIMIT = 2
-ON_OWNER, ON_PEERS = "Jobs that run on the owner", "Jobs that run on peers"
+from .cluster import JoinedCluster
 
-
-class Handler(http.server.BaseHTTPRequestHandler):
-    def do_POST(self):
-        message = json.loads(self.rfile.read(int(self.headers["content-length"])))
-        if self.path == "/alerts":
-            status = 204 if self.server.takes_alerts else 500
-            self.server.alerts.append((self.headers["webhook-id"], status))
-        else:
-            status = 204 if self.server.is_up or self.path == "/stored" else 500
-            self.server.requests.append((message["data"]["job"], status))
-        self.send_response_only(status)
-        self.end_headers()
+# The defaults, in seconds.
+JOB_LEASE, NODE_LEASE = 60, 15
+# Stands for every node and worker.
+EVERYWHERE = "*"
 
 
 class Scene:
-    def __init__(self, sandbox, kind, new_store, job_lease=None, node_lease=None, detects_quickly=False):
-        self.sandbox, self.is_shared, self.gates = sandbox, kind == "postgres", Gates(sandbox)
-        self.new_store, self.runners = lambda: new_store(kind), []
-        self.new_database = lambda: new_store("postgres")
-        self.overlap_lock = self.gates.path / "overlap.lock"
-        self.receiver = sandbox.enter_context(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler))
-        self.receiver.is_up, self.receiver.requests = False, []
-        self.receiver.takes_alerts, self.receiver.alerts = False, []
-        threading.Thread(target=self.receiver.serve_forever, args=(0.1,), daemon=True).start()
-        sandbox.callback(self.receiver.shutdown)
-        webhook = {
-            "name": "hook",
-            "url": f"http://127.0.0.1:{self.receiver.server_port}/",
-            "secret": "whsec_" + "A" * 32,
-            "runner": "webhooks",
-            "allow_private": True,
-        }
-        alerts = {"name": "alerts", "url": webhook["url"] + "alerts", "runner": "alerts", "events": ["schedule.missed"]}
-        jobs = {"drain_seconds": 0, "max_output_bytes": 2 << 20, "max_running_per_caller": CALLER_LIMIT}
-        config = {"webhooks": [webhook, webhook | alerts], "jobs": jobs, "secrets": {"keys": ["ab" * 32]}}
-        config |= QUICK_DETECTION if detects_quickly else {}
-        store = self.new_store()
-        self.cluster = Cluster(sandbox, with_lease(store, node_lease) if node_lease else store, config=config)
-        # With SQLite, a job waits for a killed owner only while its lease lasts.
-        self.job_lease = job_lease or (SAFE_LEASE if self.is_shared else 600)
-        # Lets a running job exit. `jobs.Finished` sets it.
-        self.end_job = None
-        self.owner = self.cluster.nodes[0]
-        # Those of ON_OWNER and ON_PEERS that the manual says start again.
-        self.reruns = set()
+    def __init__(self, sandbox, new_store, kind, settings, work, needs_volumes=False):
+        """`work` is the class of the workload, which chooses the nodes' configuration."""
+        self.sandbox, self.new_store, self.is_shared = sandbox, new_store, kind == "postgres"
+        self.database = new_store(kind) if self.is_shared else None
+        self.job_lease = settings.get("job_lease", JOB_LEASE)
+        self.node_lease = settings.get("node_lease", NODE_LEASE) if self.is_shared else NODE_LEASE
+        self.volumes = {name: Volume(sandbox, sandbox.path / name, 64) for name in ("n1", "n2", "n3") if needs_volumes}
+        for volume in self.volumes.values():
+            # Landlock would keep a deleted file that is right beside the data directory.
+            volume.filler = volume.path / "other-program/filler"
+            volume.filler.parent.mkdir()
+        self.log = sandbox.enter_context((sandbox.path / "scene.log").open("w", buffering=1))
+        self.lock = threading.Lock()
+        # The nodes that an event has stopped, frozen or begun to remove.
+        self.taken = set()
+        # The process that was drained, by node. A full restart ends a drain.
+        self.drains = {}
+        # Where and between which times the guarantees let running jobs be interrupted.
+        self.interruptions = []
+        # The problems that are true at some time, as kind or as kind and subject.
+        self.true_problems = set()
+        self.loses_jobs = self.was_split = self.was_restored = self.is_moving = False
+
+        self.work = work(self)
+        config = merged({"jobs": {"drain_seconds": 0}}, self.work.config)
+        if "profile" in settings:
+            config = merged(config, {"cluster": {"profile": settings["profile"]}})
+        if self.is_shared and "node_lease" in settings:
+            config = merged(config, {"store": {"postgres": {"lease_seconds": self.node_lease}}})
+        self.cluster = JoinedCluster(sandbox, self.url, config, self.work.is_confined)
+        self.first = self.cluster.nodes[0]
+
+    @property
+    def url(self):
+        return self.database and self.database["postgres"]["url"]
+
+    def note(self, text):
+        print(time.strftime("%T", time.gmtime()), text, file=self.log)
+
+    # Nodes
+
+    @property
+    def available(self):
+        return [node for node in self.cluster.running if node not in self.taken]
 
     @property
     def node(self):
         """The node that clients call."""
-        return self.cluster.running[-1]
+        return wait_for("a node to call", lambda: self.available)[-1]
+
+    def is_drained(self, node):
+        return self.drains.get(node) is node.process
+
+    def take(self, preferred, candidates=None):
+        """Keeps other events from a node until `release`. It is the preferred one, unless that is not available."""
+
+        def choose():
+            with self.lock:
+                free = [node for node in candidates or self.cluster.nodes if node in self.available]
+                chosen = preferred if preferred in free else next(iter(free), None)
+                self.taken.update([chosen] if chosen else [])
+                return chosen
+
+        return wait_for("an available node", choose, self.patience)
+
+    def release(self, node):
+        self.taken.discard(node)
+
+    def stop(self, node, number=signal.SIGTERM):
+        """Returns the exit status of a node that the caller has taken."""
+        self.note(f"{node.name} gets {number.name}")
+        self.may_interrupt(node.name)
+        self.true_problems.add(("node_down", node.name))
+        node.down_since = time.time()
+        node.process.send_signal(number)
+        return node.process.wait(self.patience)
+
+    def start(self, *nodes):
+        """Starts and releases nodes that `stop` has stopped."""
+        for node in nodes:
+            self.note(f"{node.name} starts")
+            node.launch()
+        for node in nodes:
+            wait_for(f"{node.name} to be ready", node.is_ready, self.patience)
+            self.note_absence(node, node.down_since)
+            self.release(node)
+
+    # Guarantees
+
+    @property
+    def patience(self):
+        return PATIENCE + max(self.node_lease, JOB_LEASE)
+
+    def may_interrupt(self, place, since=None):
+        """Excuses the attempts that ran at a place at any time since then, until the event's recovery is complete."""
+        self.interruptions.append([place, since or time.time(), math.inf])
+
+    def outlasts_job_leases(self, since):
+        """A lease is renewed after a third of its time, and its job is killed after nine tenths."""
+        return time.time() - since > self.job_lease / 2
+
+    def note_absence(self, node, since):
+        if not self.is_shared and self.outlasts_job_leases(since):
+            self.may_interrupt(EVERYWHERE, since)
+
+    def settle(self):
+        """Waits until all members are back and see each other."""
+        for node in self.cluster.nodes:
+            wait_for(f"{node.name} to be ready", node.is_ready, self.patience)
+        self.cluster.start()
+        # A node that returns kills what a silent one could not.
+        self.interruptions = [[place, start, min(end, time.time())] for place, start, end in self.interruptions]
+
+    # Calls
 
     def call(self, method, /, **params):
-        return settled(self.node, method, **params)
+        """Repeats a call until no failover is in its way."""
+        errors = []
 
-    def kill(self, *nodes):
-        """Kills nodes, the owner among them, and waits until its guard has killed the job that holds `overlap_lock`."""
+        def attempt():
+            try:
+                result = self.node.call(method, **params)
+                outcomes = result if method == "jobs.submit" else []
+                errors[:] = [each for each in outcomes if each.get("error", {}).get("code") in TRANSIENT]
+                return not errors and [result]
+            except (OSError, HTTPException, RPCError) as error:
+                if isinstance(error, RPCError) and error.code not in TRANSIENT:
+                    raise
+                errors[:] = [error]
 
-        def is_released():
-            with contextlib.suppress(BlockingIOError):
-                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                return True
+        return wait_for(lambda: f"{method} {params} to be available: {errors}", attempt, self.patience)[0]
 
-        with self.overlap_lock.open() as lock:
-            # The next owner may be quicker than the guard, so its runs lock a new file.
-            self.overlap_lock.unlink()
-            self.cluster.kill(*nodes)
-            wait_for("the guard to kill the job", is_released)
+    def peek(self, method, /, **params):
+        """Returns None instead of any error."""
+        with contextlib.suppress(OSError, HTTPException, RPCError, IndexError):
+            return self.available[-1].call(method, **params)
 
+    def command(self, *arguments):
+        """Starts the command line, with the endpoints of the nodes that are available now."""
+        self.note(f"$ {' '.join(arguments)}")
+        endpoints = ",".join(node.endpoint for node in [self.node, *self.available[-2::-1]])
+        return self.sandbox.spawn("command", [self.first.binary, *arguments], HERO_ENDPOINTS=endpoints, HERO_SECRET=KEY)
 
-class Feature:
-    """`arrange` runs before the event and `check` after it. Each feature has its own runner, named like its class."""
-
-    title = None
-    settings = {}
-    # Whether jobs run until `check` ends them, which a drain waits for.
-    is_busy = False
-
-    def __init__(self, scene):
-        self.scene, self.gates, self.call = scene, scene.gates, scene.call
-        self.runner, self.stored = type(self).__name__.lower(), []
-        # Where each job runs during the event.
-        self.held = {}
-        scene.cluster.runner(self.runner, scene.owner, **self.settings)
-        scene.runners.append(self.runner)
-
-    def id(self, name):
-        return f"{self.runner}-{name}"
-
-    def job(self, name, held=False, payload=None, **options):
-        options = {"caller_id": self.id(name)} | options
-        if payload:
-            return job(self.id(name), self.runner, payload, **options)
-        return self.gates.job(self.id(name), self.runner, held, **options)
-
-    def submit(self, name, **options):
-        [outcome] = self.call("jobs.submit", jobs=[self.job(name, **options)])
-        assert "error" not in outcome, outcome
-        self.stored.append(self.id(name))
-
-    def hold(self, name, **options):
-        self.submit(name, held=True, **options)
-        self.gates.wait_for_start(self.id(name))
-        self.held[str(name)] = ON_OWNER if self.get(name)["attempts"][0]["node"] == self.scene.owner.name else ON_PEERS
-
-    def get(self, name):
-        return self.call("job.get", job_id=self.id(name))
-
-    def wait(self, name, status="completed"):
-        wait_for(lambda: f"{status}: {self.get(name)}", lambda: self.get(name)["status"] == status)
-
-    def complete(self, name, **options):
-        self.submit(name, **options)
-        self.wait(name)
-
-    def starts(self):
-        return [start.removeprefix(self.id("")) for start in self.gates.starts(self.id(""))]
-
-    def check_starts(self):
-        """A job starts once, unless the event stops the node that executes it."""
-        repeated = {name for name, count in Counter(self.starts()).items() if count > 1}
-        assert repeated == {name for name, place in self.held.items() if place in self.scene.reruns}
-
-    def check_jobs_fail_with(self, code):
-        def responses():
-            return [self.scene.node.respond("job.get", {"job_id": job_id}) for job_id in self.stored]
-
-        wait_for(responses, lambda: {response.get("error", {}).get("code") for response in responses()} == {code})
-
-    def check_waiting(self):
-        self.check_jobs_fail_with(-32005)
-
-    def check_lost(self):
-        self.check_jobs_fail_with(-32002)
+    def owners(self):
+        return {status["name"]: status["node"] for status in self.peek("get_all_runner_status") or []}

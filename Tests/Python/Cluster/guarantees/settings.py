@@ -8,14 +8,14 @@ from live_nodes import wait_for
 from logins import Login
 from service_probes import wait_for_state
 
-from .scene import ON_OWNER, Feature
+from .feature import ON_OWNER, Feature
 
 
 class Keys(Feature):
     title = "API keys and revocations"
 
     def arrange(self):
-        owner = self.scene.owner
+        owner = self.scene.first
         self.valid, self.revoked = (owner.call("key.create", name=name, scopes=["read"])["key"] for name in "ab")
         owner.call("key.revoke", name="b")
 
@@ -30,8 +30,8 @@ class Secrets(Feature):
 
     def arrange(self):
         for name in ("kept", "deleted"):
-            self.scene.owner.call("secret.set", runner=self.runner, name=name, value="x" * 5000)
-        self.scene.owner.call("secret.delete", runner=self.runner, name="deleted")
+            self.scene.first.call("secret.set", runner=self.runner, name=name, value="x" * 5000)
+        self.scene.first.call("secret.delete", runner=self.runner, name="deleted")
 
     def check(self):
         assert [secret["name"] for secret in self.call("secret.list", runner=self.runner)] == ["kept"]
@@ -43,24 +43,24 @@ class StoredWebhooks(Feature):
     title = "Stored webhooks"
 
     def arrange(self):
-        url = f"http://127.0.0.1:{self.scene.receiver.server_port}/stored"
+        url = f"http://127.0.0.1:{self.scene.work.receiver.server_port}/stored"
         fields = {"url": url, "allow_private": True, "runner": self.runner, "events": ["job.completed"]}
         for name in ("kept", "deleted"):
-            self.scene.owner.call("webhook.create", name=name, **fields)
-        self.scene.owner.call("webhook.delete", name="deleted")
+            self.scene.first.call("webhook.create", name=name, **fields)
+        self.scene.first.call("webhook.delete", name="deleted")
 
     def check(self):
         assert {hook["name"] for hook in self.call("webhook.list") if hook["source"] == "stored"} == {"kept"}
         self.complete("job")
-        wait_for("the delivery", lambda: (self.id("job"), 204) in self.scene.receiver.requests)
+        wait_for("the delivery", lambda: (self.id("job"), 204) in self.scene.work.receiver.requests)
 
 
 class Logins(Feature):
     title = "Dashboard logins and logouts"
 
     def arrange(self):
-        self.valid, self.ended = Login(self.scene.owner), Login(self.scene.owner)
-        self.ended.end(self.scene.owner)
+        self.valid, self.ended = Login(self.scene.first), Login(self.scene.first)
+        self.ended.end(self.scene.first)
 
     def check(self):
         assert self.valid.resume(self.scene.node) == self.valid.token
@@ -86,7 +86,7 @@ class Defaults(Feature):
 
     def arrange(self):
         # These values do not change the runners that events and other features create.
-        self.scene.owner.call("runner.set_defaults", workers="local", concurrency=1)
+        self.scene.first.call("runner.set_defaults", workers="local", concurrency=1)
 
     def check(self):
         assert self.call("runner.defaults") == {"workers": "local", "concurrency": 1}
@@ -98,7 +98,7 @@ class Schedules(Feature):
 
     def arrange(self):
         job = {"runner": self.runner, "payload": self.payload, "caller_id": self.runner}
-        self.scene.owner.call("schedule.create", name=self.runner, every_seconds=86400, warn_after_seconds=720, job=job)
+        self.scene.first.call("schedule.create", name=self.runner, every_seconds=86400, warn_after_seconds=720, job=job)
 
     def check(self):
         assert self.call("schedule.get", name=self.runner)["warn_after_seconds"] == 720
@@ -111,7 +111,7 @@ class Templates(Feature):
     title = "Templates and their schedules"
 
     def arrange(self):
-        owner, steps = self.scene.owner, {"only": {"payload": "echo $WORD #".ljust(40_000, "x")}}
+        owner, steps = self.scene.first, {"only": {"payload": "echo $WORD #".ljust(40_000, "x")}}
         for name in ("kept", "deleted"):
             owner.call("template.set", name=name, runner=self.runner, params={"WORD": {}}, steps=steps)
         owner.call("template.delete", name="deleted")
@@ -148,16 +148,15 @@ class Alerts(Feature):
     def arrange(self):
         job = {"runner": self.runner, "executor": "unknown", "payload": "", "caller_id": self.runner}
         self.call("schedule.create", name=self.runner, every_seconds=1, job=job)
-        self.alert, _ = wait_for("a failed delivery", lambda: self.scene.receiver.alerts)[0]
+        self.alert, _ = wait_for("a failed delivery", lambda: self.scene.work.receiver.alerts)[0]
         # Without the schedule, no node can raise the alert again.
         self.call("schedule.delete", name=self.runner)
         if self.scene.is_shared:
-            url = self.scene.cluster.config["store"]["postgres"]["url"]
-            wait_for("the upload", lambda: sql(url, "SELECT 1 FROM hero_records WHERE kind = 34"))
+            wait_for("the upload", lambda: sql(self.scene.url, "SELECT 1 FROM hero_records WHERE kind = 34"))
 
     def check(self):
-        self.scene.receiver.takes_alerts = True
-        wait_for("the delivery", lambda: (self.alert, 204) in self.scene.receiver.alerts)
+        self.scene.work.receiver.takes_alerts = True
+        wait_for("the delivery", lambda: (self.alert, 204) in self.scene.work.receiver.alerts)
 
 
 class Applied(Feature):
@@ -166,7 +165,7 @@ class Applied(Feature):
     def arrange(self):
         schedule = {"name": self.runner, "every_seconds": 86400, "job": {"runner": self.runner, "payload": "true"}}
         self.file = {"name": "file", "runners": [{"name": self.runner, "concurrency": 3}], "schedules": [schedule]}
-        assert len(self.scene.owner.call("config.apply", **self.file)["changes"]) == 2
+        assert len(self.scene.first.call("config.apply", **self.file)["changes"]) == 2
 
     def check(self):
         # Without their owner, both would be adopted.
@@ -207,14 +206,14 @@ class Overlap(Feature):
 
     def arrange(self):
         run, clash = (self.job(name, held=name == "run")["payload"] for name in ("run", "clash"))
-        payload = f"exec 9>{self.scene.overlap_lock}; flock -n 9 || {{ {clash}; }}; {run}"
+        payload = f"exec 9>{self.scene.work.overlap_lock}; flock -n 9 || {{ {clash}; }}; {run}"
         job = {"runner": self.runner, "payload": payload, "caller_id": self.runner}
         self.call("schedule.create", name=self.runner, every_seconds=1, overlap="skip", job=job)
         self.gates.wait_for_start(self.id("run"))
 
     def check(self):
         before = len(self.starts())
-        assert before == 1 or ON_OWNER in self.scene.reruns or self.may_overlap
+        assert before == 1 or ON_OWNER in self.scene.work.reruns or self.may_overlap
         self.gates.open(self.id("run"))
         self.gates.wait_for_start(self.id("run"), before + 1)
         self.call("schedule.delete", name=self.runner)

@@ -16,13 +16,17 @@ def install(app):
         (app / name).chmod(mode)
 
 
+def entries(app):
+    lines = (app / "ledger").read_text().splitlines()
+    return [Entry(word, job, node, float(time)) for word, job, node, time in map(str.split, lines)]
+
+
 def repeats(app):
     """Returns each end after which the same job started again, with that start."""
     ends, found = {}, []
-    for word, job, node, time in map(str.split, (app / "ledger").read_text().splitlines()):
-        entry = Entry(word, job, node, float(time))
-        if word == "end":
-            ends[job] = entry
-        elif job in ends:
-            found.append((ends.pop(job), entry))
+    for entry in entries(app):
+        if entry.word == "end":
+            ends[entry.job] = entry
+        elif entry.job in ends:
+            found.append((ends.pop(entry.job), entry))
     return found

@@ -1,0 +1,76 @@
+"""What all events have in common."""
+
+import time
+
+from live_nodes import wait_for
+
+
+class Event:
+    """`begin` returns once the event is in effect, and `recover` once it is over. A second event may begin in between."""
+
+    # As in docs/guarantees.md.
+    title = None
+    stores, store_afterwards = ("sqlite", "postgres"), None
+    # Whether one node less accepts runners afterwards.
+    takes_node = False
+    # Whether it replaces all stores, or some node's, so that nothing can be in progress meanwhile.
+    is_exclusive = False
+    # Whether a node or the database does not respond while it lasts.
+    is_outage = False
+    # Whether it calls `outage_began`, which ends a job.
+    ends_job = False
+    # Whether the manual describes the state before its recovery.
+    lasts = False
+    # Whether it can keep a restart in place from ending in time.
+    may_fail_restarts = False
+    # Whether it is an order that waits for a job of its own.
+    waits_for_job = False
+    needs_volumes = False
+    # The kinds of problem that it makes true.
+    problems = ()
+
+    def __init__(self, scene, target):
+        self.scene, self.wanted = scene, target
+        # The event that overlaps this one. Commands may fail then, and the operator repeats them.
+        self.other = None
+
+    @classmethod
+    def name(cls):
+        return "".join(f"-{letter.lower()}" if letter.isupper() else letter for letter in cls.__name__)[1:]
+
+    @classmethod
+    def may_overlap(cls, earlier):
+        return not cls.is_exclusive and not earlier.is_exclusive
+
+    def prepare(self):
+        """Runs on a healthy cluster, just before `begin` or the event that it overlaps."""
+        owner = self.scene.owners().get(self.scene.work.runners[0]) if self.wanted == "owner" else self.wanted
+        self.target = next((node for node in self.scene.cluster.nodes if node.name == owner), None)
+        self.target = self.target or self.scene.cluster.nodes[0]
+        self.scene.true_problems.update(self.problems)
+
+    def begin(self):
+        raise NotImplementedError
+
+    def recover(self):
+        pass
+
+    def verify(self):
+        """Checks after the last event that this one's effect has lasted, and then undoes it."""
+
+    def wait_for(self, description, condition):
+        return wait_for(description, condition, self.scene.patience)
+
+    def expect(self, description, condition):
+        """Waits for an effect that an overlapping event may prevent."""
+        if not self.other:
+            self.wait_for(description, condition)
+
+    def finish(self, process, *arguments, unless=lambda: False):
+        """Waits for a command's success. Only another event may make it fail, and it is then repeated."""
+        deadline = time.monotonic() + self.scene.patience
+        while status := (process or self.scene.command(*arguments)).wait(self.scene.patience):
+            assert self.other and time.monotonic() < deadline, f"{arguments} exited with status {status}"
+            process = time.sleep(1)
+            if unless():
+                return

@@ -1,0 +1,249 @@
+"""An operator's orders. Once one has visibly taken effect, no later event may undo it."""
+
+import itertools
+import random
+import time
+
+from harness import members, wait_for_postgres
+
+from .event import Event
+from .scene import NODE_LEASE
+
+
+class Move(Event):
+    title = "Move"
+
+    def begin(self):
+        self.move(besides=[self.target])
+
+    def recover(self):
+        self.move(besides=[self.target, self.heir])
+
+    def move(self, besides):
+        scene = self.scene
+        for runner in scene.work.runners:
+
+            def has_moved(runner=runner):
+                heirs = [node for node in scene.available if not scene.is_drained(node)]
+                self.heir = next((node for node in heirs if node not in besides), None) or next(iter(heirs), None)
+                if self.heir and not self.other:
+                    return scene.call("runner.move", name=runner, node=self.heir.name) or True
+                if self.heir:
+                    scene.peek("runner.move", name=runner, node=self.heir.name)
+                    return scene.owners().get(runner) == self.heir.name or time.sleep(1)
+
+            self.wait_for(f"{runner} to move", has_moved)
+
+
+class Emptying(Event):
+    """A command that moves a node's runners, and then waits for its jobs."""
+
+    takes_node, problems = True, ("service_unplaced",)
+
+    def choose(self):
+        scene = self.scene
+        self.target = scene.take(self.target, [node for node in scene.cluster.nodes if not scene.is_drained(node)])
+
+    def launch(self, *arguments):
+        scene, self.arguments, self.process = self.scene, arguments, None
+
+        def is_empty():
+            if not self.process or self.process.poll() and self.other:
+                self.process = time.sleep(1 if self.process else 0) or scene.command(*arguments)
+            assert not self.process.poll(), f"{arguments} exited with status {self.process.returncode}"
+            drained = self.target.process
+            status = scene.peek("node.status", node=self.target.name)
+            if status and (status["state"] == "decommissioned" or status["draining"]):
+                scene.drains[self.target] = drained
+                return not (status["holds"] or {}).get("runners")
+
+        self.wait_for("the runners to move", is_empty)
+
+
+class Drain(Emptying):
+    title = "Drain"
+
+    def begin(self):
+        self.choose()
+        try:
+            self.launch("cluster", "drain", self.target.name, "--wait")
+        finally:
+            self.scene.release(self.target)
+
+    def recover(self):
+        self.scene.work.end_running_jobs()
+        self.finish(self.process, *self.arguments, unless=lambda: not self.scene.is_drained(self.target))
+
+
+class Decommission(Emptying):
+    title = "Decommission"
+
+    def begin(self):
+        self.choose()
+        self.launch("cluster", "decommission", self.target.name)
+
+    def recover(self):
+        scene = self.scene
+        scene.work.end_running_jobs()
+        self.finish(self.process, *self.arguments)
+        assert self.target.process.wait(scene.patience) == 0
+        scene.cluster.nodes.remove(self.target)
+        self.wait_for("the others to forget it", lambda: self.other or self.target.name not in members(scene.node))
+
+
+class StoreMove(Event):
+    title, stores, store_afterwards = "Move to PostgreSQL", ("sqlite",), "postgres"
+    problems = ("service_unplaced", "node_alone", "node_down", "queue_unserved")
+
+    def prepare(self):
+        super().prepare()
+        self.scene.database, self.process = self.scene.new_store("postgres"), None
+        self.arguments = ("store", "move", "--postgres", self.scene.url, "--yes")
+
+    def begin(self):
+        scene = self.scene
+        if self.other:
+            self.launch()
+            # The next event meets any step of the move.
+            time.sleep(random.Random(self.other.name()).uniform(0, 3))
+        else:
+            assert scene.call("store.move", postgres=scene.url)["state"] == "waiting"
+            assert scene.call("store.move", cancel=True)["state"] == "cancelled"
+
+    def launch(self):
+        self.scene.work.end_running_jobs()
+        self.owners = self.scene.owners()
+        self.process = self.scene.command(*self.arguments)
+
+    def recover(self):
+        scene = self.scene
+        if not self.process:
+            self.launch()
+        self.finish(self.process, *self.arguments)
+        scene.is_shared, scene.node_lease = True, NODE_LEASE
+        if not self.other:
+            wait_for_postgres(*scene.cluster.nodes)
+            # Configured runners are shared out again for a while after any start.
+            kept = {name: owner for name, owner in self.owners.items() if name != "default"}.items()
+            self.wait_for(lambda: f"the owners {kept}: {scene.owners()}", lambda: kept <= scene.owners().items())
+
+
+class RunnerOrder(Event):
+    """An order about a runner of its own on the target, which runs one job and has a second one queued."""
+
+    numbers = itertools.count()
+    waits_for_job = True
+    ignores_signals = False
+
+    def prepare(self):
+        super().prepare()
+        scene, work = self.scene, self.scene.work
+        self.runner = f"{self.name()}-{next(self.numbers)}"
+        owner = next(node for node in (self.target, *scene.cluster.nodes) if not scene.is_drained(node))
+        scene.cluster.runner(self.runner, owner)
+        self.gate = work.gate(self.runner)
+        self.running = work.submit(
+            f"{self.runner}-running", self.runner, self.gate, ignores_signals=self.ignores_signals
+        )
+        self.queued = work.submit(f"{self.runner}-queued", self.runner)
+        self.wait_for("the job to start", lambda: work.starts(self.running))
+
+    def give(self, *arguments):
+        """Runs a command that may wait, and repeats it until `is_in_effect`."""
+        self.process = None
+
+        def is_given():
+            if self.process and self.is_in_effect():
+                return True
+            if not self.process or self.process.poll() is not None:
+                assert not self.process or self.other or self.is_in_effect(), f"{arguments} had no effect"
+                self.process = time.sleep(1 if self.process else 0) or self.scene.command(*arguments)
+
+        self.wait_for(f"{arguments} to take effect", is_given)
+        # What a node shows is on disk a moment later. A stop is, once it has taken a second.
+        time.sleep(3 if self.ignores_signals else 1)
+        self.starts = self.count_starts()
+
+    def count_starts(self):
+        return [len(self.scene.work.starts(job)) for job in (self.running, self.queued)]
+
+    def recover(self):
+        self.gate.open()
+        status = self.process.wait(self.scene.patience)
+        assert status == 0 or self.other, f"the command exited with status {status}"
+
+    def status(self):
+        return self.scene.peek("get_runner_status", actor_id=self.runner) or {}
+
+
+class StopRunner(RunnerOrder):
+    title = "Stop a runner"
+
+    def prepare(self):
+        super().prepare()
+        self.scene.call("service.create", name=self.runner, runner=self.runner, payload="exec sleep 9999")
+
+    def is_in_effect(self):
+        return self.status().get("state") in ("stopping", "stopped")
+
+    def begin(self):
+        self.give("runner", "stop", self.runner)
+
+    def verify(self):
+        scene = self.scene
+        self.wait_for(lambda: f"the stop to last: {self.status()}", lambda: self.status().get("state") != "stopping")
+        assert scene.call("get_runner_status", actor_id=self.runner)["state"] == "stopped", "the stop was forgotten"
+        assert self.count_starts() == self.starts, "a stopped runner has started a job"
+        self.wait_for("its service to stop", lambda: scene.call("service.get", name=self.runner)["state"] == "stopped")
+        scene.call("service.delete", name=self.runner)
+        scene.call("start_runner", actor_id=self.runner)
+
+
+class PauseRunner(RunnerOrder):
+    title, waits_for_job = "Pause a runner", False
+
+    def is_in_effect(self):
+        return self.process.poll() == 0
+
+    def begin(self):
+        self.give("runner", "pause", self.runner)
+
+    def verify(self):
+        assert self.scene.call("runner.get", name=self.runner)["paused"], "the pause was forgotten"
+        # A node that was cut off learns of the pause when it returns.
+        assert self.count_starts() == self.starts or self.scene.was_split, "a paused runner has started a job"
+        self.scene.call("runner.resume", name=self.runner)
+
+
+class StopJob(RunnerOrder):
+    title, ignores_signals = "Stop a job", True
+
+    def is_in_effect(self):
+        status = (self.scene.peek("job.status", job_id=self.running) or {}).get("status")
+        return self.scene.work.was_signalled(self.running) or status in ("failed", "completed")
+
+    def begin(self):
+        self.scene.work.may_fail.add(self.running)
+        self.give("job", "stop", self.running)
+
+    def verify(self):
+        assert self.count_starts()[0] == self.starts[0], "a stopped job has started again"
+
+
+class RemoveRunner(RunnerOrder):
+    title, ignores_signals = "Remove a runner", True
+
+    def is_in_effect(self):
+        names = self.scene.peek("list_runners")
+        return self.scene.work.was_signalled(self.running) or names is not None and self.runner not in names
+
+    def begin(self):
+        self.scene.work.may_fail |= {self.running, self.queued}
+        self.give("runner", "remove", self.runner, "--yes")
+
+    def verify(self):
+        self.wait_for("the removal to last", lambda: self.runner not in self.scene.call("list_runners"))
+        assert self.count_starts() == self.starts or self.scene.was_split, "a removed runner has started a job"
+
+
+ORDERS = (Move, Drain, Decommission, StoreMove, StopRunner, PauseRunner, StopJob, RemoveRunner)

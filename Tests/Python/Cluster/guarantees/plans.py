@@ -1,0 +1,112 @@
+"""Which events happen to which cluster. A plan's text is enough to repeat it."""
+
+import dataclasses
+import itertools
+import random
+import re
+
+from .events import FAULTS
+from .orders import ORDERS
+
+EVENTS = {event.name(): event for event in (*FAULTS, *ORDERS)}
+# The node lease and the gossip profile. Job leases keep their default.
+SETTINGS = {
+    "defaults": {},
+    # docs/operations/postgresql-ha.md
+    "recommended": {"node_lease": 120},
+    # For a machine that runs other tests too.
+    "patient": {"node_lease": 60, "profile": "wan"},
+}
+
+
+@dataclasses.dataclass(frozen=True)
+class Step:
+    event: str
+    # "n1", which owns all runners at first, or "owner", which does at the time.
+    target: str = "n1"
+    # Whether it begins while the previous event is in progress.
+    overlaps: bool = False
+
+
+@dataclasses.dataclass(frozen=True)
+class Plan:
+    store: str
+    settings: str
+    steps: tuple
+
+    def __str__(self):
+        """As in `postgres/defaults/drain+kill@owner,move`, where the kill overlaps the drain."""
+        texts = [f"{'+' if step.overlaps else ','}{step.event}@{step.target}" for step in self.steps]
+        return f"{self.store}/{self.settings}/{''.join(texts)[1:].replace('@n1', '')}"
+
+    @classmethod
+    def parse(cls, text):
+        store, settings, steps = text.split("/")
+        found = re.findall(r"([,+])([\w-]+)(?:@(\w+))?", "," + steps)
+        plan = cls(store, settings, tuple(Step(event, target or "n1", mark == "+") for mark, event, target in found))
+        is_known = settings in SETTINGS and all(step.event in EVENTS for step in plan.steps)
+        if not is_known or str(plan) != text or not plan.is_possible():
+            raise ValueError(f"{text} is no possible sequence of {', '.join(EVENTS)}")
+        return plan
+
+    def groups(self):
+        """Splits the steps into single events and pairs that overlap."""
+        groups = []
+        for step in self.steps:
+            groups[-1].append(step) if step.overlaps else groups.append([step])
+        return groups
+
+    def is_possible(self):
+        store, spare_nodes = self.store, 2
+        for event in (EVENTS[step.event] for step in self.steps):
+            spare_nodes -= event.takes_node
+            if store not in event.stores or spare_nodes < 0:
+                return False
+            store = event.store_afterwards or store
+        if not self.steps or self.steps[0].overlaps:
+            return False
+        groups = [[EVENTS[step.event] for step in group] for group in self.groups()]
+        return all(len(group) == 1 or len(group) == 2 and group[1].may_overlap(group[0]) for group in groups)
+
+    def simplifications(self):
+        """The plans with one event or one overlap less."""
+        steps = self.steps
+        alone = [dataclasses.replace(step, overlaps=False) for step in steps]
+        shorter = [(*steps[:n], *alone[n + 1 : n + 2], *steps[n + 2 :]) for n in range(len(steps))]
+        calmer = [(*steps[:n], alone[n], *steps[n + 1 :]) for n in range(len(steps)) if steps[n].overlaps]
+        return [plan for steps in shorter + calmer if (plan := dataclasses.replace(self, steps=steps)).is_possible()]
+
+
+def choose(names, seed):
+    """Picks the store, the settings, the targets and the overlaps of some events. Returns None if they are impossible."""
+    chance = random.Random(f"{seed} {names}")
+    settings = chance.choice(["defaults", "recommended"])
+    targets = ["n1", *(chance.choice(["n1", "owner"]) for _ in names[1:])]
+    for store in chance.sample(["sqlite", "postgres"], 2):
+        plan = Plan(store, settings, tuple(map(Step, names, targets)))
+        if not plan.is_possible():
+            continue
+        for n in range(1, len(names)):
+            steps = (*plan.steps[:n], Step(names[n], targets[n], overlaps=True), *plan.steps[n + 1 :])
+            if chance.random() < 2 / 3 and Plan(store, settings, steps).is_possible():
+                plan = Plan(store, settings, steps)
+        return plan
+    return None
+
+
+def pairs(seed):
+    return list(filter(None, (choose(names, seed) for names in itertools.product(EVENTS, repeat=2))))
+
+
+def sequences(seed, count, length=5):
+    chance = random.Random(seed)
+    drawn = (choose(tuple(chance.choices(list(EVENTS), k=length)), seed) for _ in itertools.count())
+    return list(itertools.islice(filter(None, drawn), count))
+
+
+def shrink(plan, failure, play):
+    """Returns the shortest plan that also fails, and its failure. `play` returns a plan's failure, or None."""
+    for simpler in plan.simplifications():
+        if found := play(simpler):
+            return shrink(simpler, found, play)
+    return plan, failure

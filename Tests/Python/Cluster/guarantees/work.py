@@ -1,0 +1,151 @@
+"""Work that spans the events: long jobs on the owner, its peers and a worker, a scheduled pipeline, and two services."""
+
+import contextlib
+import fcntl
+import itertools
+import threading
+
+import ledger
+from live_nodes import job, wait_for
+from service_probes import Probe, wait_for_state
+
+from . import invariants
+
+
+class Gate:
+    """A lock that jobs wait for without polling."""
+
+    def __init__(self, sandbox, path):
+        self.path, self.file = path, sandbox.enter_context(path.open("w"))
+        fcntl.flock(self.file, fcntl.LOCK_EX)
+
+    def open(self):
+        fcntl.flock(self.file, fcntl.LOCK_UN)
+
+
+class Work:
+    runners = ("own", "default", "remote")
+    # A small job takes two of a node's three GPUs, so each node runs one.
+    config = {"jobs": {"slots": 16, "resources": {"gpus": 3}}}
+    is_confined, firing_seconds = True, 10
+
+    def __init__(self, scene):
+        self.scene, self.app = scene, scene.sandbox.path / "app"
+        self.app.mkdir()
+        ledger.install(self.app)
+        # The acknowledged jobs, each with whether it prints, and those that an order may have ended.
+        self.jobs, self.may_fail = {}, set()
+        self.rounds, self.gates, self.seen_problems = itertools.count(), [], {}
+
+    def arrange(self):
+        scene, first = self.scene, self.scene.first
+        scene.cluster.runner("own", first, concurrency=8)
+        scene.cluster.runner("remote", first, concurrency=8, workers="remote")
+        scene.cluster.runner("default", first, max_resources={"gpus": 3})
+        scene.cluster.start_worker("worker", "remote", "--concurrency", "8")
+        steps = {
+            "work": {"payload": self.script(), "max_attempts": 9},
+            "clean": {"payload": self.script(), "max_attempts": 9, "always": True, "after": ["work"]},
+        }
+        scene.call("template.set", name="pipeline", runner="own", steps=steps)
+        schedule = {"every_seconds": self.firing_seconds, "catch_up": "all", "overlap": "allow", "template": "pipeline"}
+        scene.call("schedule.create", name="pipeline", **schedule)
+        self.services = {name: Probe(scene.sandbox, f"app/{name}") for name in ("pinned", "movable")}
+        for name, probe in self.services.items():
+            pin = {"node": first.name} if name == "pinned" else {}
+            scene.call(
+                "service.create",
+                name=name,
+                runner="own",
+                payload=probe.payload.replace("flock -n", "flock -w 2"),
+                **pin,
+            )
+        for name in self.services:
+            wait_for_state(first, name)
+        done = threading.Event()
+        watcher = threading.Thread(target=self.watch_problems, args=[done], daemon=True)
+        watcher.start()
+        scene.sandbox.callback(done.set)
+
+    def watch_problems(self, done):
+        while not done.wait(3):
+            for problem in (self.scene.peek("cluster.problems") or {}).get("problems", []):
+                self.seen_problems[problem["kind"], problem["subject"]] = problem
+
+    # Jobs
+
+    def gate(self, name):
+        return Gate(self.scene.sandbox, self.app / f"{name}.gate")
+
+    def script(self, gate=None, prints=False, ignores_signals=False):
+        # The next attempt may be quicker than the guard of a killed node.
+        lines = [f"cd {self.app}", 'exec 9>>"$HERO_JOB_ID.lock"', "flock -w 2 9 || ./record overlap", "n=0"]
+        lines += ["trap 'touch $HERO_JOB_ID.signalled' TERM"] if ignores_signals else []
+        lines += ["./record start"]
+        if gate:
+            wait = f"flock -s {'-w 2' if prints else ''} {gate.path} true"
+            lines += [f"until {wait}; do {'n=$((n + 1)); echo $n' if prints else ':'}; done"]
+        return "; ".join([*lines, "echo end $n", "./record end"])
+
+    def submit(self, name, runner, gate=None, prints=False, ignores_signals=False, **options):
+        payload = self.script(gate, prints, ignores_signals)
+        [outcome] = self.scene.call(
+            "jobs.submit", jobs=[job(name, runner, payload, timeout=3600, max_attempts=9, **options)]
+        )
+        assert "error" not in outcome, outcome
+        self.jobs[name] = prints
+        return name
+
+    def starts(self, name):
+        return [entry for entry in ledger.entries(self.app) if (entry.word, entry.job) == ("start", name)]
+
+    def was_signalled(self, name):
+        return (self.app / f"{name}.signalled").exists()
+
+    # What events ask for
+
+    def before_events(self):
+        """Submits new long jobs if the last ones have ended, and waits until each kind of holder has one."""
+        scene = self.scene
+        if not self.gates or scene.loses_jobs:
+            self.end_running_jobs()
+            number = next(self.rounds)
+            self.gates.append(gate := self.gate(number))
+            for runner, prints in itertools.product(("own", "remote"), (False, True)):
+                self.submit(f"{runner}-{number}-{int(prints)}", runner, gate, prints)
+            for index in range(3):
+                self.submit(f"small-{number}-{index}", "default", gate, prints=index == 1, resources={"gpus": 2})
+            self.submit(f"large-{number}", "default", resources={"gpus": 3})
+            self.submit(f"small-{number}-behind", "default", resources={"gpus": 2})
+        name = f"brief-{len(self.jobs)}"
+        self.gates.append(self.gate(name))
+        self.brief = self.gates[-1]
+        self.submit(name, "remote", self.brief)
+        nodes = sum(not scene.is_drained(node) for node in scene.cluster.nodes)
+
+        def running():
+            return {each["name"]: each["running"] for each in scene.call("get_all_runner_status")}
+
+        wanted = {"own": 2, "remote": 3, "default": nodes}
+        wait_for(
+            lambda: f"running jobs: {running()}",
+            lambda: all(running().get(name, 0) >= count for name, count in wanted.items()),
+            scene.patience,
+        )
+
+    def end_running_jobs(self):
+        while self.gates:
+            self.gates.pop().open()
+
+    def outage_began(self):
+        """One job on the worker ends now, and its result has to wait."""
+        self.brief.open()
+
+    def killing(self):
+        return contextlib.nullcontext()
+
+    def during(self, event):
+        pass
+
+    def check(self, events):
+        invariants.check(self.scene, self, events)
