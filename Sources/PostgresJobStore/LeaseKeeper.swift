@@ -78,7 +78,11 @@ final class LeaseKeeper {
   /// A new value for the column `beat`, whose change shows other nodes that the lease was renewed.
   ///
   /// It is random because a counter could repeat a value after a failover to a server that missed the last renewal.
-  private static var newBeat: Parameter { .int(.random(in: 0 ... .max)) }
+  private static var newBeat: Parameter { .int(beatMarker << 32 | Int64(UInt32.random(in: 0 ... .max))) }
+
+  /// The upper half of a beat. It shows that this process honours `RecordedRenewals`; 0.4.0 chose all bits at random.
+  /// It is positive because `PeerLeaseMonitor.end`, also that of 0.4.0, does not compare a negative beat.
+  static let beatMarker: Int64 = 0x4865_726F
 
   private var insertLease: Statement {
     Statement(

@@ -92,6 +92,7 @@ public actor PostgresJobStore: SharedJobStore {
   let committer: Committer
   let lease: LeaseKeeper
   let peers: PeerLeaseMonitor
+  let renewalRecorder: RenewalRecorder
   let notifier: Notifier
   let records: RecordReader
   let ends: EndWatcher
@@ -116,6 +117,7 @@ public actor PostgresJobStore: SharedJobStore {
     committer = Committer(context, pool: pool, stalls: stalls, logSignal: logSignal)
     lease = LeaseKeeper(context, pool: pool, time: time)
     peers = PeerLeaseMonitor(context, pool: pool)
+    renewalRecorder = RenewalRecorder(context, committer: committer, peers: peers)
     notifier = Notifier(context, pool: pool, peers: peers)
     records = RecordReader(context, pool: pool)
     ends = EndWatcher(context, pool: pool, records: records)
@@ -215,8 +217,7 @@ public actor PostgresJobStore: SharedJobStore {
       if case .create = step.kind, record.status.isFinal { ends.resolve(step.id, .success(record)) }
     case .transition(.requeue), .transition(.interrupt), .transition(.retryAfterBackoff), .transition(.putBack):
       backlogs.rewind(runner, at: record.position)
-      observer?(.queued([runner]))
-      notifier.announce(queued: runner)
+      announceChange(ofBacklog: runner)
     case .transition(.finish):
       ends.resolve(step.id, .success(record))
       notifier.announce(ended: CollectionOfOne(step.id))
@@ -226,6 +227,12 @@ public actor PostgresJobStore: SharedJobStore {
       ends.resolve(step.id, .failure(.notFound(step.id)))
       notifier.announce(ended: CollectionOfOne(step.id))
     }
+  }
+
+  /// Makes the runner's owner, which may be this process, read its jobs again.
+  func announceChange(ofBacklog runner: RunnerName) {
+    observer?(.queued([runner]))
+    notifier.announce(queued: runner)
   }
 
   // MARK: Status

@@ -17,13 +17,21 @@ package struct LeaseHold: Hashable, Sendable {
   package private(set) var awaitsContact: Bool
   /// Whether the worker still had the job after `deadline`. One that was silent since before then counts as lost.
   package private(set) var hasTimedOut = false
+  /// The count in the job's row, as last read. `end` allows for all those renewals.
+  package private(set) var recorded: RecordedRenewals
 
   /// - Parameter now: when the lease was granted, or resumed after a restart or takeover. A resumed lease gets a full
   ///   period, because the time of its last renewal is unknown.
   /// - Parameter timeLeft: how long the job may still run. The lease outlasts it until the worker confirms the end,
   ///   because not every worker can kill a job, and a retry must not overlap it.
   /// - Parameter isResumed: whether an earlier owner has answered renewals, perhaps with a stop.
-  package init(_ lease: JobLease, at now: ContinuousClock.Instant, timeLeft: Duration? = nil, isResumed: Bool = false) {
+  /// - Parameter isShared: whether other nodes can record renewals in the store. The lease then outlasts `end` until it
+  ///   is revoked there.
+  package init(
+    _ lease: JobLease, at now: ContinuousClock.Instant, timeLeft: Duration? = nil, isResumed: Bool = false,
+    isShared: Bool = false
+  ) {
+    recorded = isShared ? .zero : .revoked
     isWorkerStopping = isResumed && lease.holder == nil
     awaitsContact = isResumed
     deadline = timeLeft.map { now + $0 }
@@ -59,6 +67,14 @@ package struct LeaseHold: Hashable, Sendable {
     postponeTimeout(at: now)
   }
 
+  /// Applies the count in the job's row. Nobody knows when a renewal was recorded, so it grants a full period from now.
+  /// - Parameter now: an instant after the read.
+  package mutating func note(_ renewals: RecordedRenewals, at now: ContinuousClock.Instant) {
+    guard renewals != recorded, recorded != .revoked else { return }
+    recorded = renewals
+    if renewals != .revoked { resume(at: now) }
+  }
+
   /// However short the lease is, a report may hang at the former owner while renewals already reach this one.
   private static var leastTimeToReport: Duration { .seconds(60) }
 
@@ -88,9 +104,9 @@ package struct LeaseHold: Hashable, Sendable {
     if self.ending == nil { (self.ending, awaitsContact) = (ending, false) }
   }
 
-  /// Marks the lease as expired if its time has run out.
+  /// Marks the lease as expired if its time has run out, and no other node can renew it.
   package mutating func elapse(at now: ContinuousClock.Instant) {
-    if ending == nil, now >= end { ending = .expired }
+    if ending == nil, now >= end, recorded == .revoked { ending = .expired }
   }
 
   /// Returns how the attempt ended, as the owner sees it; `nil` if it is in progress or left to the next owner.

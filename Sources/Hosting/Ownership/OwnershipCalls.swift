@@ -6,7 +6,7 @@ import JobFiles
 extension Calls {
   /// Reports the state of this node's lease to a peer that wants to take over its runners.
   /// The argument is the store's id for the process whose lease is in question.
-  static let leaseState = Call<Int, LeaseState>("$s10Supervisor04NodeA0C10leaseStateyAA05LeaseD0OSiYaKFTE")
+  package static let leaseState = Call<Int, LeaseState>("$s10Supervisor04NodeA0C10leaseStateyAA05LeaseD0OSiYaKFTE")
   /// Notifies this node that a peer has lost its lease and no longer runs any job.
   /// The argument is the store's id for the peer's process.
   static let leaseIsOver = Call<Int, Void>("$s10Supervisor04NodeA0C11leaseIsOveryySiYaKFTE")

@@ -1,5 +1,5 @@
 /// What a shared store keeps besides jobs and runners, so that nothing is lost with a node.
-package protocol ClusterStore: SharedJobStore, FullJobStore {
+package protocol ClusterStore: SharedJobStore, FullJobStore, RunningRowStore {
   /// Returns the store's random identity, which copies share, and whether a process has registered in it.
   func identify(session: Int64) async throws(JobStoreError) -> (identity: String, hasSession: Bool)
 

@@ -30,9 +30,10 @@ struct PeerSource: WorkSource {
   func freeSlot() async { await worker.freeSlot(of: lease) }
 
   func renew(within time: Duration) async throws(WorkSourceError) -> RenewalState {
-    do throws(WorkSourceError) {
-      return try await call(within: min(time / 2, ClusterSystem.defaultLimit)) { try await $0.call(Calls.renew, lease) }
-    } catch .refused {
+    do throws(SupervisorError) {
+      return try await routing.renew(lease, grantedBy: owner, within: min(time / 2, ClusterSystem.defaultLimit))
+    } catch {
+      if case .transient(let reason) = WorkSourceError(error) { throw .transient(reason) }
       return .lost
     }
   }
@@ -75,17 +76,21 @@ struct PeerSource: WorkSource {
   }
 
   /// Calls the node that granted the lease or, failing that, the one that has the job now.
-  private func call<Value: Sendable>(
-    within limit: Duration = ClusterSystem.defaultLimit, _ body: @Sendable (Peer) async throws -> Value
-  ) async throws(WorkSourceError) -> Value {
-    if view.isPresent(owner.member), let value = try? await peers.ask(owner, within: limit, "job \(lease.job)", body) {
-      return value
+  private func call<Value: Sendable>(_ body: @Sendable (Peer) async throws -> Value) async throws(WorkSourceError)
+    -> Value
+  {
+    if view.isPresent(owner.member), let value = try? await peers.ask(owner, "job \(lease.job)", body) { return value }
+    do throws(SupervisorError) { return try await routing.askHolder(of: lease.job, body) } catch {
+      throw WorkSourceError(error)
     }
-    do throws(SupervisorError) { return try await routing.askHolder(of: lease.job, within: limit, body) } catch {
-      switch error {
-      case .leaseOver, .store(.notFound): throw .refused("\(error)")
-      default: throw .transient("\(error)")
-      }
+  }
+}
+
+extension WorkSourceError {
+  fileprivate init(_ error: SupervisorError) {
+    switch error {
+    case .leaseOver, .store(.notFound): self = .refused("\(error)")
+    default: self = .transient("\(error)")
     }
   }
 }

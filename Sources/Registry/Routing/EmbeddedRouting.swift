@@ -108,6 +108,21 @@ actor EmbeddedRouting: NodeActor, JobRouting {
     try await askHolder(of: lease.job) { try await $0.call(Calls.renew, lease) }
   }
 
+  func renew(_ lease: WorkLease, grantedBy owner: NodeName, within limit: Duration) async throws(SupervisorError)
+    -> RenewalState
+  {
+    let renew: @Sendable (Peer) async throws -> RenewalState = { try await $0.call(Calls.renew, lease) }
+    if view.isPresent(owner.member), let state = try? await router.ask(owner, within: limit, "job \(lease.job)", renew)
+    {
+      return state
+    }
+    return try await askHolder(of: lease.job, within: limit, renew)
+  }
+
+  func stop(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
+    try await askHolder(of: id, within: nil) { try await $0.call(Calls.stop, (id, of: scope)) }
+  }
+
   func askStore<Value: Sendable>(
     of job: Job, _ body: @Sendable (Peer) async throws -> Value
   ) async throws(SupervisorError) -> Value {

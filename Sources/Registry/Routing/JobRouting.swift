@@ -22,6 +22,13 @@ package protocol JobRouting: Sendable {
 
   /// Renews a worker's lease at the node that holds its job.
   func renew(_ lease: WorkLease) async throws(SupervisorError) -> RenewalState
+  /// Likewise for a job that this node executes.
+  /// - Parameter limit: the timeout of each remote call.
+  func renew(_ lease: WorkLease, grantedBy owner: NodeName, within limit: Duration) async throws(SupervisorError)
+    -> RenewalState
+
+  /// It has no timeout, since stopping a job may take the whole kill grace period.
+  func stop(_ id: JobID, of scope: JobScope) async throws(SupervisorError)
 
   /// Calls a node that has the store in which this job would be created. Unlike a search by id, this works while other
   /// members are unreachable.
@@ -42,10 +49,5 @@ extension JobRouting {
     of id: JobID, _ body: @Sendable (Peer) async throws -> Value
   ) async throws(SupervisorError) -> Value {
     try await askHolder(of: id, within: ClusterSystem.defaultLimit, body)
-  }
-
-  /// It has no timeout, since stopping a job may take the whole kill grace period.
-  package func stop(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
-    try await askHolder(of: id, within: nil) { try await $0.call(Calls.stop, (id, of: scope)) }
   }
 }

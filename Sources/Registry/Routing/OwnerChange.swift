@@ -40,6 +40,14 @@ extension SupervisorError {
     }
   }
 
+  /// Whether a node that was called about a running job neither holds it nor owns its runner.
+  var deniesHolding: Bool {
+    switch self {
+    case .moving, .runnerNotFound: true
+    default: false
+    }
+  }
+
   /// Whether the node could not be called, or was lost during the call.
   var isUnreachable: Bool {
     switch self {

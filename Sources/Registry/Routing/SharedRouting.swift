@@ -93,18 +93,69 @@ actor SharedRouting: NodeActor, JobRouting {
     try await askHolder(of: id, within: limit, waits: true, body)
   }
 
-  /// Asks the likely holder first, so that running jobs do not depend on the database.
   func renew(_ lease: WorkLease) async throws(SupervisorError) -> RenewalState {
+    try await renew(lease, asking: view.claim(of: lease.runner)?.ownerName, within: ClusterSystem.defaultLimit)
+  }
+
+  func renew(_ lease: WorkLease, grantedBy owner: NodeName, within limit: Duration) async throws(SupervisorError)
+    -> RenewalState
+  {
+    try await renew(lease, asking: owner, within: limit)
+  }
+
+  /// Short enough that a client which waits 5 s still gets the recorded renewal that follows.
+  private static var firstRenewalLimit: Duration { .seconds(3) }
+
+  /// Asks the likely holder first, so that running jobs do not depend on the database. If the holder is silent, the
+  /// database takes the renewal, so that they do not depend on the holder either.
+  private func renew(_ lease: WorkLease, asking owner: NodeName?, within limit: Duration)
+    async throws(SupervisorError) -> RenewalState
+  {
     let isHere = await local.held.contains(lease.job)
-    let likely = isHere ? node : formerOwners[lease.job] ?? view.claim(of: lease.runner)?.ownerName
-    if let likely, view.isPresent(likely.member),
-      let state = try? await router.ask(likely, "job \(lease.job)", { try await $0.call(Calls.renew, lease) })
-    {
-      return state
+    var hasResponded = false
+    if let likely = isHere ? node : formerOwners[lease.job] ?? owner, view.isPresent(likely.member) {
+      do throws(SupervisorError) {
+        return try await router.ask(likely, within: min(limit, Self.firstRenewalLimit), "job \(lease.job)") {
+          try await $0.call(Calls.renew, lease)
+        }
+      } catch {
+        hasResponded = !error.isUnreachable
+      }
     }
-    let (holder, state) = try await askHolder(of: lease.job) { ($0.name, try await $0.call(Calls.renew, lease)) }
-    formerOwners[lease.job] = holder
-    return state
+    if !hasResponded, await recordRenewal(of: lease) { return .active }
+    do throws(SupervisorError) {
+      let (holder, state) = try await askHolder(of: lease.job, within: limit) {
+        ($0.name, try await $0.call(Calls.renew, lease))
+      }
+      formerOwners[lease.job] = holder
+      return state
+    } catch {
+      if error.isUnreachable, await recordRenewal(of: lease) { return .active }
+      throw error
+    }
+  }
+
+  /// The store logs its own failures, and the lease's holder logs the owner's.
+  private func recordRenewal(of lease: WorkLease) async -> Bool {
+    (try? await services.abilities.shared?.recordRenewal(of: lease)) == true
+  }
+
+  func stop(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
+    let stop: @Sendable (Peer) async throws -> Void = { try await $0.call(Calls.stop, (id, of: scope)) }
+    do throws(SupervisorError) { return try await askHolder(of: id, within: nil, stop) } catch {
+      guard error.deniesHolding, let store = services.abilities.shared,
+        let row = try await mappingStoreErrors(await store.runningRow(id)), let named = row.node
+      else { throw error }
+      // A node of 0.4.0 does not notice that it lacks a job whose row names it. Its second denial is about this very row.
+      do throws(SupervisorError) { return try await router.ask(named, within: nil, "job \(id)", stop) } catch {
+        guard error.deniesHolding,
+          try await router.ask(named, "job \(id)", { try await $0.call(Calls.leaseState, Int(row.session)) })
+            != .unknown
+        else { throw error }
+      }
+      try await mappingStoreErrors(await store.disown([row]))
+    }
+    try await askHolder(of: id, within: nil, stop)
   }
 
   func askStore<Value: Sendable>(

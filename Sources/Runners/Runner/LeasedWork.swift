@@ -6,6 +6,7 @@ package actor LeasedWork {
   private let store: StoreAbilities
   private let maxOutputBytes: Int
   package nonisolated let lease: JobLease
+  private let job: JobID
   private let attempt: Int
   /// The state machine of the lease; unrelated to a queue being on hold.
   private var hold: LeaseHold
@@ -32,16 +33,16 @@ package actor LeasedWork {
   }
 
   init(
-    _ lease: JobLease, attempt: Int, timeLeft: Duration? = nil, isResumed: Bool = false, store: StoreAbilities,
-    maxOutputBytes: Int,
-    on loop: EventLoop
+    _ lease: JobLease, of job: JobID, attempt: Int, timeLeft: Duration? = nil, isResumed: Bool = false,
+    store: StoreAbilities, maxOutputBytes: Int, on loop: EventLoop
   ) {
     self.lease = lease
     self.store = store
     self.maxOutputBytes = maxOutputBytes
     self.loop = loop
+    self.job = job
     self.attempt = attempt
-    hold = LeaseHold(lease, at: .now, timeLeft: timeLeft, isResumed: isResumed)
+    hold = LeaseHold(lease, at: .now, timeLeft: timeLeft, isResumed: isResumed, isShared: store.shared != nil)
     changes = Waiters(on: loop)
     outputSignal = ChangeSignal(on: loop)
   }
@@ -54,12 +55,29 @@ package actor LeasedWork {
   /// Waits until the lease has ended or is detached.
   func ended() async -> LeaseHold {
     while true {
-      if hold.end + Self.stallTime < .now { hold.resume(at: .now) }
       hold.elapse(at: .now)
       if hold.ending != nil { return hold }
+      if hold.end <= .now, hold.recorded != .revoked {
+        await revoke()
+        continue
+      }
       await changes.waitUnlessCancelled(while: { hold.ending == nil }, atMost: hold.end - .now)
+      if hold.end + Self.stallTime < .now { hold.resume(at: .now) }
     }
   }
+
+  /// Tries once to keep other nodes from renewing the lease, and pauses after a failure.
+  private func revoke() async {
+    do throws(JobStoreError) {
+      let renewals = try await store.shared?.revoke(lease, of: job, known: hold.recorded)
+      if let renewals { note(renewals) } else { end(.detached) }
+    } catch {
+      // The store logs its outage.
+      await changes.waitUnlessCancelled(while: { hold.ending == nil }, atMost: .seconds(1))
+    }
+  }
+
+  package func note(_ renewals: RecordedRenewals) { hold.note(renewals, at: .now) }
 
   package var hasEnded: Bool { hold.ending != nil }
   package var isDetached: Bool { hold.ending == .detached }

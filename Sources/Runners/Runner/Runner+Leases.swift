@@ -74,8 +74,9 @@ extension Runner {
     if isResumed, let start = record.startedAt { timeLeft -= max(.zero, start.duration(to: store.time.now)) }
     // Unlike some workers, a node always enforces the timeout itself.
     let work = LeasedWork(
-      lease, attempt: record.attempt, timeLeft: record.job.timeoutSeconds > 0 && lease.holder == nil ? timeLeft : nil,
-      isResumed: isResumed, store: abilities, maxOutputBytes: execution.settings.maxOutputBytes, on: loop)
+      lease, of: ticket.id, attempt: record.attempt,
+      timeLeft: record.job.timeoutSeconds > 0 && lease.holder == nil ? timeLeft : nil, isResumed: isResumed,
+      store: abilities, maxOutputBytes: execution.settings.maxOutputBytes, on: loop)
     running[ticket.id]?.site = .leased(work)
     if let holder = lease.holder { events.send(.leased(work, to: holder)) }
     Task(executorPreference: loop) {

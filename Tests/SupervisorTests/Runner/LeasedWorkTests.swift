@@ -13,7 +13,9 @@ import Testing
   @Test func `the worker is answered only after the runner has written the end`() async throws {
     try await withContext { context, _ in
       let (work, answer) = (
-        LeasedWork(granted, attempt: 1, store: context.abilities, maxOutputBytes: 1 << 20, on: context.loop),
+        LeasedWork(
+          granted, of: JobID(trusted: "j"), attempt: 1, store: context.abilities, maxOutputBytes: 1 << 20,
+          on: context.loop),
         Promise<Bool>(on: context.loop)
       )
       #expect(await !work.close(lease(8), by: .released))
@@ -27,7 +29,9 @@ import Testing
 
   @Test func `a piece of output that is sent again counts once against the limit`() async throws {
     try await withContext { context, _ in
-      let work = LeasedWork(granted, attempt: 1, store: context.abilities, maxOutputBytes: 1 << 20, on: context.loop)
+      let work = LeasedWork(
+        granted, of: JobID(trusted: "j"), attempt: 1, store: context.abilities, maxOutputBytes: 1 << 20,
+        on: context.loop)
       let output = JobOutput(stdout: [UInt8](repeating: 0, count: 1 << 20))
       for (number, expected) in [(0, true), (0, true), (1, true), (2, false)] {
         let isKept = try await work.keep(OutputPiece(number: number, output: output), of: lease(7))

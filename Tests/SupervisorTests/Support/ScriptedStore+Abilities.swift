@@ -15,6 +15,12 @@ extension ScriptedStore: ClusterStore {
   func ratedStarts(of queues: [QueueName], after last: RatedStart.ID?) -> [RatedStart] { [] }
   func deleteUnusedFiles(olderThan time: Duration) {}
   func space() -> StoreSpace { StoreSpace() }
+  func ownRunningRows() -> [RunningRow] { [] }
+  func runningRow(_ id: JobID) -> RunningRow? { nil }
+  func confirm(_ rows: [RunningRow]) -> [JobRecord] { [] }
+  func disown(_ rows: [RunningRow]) {}
+  func recordRenewal(of lease: WorkLease) -> Bool { false }
+  func revoke(_ lease: JobLease, of id: JobID, known: RecordedRenewals) -> RecordedRenewals? { .revoked }
   func logEnds() -> [NodeName: LogEnd] { [:] }
   func identify(session: Int64) -> (identity: String, hasSession: Bool) { ("", true) }
 
