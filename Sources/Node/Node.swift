@@ -199,7 +199,7 @@ package actor Node {
       }
       let renewal = CertificateRenewal(configuration, on: loop, logger: logger)
       await renewal?.renewIfDue()
-      let (server, address) = try await listen(registry, store, records.keeper, auth)
+      let (server, address, api) = try await listen(registry, store, records.keeper, auth)
       apiPort = address.port
       let workers = NodeWorkerAccess(
         configuration, server: server, address: address, keys: auth.workerKeys, on: loop, logger: logger)
@@ -213,9 +213,9 @@ package actor Node {
       if let cluster, let system {
         // A node that issues its own certificate advertises a host that the certificate names.
         let host = renewal == nil ? "\(address.reachable(on: loop))" : "\(configuration.apiAddress(port: address.port))"
-        let api = "\(certificate == nil ? "" : "https://")\(host)"
+        let url = "\(certificate == nil ? "" : "https://")\(host)"
         try await cluster.join(
-          registry, system, records: records.keeper, store: store, api: api,
+          registry, system, records: records.keeper, store: store, api: url,
           isDrained: handover?.work.isDrained == true,
           mustStop: eventHandler { $0.mustStop($1) })
       }
@@ -247,13 +247,14 @@ package actor Node {
       }
       let renewing = Task(executorPreference: loop) { await self.keepRenewing(renewal) }
       let absences = Task(executorPreference: loop) { await registry.membership.watchAbsences() }
+      let runnerStops = Task(executorPreference: loop) { await api.completeRunnerStops() }
       let checking = Task(executorPreference: loop) {
         await self.loop.repeating(every: .seconds(1)) {
           await registry.problemChecks.checkProblems(besides: await self.findProblems(store, registry, records))
         }
       }
       await stopWaiters.wait(while: { stopRequests == 0 && failure == nil && !restartsForMove && !restartsInPlace })
-      for task in [renewing, absences, checking] {
+      for task in [renewing, absences, runnerStops, checking] {
         task.cancel()
         await task.value
       }
@@ -309,7 +310,7 @@ package actor Node {
 
   private func listen(
     _ registry: RunnerRegistry, _ store: NodeStore, _ records: RecordKeeper, _ auth: Authenticator
-  ) async throws -> (HTTPServer, SocketAddress) {
+  ) async throws -> (HTTPServer, SocketAddress, SupervisorAPI) {
     let api = configuration.api
     let trail = audit?.trail(hasOnlyLocalKey: !configuration.auth.hasKeys)
     var service = SupervisorAPI(
@@ -367,7 +368,7 @@ package actor Node {
       let address = try await server.listen(on: try api.listen.socketAddress, tls: certificate?.context)
       try await listenLocally(server)
       self.server = server
-      return (server, address)
+      return (server, address, service)
     } catch let failure as CommandFailure {
       await server.shutdown(grace: .zero)
       throw failure

@@ -75,6 +75,11 @@ extension Ownership {
       let entries = configured.map { RegisteredRunner(name: $0.key, queue: $0.value, epoch: nextEpoch($0.key)) }
       actions.append(.host(entries.sorted { $0.name < $1.name }, .configured))
     }
+    // A restart in place, or a peer's refusal, may have interrupted the drain.
+    if isDrained {
+      let own = Set(claims.values.filter { $0.owner == me }.map(\.queueName)).sorted()
+      return actions + own.compactMap { queue in (owner(of: queue) ?? place(queue)).map { .move(queue, to: $0) } }
+    }
     for (queue, keeper) in splits { actions.append(.move(queue, to: keeper)) }
     for (queue, place) in misplacedQueues { actions.append(.move(queue, to: place)) }
     let rebalanced = state.newcomers.isEmpty ? [] : Set(state.configured.values).subtracting(state.pinned)

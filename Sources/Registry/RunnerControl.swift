@@ -82,6 +82,7 @@ package actor RunnerControl: NodeActor {
       // The runner moved while the call waited for its jobs.
       try await stop(name, force: force)
     } catch {
+      if await router.isCutOffByRestart(error) { return try await stop(name, force: force) }
       throw router.forClient(error)
     }
   }

@@ -284,25 +284,32 @@ package actor LocalNode {
   package nonisolated func endRemoval(_ name: RunnerName) { assumeIsolated { _ = $0.removing.remove(name) } }
 
   /// Forgets a runner and ends its jobs.
-  package func forget(_ name: RunnerName) async throws(SupervisorError) {
+  /// - Parameter beforeWaiting: runs once the waiting jobs have ended, before the running ones are stopped.
+  package func forget(_ name: RunnerName, beforeWaiting: @Sendable () async -> Void = {}) async throws(SupervisorError)
+  {
     let runner = try runner(name)
     try await mappingStoreErrors(await store.forget(name))
     guard runners[name] === runner else { throw .runnerNotFound(name) }
     runners[name] = nil
     await runner.queue.removeForGood(name)
-    let outcome = await Result.of { () async throws(SupervisorError) in try await endJobs(ofRemoved: runner) }
+    let outcome = await Result.of { () async throws(SupervisorError) in
+      try await endJobs(ofRemoved: runner, beforeWaiting: beforeWaiting)
+    }
     await runner.queue.forgetRemoval(of: name)
     try outcome.get()
     logger.info("runner removed", metadata: ["runner": "\(name)"])
   }
 
-  private func endJobs(ofRemoved runner: Runner) async throws(SupervisorError) {
+  private func endJobs(ofRemoved runner: Runner, beforeWaiting: @Sendable () async -> Void)
+    async throws(SupervisorError)
+  {
     let reason = "its runner \(runner.name) was removed"
     await runner.remove(reason)
     await dropIfUnused(runner.queue)
     // A running job may be queued again, for a retry, before the running ones are listed. It then stays queued, since
     // the queue does not take it back, so the last pass finds it.
     for status in [JobStatus.created, .queued, .running, .queued] {
+      if status == .running { await beforeWaiting() }
       // The store has forgotten the runner, so no later call could end these jobs. Wait until it is available again.
       while let error = await stopJobs(of: runner, status, reason) {
         guard case .unavailable = error, lifecycle.phase < .leaving,
@@ -376,18 +383,16 @@ package actor LocalNode {
     return entry
   }
 
-  /// Stops a runner and waits for its running jobs; `force` stops them too.
+  /// Stops a runner without waiting for its running jobs; `force` stops them too.
   /// - Returns: the new registration, which the caller must announce.
-  package func stopRunner(_ name: RunnerName, force: Bool) async throws(SupervisorError) -> RegisteredRunner {
-    let runner = try runner(name)
+  package func beginStop(of runner: Runner, force: Bool) async throws(SupervisorError) -> RegisteredRunner {
     // Stop first, so that it works even if the disk refuses writes; the caller then learns that it was not persisted.
-    try await runner.stopRunner(force: force)
+    await runner.beginStop(force: force)
     return try await saveRegistration(runner, isStopped: true)
   }
 
   /// Persists whether a runner is stopped, so that the state survives a restart.
   private func saveRegistration(_ runner: Runner, isStopped: Bool) async throws(SupervisorError) -> RegisteredRunner {
-    // A stop waits for running jobs. Meanwhile the runner may have been removed, or moved to another node.
     guard runners[runner.name] === runner, !removing.contains(runner.name) else { throw .runnerNotFound(runner.name) }
     let entry = RegisteredRunner(
       name: runner.name, queue: runner.settings.queue, isStopped: isStopped, epoch: runner.epoch)

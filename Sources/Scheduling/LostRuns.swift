@@ -144,6 +144,8 @@ struct LostRuns: Sendable {
 
   /// Stops the jobs that a client's stop could not reach.
   private func finishStop(_ note: RunNote, _ schedule: Schedule?) async throws(SupervisorError) {
+    // While other notes were settled, this stop may have ended, and its job may have been retried.
+    guard notes[note.run] == note else { return }
     var isComplete = true
     for id in note.steps.isEmpty ? [note.run] : note.steps {
       do throws(SupervisorError) {

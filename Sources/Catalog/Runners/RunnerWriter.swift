@@ -115,12 +115,17 @@ package struct RunnerWriter: Sendable {
   package func remove(_ name: RunnerName) async throws(SupervisorError) {
     if host.queue(of: name) != nil { await tenures.removing(name) }
     do throws(SupervisorError) { try await host.remove(name) } catch {
-      if host.wasRemoved(name) { await secrets.removeAll(of: name) }
+      // The removal precedes the wait for the runner's jobs, which a restart may cut off.
+      if host.wasRemoved(name) { await removeRecords(of: name) }
       // A runner that was dropped from the configuration file has left its secrets behind.
       guard error == .runnerNotFound(name), host.queue(of: name) == nil, !secrets.names(of: name).isEmpty,
         await host.unreadiness == nil
       else { throw error }
     }
+    await removeRecords(of: name)
+  }
+
+  private func removeRecords(of name: RunnerName) async {
     await secrets.removeAll(of: name)
     try? await records.remove([.runnerSettings, .runnerOwner], each: [ExactText(name.rawValue)])
     await noteRemoval(of: name, .remove(body: []))

@@ -18,7 +18,11 @@ package struct Service: Hashable, Sendable {
     case all
   }
 
-  package enum RunnerStop: String, Hashable, Sendable { case graceful, forced }
+  package enum RunnerStop: String, Hashable, Sendable {
+    /// The service runs until its stopped runner has no job left. 0.4.0 reads this as no stop.
+    case pending
+    case graceful, forced
+  }
 
   package let name: ServiceName
   /// Tells it from a deleted service of the same name.
@@ -47,7 +51,7 @@ package struct Service: Hashable, Sendable {
 
   /// Never changes.
   package var runner: RunnerName { current.program.job.runner }
-  package var shouldRun: Bool { !isStopped && runnerStop == nil }
+  package var shouldRun: Bool { !isStopped && (runnerStop == nil || runnerStop == .pending) }
   /// Whether it is a `one` service whose node the cluster chooses.
   package var isFloating: Bool { nodes == .one && pin.node == nil }
   /// Whether it can leave a node without leaving files behind.

@@ -25,6 +25,11 @@ package final class ServiceDirectory: Sendable {
   /// Sorted by name.
   package var all: [Service] { state.withLock { Array($0.services.values) }.sorted { $0.name < $1.name } }
 
+  /// The runners that have a service whose stop is pending.
+  package var stoppingRunners: Set<RunnerName> {
+    state.withLock { Set($0.services.values.lazy.filter { $0.runnerStop == .pending }.map(\.runner)) }
+  }
+
   package func services(of runner: RunnerName) -> [Service] { all.filter { $0.runner == runner } }
 
   /// Whether the current revision has replaced all copies, or had none to replace.

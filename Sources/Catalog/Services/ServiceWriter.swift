@@ -87,7 +87,18 @@ package struct ServiceWriter: Sendable {
     try await records.change([.service], each: names) { (_, known, _) throws(JSONRPCError) in
       guard var latest = Service(known), runners.contains(latest.runner), latest.runnerStop != stop else { return nil }
       if latest.runnerStop == .forced, stop == .graceful { return nil }
+      if latest.runnerStop != nil, stop == .pending { return nil }
       latest.runnerStop = stop
+      return .set(body: latest.body)
+    }
+  }
+
+  /// Stops those services of a runner whose stop is still pending.
+  package func completeRunnerStop(of runner: RunnerName) async throws(JSONRPCError) {
+    try await records.change([.service], each: directory.services(of: runner).map(\.key)) {
+      (_, known, _) throws(JSONRPCError) in
+      guard var latest = Service(known), latest.runnerStop == .pending else { return nil }
+      latest.runnerStop = .graceful
       return .set(body: latest.body)
     }
   }

@@ -12,7 +12,7 @@ extension Calls {
   /// Stops a runner, fails its unfinished jobs and unregisters it. Other runners' jobs in its queue remain.
   package static let remove = Call<RunnerName, Void>("$s10Supervisor04NodeA0C6removeyyAA10RunnerNameVYaKFTE")
   package static let startRunner = Call<RunnerName, Void>("$s10Supervisor04NodeA0C11startRunneryyAA0D4NameVYaKFTE")
-  /// Stops a runner and waits for its running jobs; `force` stops them too. It stays stopped across node restarts.
+  /// Stops a runner and waits for its running jobs; `force` stops them too. The stop is durable before the wait.
   package static let stopRunner = Call<(RunnerName, Bool), Void>(
     "$s10Supervisor04NodeA0C10stopRunner_5forceyAA0D4NameV_SbtYaKFTE")
   /// Takes over runners that another node releases. Each entry carries its new epoch.

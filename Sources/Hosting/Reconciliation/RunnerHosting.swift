@@ -9,9 +9,9 @@ package actor RunnerHosting: NodeActor {
   package nonisolated let services: NodeServices
   private let ownership: any RunnerOwnership
   package nonisolated let health: HealthGossip
-  /// Runners whose registration is in progress, and the calls that wait for it.
-  private var registering: Set<RunnerName> = []
-  private let registrations: Waiters
+  /// Runners that are being registered, started, stopped or moved, and the calls that wait for their turn.
+  private var changing: Set<RunnerName> = []
+  private let changeEnds: Waiters
   /// Configured queues that an operator has moved here. This node does not pass them on to members that join.
   private(set) var pinned: Set<QueueName> = []
 
@@ -19,7 +19,7 @@ package actor RunnerHosting: NodeActor {
     self.services = services
     self.ownership = ownership
     health = HealthGossip(services)
-    registrations = Waiters(on: services.loop)
+    changeEnds = Waiters(on: services.loop)
   }
 
   // MARK: Claims
@@ -117,7 +117,7 @@ package actor RunnerHosting: NodeActor {
 
   /// Cleans up after a removed runner, unless it was registered here again meanwhile.
   func end(_ name: RunnerName) async {
-    guard view.claim(of: name)?.owner != node.member else { return }
+    guard view.claim(of: name)?.owner != node.member, await !local.removing.contains(name) else { return }
     try? await local.forget(name)
     // Withdraw before listing the running jobs, or one that another runner starts in between would not be stopped.
     await ownership.withdrawJobs(of: name)
@@ -147,14 +147,25 @@ package actor RunnerHosting: NodeActor {
     return true
   }
 
+  /// Changes of one runner take turns until `endChange`. A move would otherwise carry the state from before a stop.
+  private func beginChange(of names: [RunnerName]) async {
+    await changeEnds.wait(while: { names.contains(where: changing.contains) })
+    changing.formUnion(names)
+  }
+
+  private func endChange(of names: [RunnerName]) {
+    changing.subtract(names)
+    changeEnds.resumeAll()
+  }
+
   package func register(_ name: RunnerName, queue: QueueName) async throws(SupervisorError) {
     try services.lifecycle.requireOpen()
-    await registrations.wait(while: { registering.contains(name) })
+    await beginChange(of: [name])
+    defer { endChange(of: [name]) }
     if try isRegistered(name, queue) { return }
-    registering.insert(name)
-    defer {
-      registering.remove(name)
-      registrations.resumeAll()
+    guard await !local.removing.contains(name) else {
+      throw .store(
+        .unavailable("the jobs of the removed runner \(name) are still ending", retryAfterMilliseconds: 1000))
     }
     try await host([RegisteredRunner(name: name, queue: queue, epoch: view.ownership.nextEpoch(name))])
     // Another node may have registered it first, with another queue.
@@ -167,11 +178,15 @@ package actor RunnerHosting: NodeActor {
   }
 
   func remove(_ name: RunnerName) async throws(SupervisorError) {
-    guard var tombstone = view.claim(of: name), await local.beginRemoval(name) else { throw .runnerNotFound(name) }
+    guard let claim = view.claim(of: name), await local.beginRemoval(name) else { throw .runnerNotFound(name) }
     defer { local.endRemoval(name) }
-    try await local.forget(name)
+    try await local.forget(name) { await self.publishRemoval(of: name, after: claim) }
+  }
+
+  private func publishRemoval(of name: RunnerName, after claim: RunnerClaim) async {
+    var tombstone = claim
     tombstone.owner = node.member
-    // Ending the jobs takes time, in which the runner may have got another owner.
+    // Ending the waiting jobs takes time, in which the runner may have got another owner.
     tombstone.epoch = max(tombstone.epoch + 1, view.ownership.nextEpoch(name))
     tombstone.revision = RunnerClaim.newRevision
     tombstone.state = .removed
@@ -179,11 +194,26 @@ package actor RunnerHosting: NodeActor {
   }
 
   func start(_ name: RunnerName) async throws(SupervisorError) {
+    await beginChange(of: [name])
+    defer { endChange(of: [name]) }
     await publish([RunnerClaim(try await local.startRunner(name), owner: node)])
   }
 
+  /// Saves and announces the stop, and then waits for the runner's jobs.
   func stop(_ name: RunnerName, force: Bool) async throws(SupervisorError) {
-    await publish([RunnerClaim(try await local.stopRunner(name, force: force), owner: node)])
+    let runner = try await beginStop(of: name, force: force)
+    let stopped = force ? await runner.runningRecords.map(\.job) : []
+    try await notingSlowStop(of: stopped) { () async throws(SupervisorError) in try await runner.waitUntilStopped() }
+    // The caller repeats the stop at the next owner, which may have been started or have jobs of its own.
+    guard await local.runners[name] === runner else { throw .runnerNotFound(name) }
+  }
+
+  private func beginStop(of name: RunnerName, force: Bool) async throws(SupervisorError) -> Runner {
+    await beginChange(of: [name])
+    defer { endChange(of: [name]) }
+    let runner = try await local.runner(name)
+    await publish([RunnerClaim(try await local.beginStop(of: runner, force: force), owner: node)])
+    return runner
   }
 
   // MARK: Moving
@@ -207,10 +237,19 @@ package actor RunnerHosting: NodeActor {
 
   /// Transfers those of a queue's runners that this node still owns.
   private func move(_ runners: [RunnerName], of queue: QueueName, to target: NodeName) async throws(SupervisorError) {
+    await ownership.waitForTransfers(of: try await handOver(runners, of: queue, to: target))
+  }
+
+  /// - Returns: the runners that the target has taken.
+  private func handOver(_ runners: [RunnerName], of queue: QueueName, to target: NodeName)
+    async throws(SupervisorError) -> [RunnerName]
+  {
+    await beginChange(of: runners)
+    defer { endChange(of: runners) }
     let entries = runners.compactMap { name in
       view.claim(of: name).flatMap { $0.owner == node.member ? RegisteredRunner(next: $0, name) : nil }
     }
-    guard target != node, !entries.isEmpty else { return }
+    guard target != node, !entries.isEmpty else { return [] }
     let names = entries.map(\.name)
     // Stop starting jobs here before the target can start them.
     await local.setOpen(names, false)
@@ -230,7 +269,7 @@ package actor RunnerHosting: NodeActor {
     }
     await publish(inferred)
     for claim in inferred { await yield(claim) }
-    await ownership.waitForTransfers(of: names)
+    return names
   }
 
   /// Transfers all runners to peers and accepts no new ones; with `undo`, accepts runners again.

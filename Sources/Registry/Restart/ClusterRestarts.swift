@@ -93,10 +93,13 @@ extension Router {
   {
     while true {
       do throws(SupervisorError) { return try await wait() } catch {
-        guard case .callLost(let peer, _) = error, await view.cluster?.restarting[peer.member] != nil else {
-          throw forClient(error)
-        }
+        guard await isCutOffByRestart(error) else { throw forClient(error) }
       }
     }
+  }
+
+  nonisolated func isCutOffByRestart(_ error: SupervisorError) async -> Bool {
+    guard case .callLost(let peer, _) = error else { return false }
+    return await view.cluster?.restarting[peer.member] != nil
   }
 }

@@ -16,6 +16,7 @@ extension Runner {
   /// Holds a job that has left the backlog, so that a stop request finds it.
   func take(_ ticket: Backlog.Ticket, _ attempt: HeldAttempt = HeldAttempt()) {
     running[ticket.id] = attempt
+    updateStopState()
     held.assumeIsolated { $0.add(ticket.id, of: ticket.runner, self) }
   }
 
@@ -129,6 +130,7 @@ extension Runner {
       await gate.started(queue, id)
     }
     if let slot = attempt.slot { execution.slots.release(slot) }
+    updateStopState()
     changes.resumeAll()
   }
 

@@ -155,7 +155,7 @@ public actor Runner: QueueConsumer {
   package func process(of id: JobID) -> JobProcess? { running[id]?.local?.process }
 
   /// Returns a job's effective timeout; 0 means no limit.
-  func timeoutSeconds(of job: Job) -> Double {
+  package func timeoutSeconds(of job: Job) -> Double {
     job.timeoutSeconds > 0 ? job.timeoutSeconds : settings.defaultTimeoutSeconds
   }
 
@@ -170,12 +170,29 @@ public actor Runner: QueueConsumer {
 
   /// Takes no more jobs and returns when the running ones have ended; with `force` it stops them.
   public func stopRunner(force: Bool, reason: String = "stopped") async throws(SupervisorError) {
-    if state == .running { state = .stopping }
+    await beginStop(force: force, reason: reason)
+    try await waitUntilStopped()
+  }
+
+  /// Like `stopRunner`, without the wait.
+  func beginStop(force: Bool, reason: String = "stopped") async {
+    state = .stopping
     await queue.setOpen(name, false)
     if force { for id in Array(running.keys) { await end(id, reason: reason, cause: stopCause) } }
-    await changes.wait(while: { state == .stopping && !running.isEmpty })
+    updateStopState()
+  }
+
+  package func waitUntilStopped() async throws(SupervisorError) {
+    await changes.wait(while: { state == .stopping })
     guard state != .running else { throw .runnerState(name, state, "it was started again while it was stopping") }
-    state = .stopped
+  }
+
+  /// A runner that takes no jobs is `stopping` while it has some, also those that it resumes after a restart.
+  func updateStopState() { if state != .running { state = running.isEmpty ? .stopped : .stopping } }
+
+  /// The jobs whose start is on disk.
+  package var runningRecords: [JobRecord] {
+    running.values.compactMap { if case .running(let record) = $0.phase { record } else { nil } }
   }
 
   /// Returns the runner's status, counting only the jobs that have ended since this node began to host it.

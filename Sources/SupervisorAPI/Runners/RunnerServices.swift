@@ -1,3 +1,4 @@
+import EventLoop
 import JSONRPC
 import Supervisor
 
@@ -11,11 +12,27 @@ extension SupervisorAPI {
 
   /// The jobs end first, because the services may be the workers that run them.
   func stopRunner(_ name: RunnerName, force: Bool, _ grant: Grant) async throws(JSONRPCError) {
+    // The runner must stop even if the records cannot be written. The second write then reports that.
+    if !ownedServices(name).isEmpty { try? await catalog.services.setRunnerStop(.pending, of: [name]) }
     try await changing(by: grant) { () async throws(SupervisorError) in try await registry.stop(name, force: force) }
     let services = ownedServices(name)
     if services.isEmpty { return }
     try await catalog.services.setRunnerStop(force ? .forced : .graceful, of: [name])
     await registry.services.waitForServices(services.map(\.name))
+  }
+
+  /// Stops the services of this node's runners after a `stopRunner` that was interrupted. Runs until it is cancelled.
+  package func completeRunnerStops() async {
+    // A call that is still there needs a moment to say whether its stop is forced.
+    var idle: Set<RunnerName> = []
+    await registry.loop.repeating("stop the services of a stopped runner", every: .seconds(2), logger: logger) {
+      let earlier = exchange(&idle, with: [])
+      for name in registry.overrides.services.stoppingRunners {
+        let status = await registry.local.runners[name]?.status(queued: 0)
+        if status?.state == .stopped, status?.running == 0 { idle.insert(name) }
+      }
+      for name in idle.intersection(earlier) { try await catalog.services.completeRunnerStop(of: name) }
+    }
   }
 
   /// The services go first, so that an interrupted removal leaves none to a later runner of this name.
