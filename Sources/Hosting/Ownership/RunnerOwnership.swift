@@ -51,6 +51,8 @@ package protocol RunnerOwnership: Sendable {
 
   /// The owner of a released runner that still has jobs here.
   func newOwner(of name: RunnerName) async -> NodeName?
+  /// Resumes or recovers now the running jobs of a runner that this node is responsible for, but does not hold yet.
+  func holdRunningJobs(of name: RunnerName) async
   /// Throws `moving` for a job that is in transit between two stores.
   func refuseIfMoving(_ id: JobID) throws(SupervisorError)
   /// Requeues a finished job whose runner this node does not host.

@@ -71,7 +71,15 @@ package actor LocalJobs: NodeActor {
   }
 
   func stop(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
-    try await runner(of: ordinaryRecord(id, scope), scope).stop(id)
+    var record = try await ordinaryRecord(id, scope)
+    if record.status == .running, await !local.held.contains(id) {
+      // It may still run at a peer or worker, which has to confirm the stop or lose its lease.
+      await ownership.holdRunningJobs(of: record.job.runner)
+      record = try await ordinaryRecord(id, scope)
+    }
+    let runner = try await runner(of: record, scope)
+    guard record.status == .running else { return try await runner.stop(id) }
+    try await notingSlowStop(of: [record.job]) { () async throws(SupervisorError) in try await runner.stop(id) }
   }
 
   /// Deletes a job that is not running, even if its runner is gone.

@@ -177,6 +177,9 @@ package final class GossipOwnership: NodeComponent, RunnerOwnership {
 
   package func newOwner(of name: RunnerName) async -> NodeName? { await giver.newOwner(of: name) }
 
+  /// Does nothing, because `recover` has dealt with every running job of this node's store.
+  package func holdRunningJobs(of name: RunnerName) {}
+
   package func refuseIfMoving(_ id: JobID) throws(SupervisorError) {
     if staged.assumeIsolated({ $0.contains(id) }) { throw .moving(id, to: node) }
     if let receiver = giver.assumeIsolated({ $0.receiver(of: id) }) { throw .moving(id, to: receiver) }

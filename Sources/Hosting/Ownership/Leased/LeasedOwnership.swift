@@ -38,6 +38,7 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
     if adopted == nil { await local.killOrphans([]) }
     try await mappingStoreErrors(await shared.begin())
     if let adopted { try await resume(adopted) }
+    services.tasks.start { await self.checkHoldersPeriodically() }
     services.tasks.start { [services, reconciliation] in
       await services.loop.repeating(every: Self.pollInterval) { reconciliation.request() }
     }
@@ -61,11 +62,16 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
       let record = try result.mapError { SupervisorError.store($0) }.get()
       let name = record.job.runner
       guard adopted.contains(record), let owned = all.first(where: { $0.runner.name == name }) else { continue }
-      let known = hosted[name] ?? released[name]?.runner
-      let runner = known ?? local.unhostedRunner(owned.runner)
-      await adopted.resume(record, among: hosted, or: runner)
-      if known == nil { track(runner, owner: owned.owner, epoch: owned.runner.epoch) }
+      await hold(for: owned) { await adopted.resume(record, among: hosted, or: $0) }
     }
+  }
+
+  /// Lets `resume` give a running job to its runner, or to an unhosted instance if another node owns that.
+  func hold(for owned: OwnedRunner, _ resume: (Runner) async -> Void) async {
+    let known = await local.runners[owned.runner.name] ?? released[owned.runner.name]?.runner
+    let runner = known ?? local.unhostedRunner(owned.runner)
+    await resume(runner)
+    if known == nil { track(runner, owner: owned.owner, epoch: owned.runner.epoch) }
   }
 
   package func learnRunners() async throws(SupervisorError) {
@@ -281,6 +287,10 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
   // MARK: Jobs
 
   package func newOwner(of name: RunnerName) -> NodeName? { released[name]?.owner }
+  package func holdRunningJobs(of name: RunnerName) async {
+    await checkHolders()
+    await backlogs.reload([name])
+  }
   package nonisolated func refuseIfMoving(_ id: JobID) {}
   package nonisolated func retryForOwner(_ job: Job, timeout: Double?) throws(SupervisorError) {
     throw .runnerNotFound(job.runner)
