@@ -127,9 +127,9 @@ public actor RunnerRegistry {
     operations = ClusterMaintenance(services, router, routing, hosting, maintenance, membership, runners)
     survey = ClusterSurvey(services, router, clusterWork)
     self.services = ServiceControl(services, router)
-    problemChecks = ProblemChecks(services, router, hosting, localJobs, membership, context.schedules)
     clusterWorker = ClusterWorker(
       context.execution, view: view, peers: peers, routing: routing, lifecycle: context.lifecycle, on: context.loop)
+    problemChecks = ProblemChecks(services, router, hosting, localJobs, membership, context.schedules, clusterWorker)
     workKeeper = WorkKeeper(services, clusterWork, clusterWorker)
   }
 

@@ -22,6 +22,8 @@ package struct Problem: Hashable, Sendable {
     package static let stateUnreadable = Kind(rawValue: "state_unreadable")
 
     package static let queueUnserved = Kind(rawValue: "queue_unserved")
+    package static let jobStuck = Kind(rawValue: "job_stuck")
+    package static let resultsHeld = Kind(rawValue: "results_held")
     package static let scheduleFailing = Kind(rawValue: "schedule_failing")
     package static let scheduleBlocked = Kind(rawValue: "schedule_blocked")
     package static let scheduleRunsFailing = Kind(rawValue: "schedule_runs_failing")
@@ -42,13 +44,14 @@ package struct Problem: Hashable, Sendable {
       if self == .diskLow { return 2 }
       let brief: [Kind] = [
         .databaseUnavailable, .nodeAlone, .queueUnserved, .scheduleFailing, .webhookFailing, .serviceUnplaced,
+        .resultsHeld,
       ]
       return brief.contains(self) ? 5 : 1
     }
   }
 
   package let kind: Kind
-  /// The name of the node, runner, schedule, run, service or webhook.
+  /// The name of the node, runner, job, schedule, run, service or webhook.
   package let subject: String
   /// The runner whose restricted keys may see the problem.
   package let runner: RunnerName?

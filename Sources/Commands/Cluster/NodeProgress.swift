@@ -26,6 +26,7 @@ final class NodeProgress {
   private let timeout: Duration?
   private var line = ProgressLine()
   private var rest = ""
+  private var obstacle: String?
 
   /// For how long calls may fail in a row, as during a failover.
   private static let patience = Duration.seconds(10)
@@ -86,6 +87,11 @@ final class NodeProgress {
   }
 
   func show(_ status: JSON) {
+    let reason = status["obstacle"]?.stringValue
+    if exchange(&obstacle, with: reason) != reason, let reason {
+      line.clear()
+      StandardStreams.error("warning: \(reason.printable())\n")
+    }
     let text = Self.describe(counts, of: status)
     guard !text.isEmpty else { return }
     line.show("\(node): \(text) left (\(ProgressLine.elapsed(start.duration(to: .now))))")

@@ -325,7 +325,7 @@ public actor WorkExecution {
   func fence(_ lease: WorkLease, _ reason: String) { leased[lease]?.fence(reason) }
 
   /// Whether a leased job has a process, or may yet get one.
-  func isExecuting(_ lease: WorkLease) -> Bool { leased[lease]?.isQuiescent == false }
+  package func isExecuting(_ lease: WorkLease) -> Bool { leased[lease]?.isQuiescent == false }
 
   /// Whether that holds for any leased job.
   package var isExecutingLeases: Bool { leased.values.contains { !$0.isQuiescent } }

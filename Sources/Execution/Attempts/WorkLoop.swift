@@ -200,12 +200,17 @@ package actor WorkLoop {
   // MARK: Retries
 
   /// Repeats a call after transient errors, for as long as the lease is in force or its report is held.
+  /// - Returns: `false` if the lease was given up first.
+  @discardableResult
   private func insist(
     _ lease: WorkLease, at source: any WorkSource, _ failure: Logger.Message,
     _ call: @Sendable () async throws(WorkSourceError) -> Void
-  ) async throws(WorkSourceError) {
+  ) async throws(WorkSourceError) -> Bool {
     while let term = terms[lease] {
-      do throws(WorkSourceError) { return try await call() } catch {
+      do throws(WorkSourceError) {
+        try await call()
+        return true
+      } catch {
         if Task.isCancelled { throw error }
         let isTransient = if case .transient = error { true } else { false }
         logger.log(
@@ -216,6 +221,18 @@ package actor WorkLoop {
         await freeSlot(of: lease, at: source)
         try? await loop.sleep(for: term.retryDelay)
       }
+    }
+    return false
+  }
+
+  private func deliver(_ report: AttemptReport, of lease: WorkLease, to source: any WorkSource)
+    async throws(WorkSourceError)
+  {
+    endPolling(lease)
+    var isDelivered = false
+    defer { if !isDelivered { logger.logDiscardedResult(of: lease.job, report.end) } }
+    isDelivered = try await insist(lease, at: source, "cannot finish or release a job") {
+      () async throws(WorkSourceError) in try await source.finish(report)
     }
   }
 
@@ -246,10 +263,17 @@ package actor WorkLoop {
     }
 
     func finish(_ report: AttemptReport) async throws(WorkSourceError) {
-      await work.endPolling(lease)
-      try await work.insist(lease, at: base, "cannot finish or release a job") { () async throws(WorkSourceError) in
-        try await base.finish(report)
-      }
+      try await work.deliver(report, of: lease, to: base)
     }
+  }
+}
+
+extension Logger {
+  /// Reports that a job ran to its end in vain. Other ends of an attempt leave nothing to lose.
+  package func logDiscardedResult(of job: JobID, _ end: AttemptEnd) {
+    guard case .finished(let outcome) = end else { return }
+    error(
+      "discarded the result of a job, because it could not be stored; the job may run again",
+      metadata: ["job": "\(job)", "exit_status": "\(outcome.exitStatus.map { "\($0)" } ?? "none")"])
   }
 }

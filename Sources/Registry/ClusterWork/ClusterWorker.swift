@@ -296,6 +296,21 @@ extension ClusterWorker {
     return orders.keys.first.map { "a job of runner \($0.runner)" }
   }
 
+  /// Describes the reports that wait for an owner which is down. A restart of any kind would lose them.
+  func heldResults() async -> Problem? {
+    var counts: [NodeName: Int] = [:]
+    for (lease, source) in sources where !view.isPresent(source.owner.member) {
+      if await !execution.work.execution.isExecuting(lease) { counts[source.owner, default: 0] += 1 }
+    }
+    if counts.isEmpty { return nil }
+    let (me, owners) = (view.ownership.me.rawValue, counts.keys.sorted())
+    let held = owners.map { "\(counts[$0]!) result\(counts[$0] == 1 ? "" : "s") for \($0)" }.joined(separator: " and ")
+    let start = "start \(owners.map(\.rawValue).joined(separator: " and "))"
+    let otherwise =
+      routing.storeHasAllJobs ? "wait for the takeover" : "forget \(owners.count == 1 ? "it" : "them")"
+    return Problem(.resultsHeld, subject: me, cause: "\(me) holds \(held)", remedy: "\(start), or \(otherwise)")
+  }
+
   var runningExecutors: [ExecutorName] { sources.values.map(\.leased.record.job.executor) }
 
   /// Acts on the offers that were ignored during a pause.

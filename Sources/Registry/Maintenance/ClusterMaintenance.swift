@@ -10,6 +10,8 @@ package struct NodeStatus: Sendable {
   package var isDraining = false
   /// `nil` if the node is down and has not reported them.
   package var holdings: NodeHoldings?
+  /// Why it does not become idle by itself, and what to do.
+  package var obstacle: String?
 
   fileprivate static func decommissioned(_ node: NodeName) -> NodeStatus {
     NodeStatus(node: node, state: "decommissioned", holdings: NodeHoldings())
@@ -65,8 +67,17 @@ package actor ClusterMaintenance: NodeActor {
       status.holdings = routing.storeHasAllJobs ? NodeHoldings() : await view.cluster?.departure(of: target)?.holdings
     } else {
       status.holdings = try await router.ask(target, "status of node \(target)") { try await $0.call(Calls.holdings) }
+      status.obstacle = await obstacle(at: target, status.holdings)
     }
     return status
+  }
+
+  private func obstacle(at target: NodeName, _ holdings: NodeHoldings?) async -> String? {
+    guard holdings?.running != 0, !view.ownership.absent.isEmpty else { return nil }
+    let problems = try? await router.ask(target, within: .seconds(1), "its problems") {
+      try await $0.call(Calls.openProblems)
+    }
+    return problems?.first { $0.problem.kind == .resultsHeld }.map { "\($0.problem.cause); \($0.problem.remedy)" }
   }
 
   /// Continues to decommission a node for a few seconds at most. Repeat it until the state is `decommissioned`.
@@ -84,7 +95,10 @@ package actor ClusterMaintenance: NodeActor {
       if isGone { return .decommissioned(target) }
       guard await view.change(within: .milliseconds(20)) else { break }
     }
-    return NodeStatus(node: target, state: "\(member.state)", isDraining: true, holdings: rest ?? NodeHoldings())
+    let holdings = rest ?? NodeHoldings()
+    return NodeStatus(
+      node: target, state: "\(member.state)", isDraining: true, holdings: holdings,
+      obstacle: await obstacle(at: target, holdings))
   }
 
   /// Removes a member that is down, if that loses nothing.

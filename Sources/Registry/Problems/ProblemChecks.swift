@@ -10,6 +10,8 @@ package actor ProblemChecks: NodeActor {
   private nonisolated let localJobs: LocalJobs
   private nonisolated let membership: Membership
   private nonisolated let schedules: ScheduleDirectory
+  private nonisolated let worker: ClusterWorker
+  private nonisolated let stuckJobs: StuckJobs
   /// The runners that had ready jobs at the latest search.
   private var busyRunners: [RunnerName] = []
   private var checksUntilSearch = 0
@@ -19,8 +21,10 @@ package actor ProblemChecks: NodeActor {
 
   init(
     _ services: NodeServices, _ router: Router, _ hosting: RunnerHosting, _ localJobs: LocalJobs,
-    _ membership: Membership, _ schedules: ScheduleDirectory
+    _ membership: Membership, _ schedules: ScheduleDirectory, _ worker: ClusterWorker
   ) {
+    self.worker = worker
+    stuckJobs = StuckJobs(services)
     self.services = services
     self.router = router
     self.hosting = hosting
@@ -59,6 +63,8 @@ package actor ProblemChecks: NodeActor {
     findings += await services.serviceKeeper.problems()
     findings += await databaseProblems() + local.leaseLosses.withLock { $0.problems(at: .now) }
     findings += await localJobs.missingDependencies() + runProblems + schedules.problemsOfRuns
+    findings += await stuckJobs.problems()
+    if let held = await worker.heldResults() { findings.append(held) }
     local.problemList.withLock { $0.update(findings, of: node, at: .now) }
   }
 

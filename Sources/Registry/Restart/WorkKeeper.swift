@@ -24,6 +24,8 @@ package actor WorkKeeper: NodeActor {
   /// Stops starting jobs, waits until all attempts can be kept, and holds them there until `thaw`.
   /// - Returns: the executors that are in use.
   package func freeze() async throws(RestartRefusal) -> Set<ExecutorName> {
+    // With a shared store, a successor takes them within a lease.
+    if services.abilities.shared == nil, let held = await heldResults() { throw RestartRefusal(held) }
     await setPaused(true)
     let deadline = ContinuousClock.now + Self.patience
     while let obstacle = await obstacle() {
@@ -42,12 +44,15 @@ package actor WorkKeeper: NodeActor {
     if let reason = services.lifecycle.unreadiness { return reason }
     if services.lifecycle.isPausedForMove { return "its store is being moved" }
     if let peer = await view.cluster?.restarting.keys.first { return "node \(peer) is restarting" }
+    if let held = await heldResults() { return held }
     var unsettled = await worker.unsettledWork()
     for runner in await local.held.runners where unsettled == nil {
       unsettled = await runner.unsettledJob().map { "job \($0)" }
     }
     return unsettled.map { "\($0) is still getting its inputs or delivering its result" }
   }
+
+  private func heldResults() async -> String? { await worker.heldResults().map { "\($0.cause); \($0.remedy)" } }
 
   /// Ends a restart, whether it has finished or was given up.
   package func thaw() async {

@@ -49,6 +49,9 @@ extension Runner {
     else { return false }
     let (step, ending) = (verdict.step, EndDetails(verdict.cause, usage: report.usage, reason: verdict.reason))
     running[id]?.phase = .ending
+    // The holder of a lease repeats its report, and a job that a client has stopped needs no result.
+    var isLost = record.lease == nil && running[id]?.mustFail == false
+    defer { if isLost { logger.logDiscardedResult(of: id, report.end) } }
     await execution.detours.noteEnd(of: record, on: self, report, step)
     if !step.isEnd, !report.unstored.isEmpty { await keepThroughOutage(report.unstored, of: record) }
     if case .fenced? = running[id]?.stop, await isTakenOver(record) { return false }
@@ -62,6 +65,7 @@ extension Runner {
       await self.recorder.end(record, by: step, ending, reason: reason, accepted: accepted)
     }
     guard let written else { return false }
+    isLost = false
     if step.isEnd {
       noteEnd(of: written, exitStatus: report.end.exitStatus, reason: written.status == .completed ? nil : reason)
     } else if returns, let ticket = Backlog.Ticket(written) {

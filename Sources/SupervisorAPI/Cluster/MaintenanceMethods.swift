@@ -51,6 +51,7 @@ extension JSON {
       "node": .string(status.node.rawValue), "state": .string(status.state), "draining": .bool(status.isDraining),
       "idle": .bool(status.holdings?.isIdle == true), "holds": status.holdings.map(holdings) ?? .null,
     ]
+    if let obstacle = status.obstacle { object["obstacle"] = .string(obstacle) }
     if let last { object["restart"] = restart(last) }
     return .object(object)
   }
