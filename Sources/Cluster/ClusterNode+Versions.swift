@@ -27,6 +27,8 @@ extension ClusterNode {
 /// The versions of this module's formats.
 package enum ClusterVersions {
   package static let peerProtocols = SWIM.supportedProtocols
+  /// Names the oldest release that may use data with this protocol floor. The store's schema excludes those before 0.3.0.
+  package static func oldestRelease(floor: UInt8) -> String { floor < 8 ? "0.3.0" : "0.4.0" }
   /// The format of the `records` file.
   package static let records = 2
 }

@@ -1,15 +1,17 @@
 import Execution
 import Glibc
+import Gossip
 import JobModel
 import Terminal
 
 /// Validation beyond single values: settings that contradict each other, or that this machine cannot satisfy.
 enum ConfigurationChecks {
-  static func run(_ reading: ConfigurationSchema.Reading, _ findings: ConfigurationFindings) {
+  static func run(_ reading: ConfigurationSchema.Reading, of node: NodeName, _ findings: ConfigurationFindings) {
     checkExposedAPIHasKeys(reading, findings)
     checkOpenMethods(reading, findings)
     checkBuffers(reading.api, findings)
     checkClusterKeys(reading, findings)
+    checkLabels(reading, of: node, findings)
     checkRunners(reading, findings)
     checkRunnerNodes(reading, findings)
     checkRunnerSizes(reading, findings)
@@ -28,6 +30,16 @@ enum ConfigurationChecks {
         "\(reading.api.listen) is reachable from other machines and no key is configured; "
           + "set auth.admin_secrets, or listen on 127.0.0.1")
     }
+  }
+
+  /// The labels travel in one record.
+  private static func checkLabels(
+    _ reading: ConfigurationSchema.Reading, of node: NodeName, _ findings: ConfigurationFindings
+  ) {
+    let bytes = reading.cluster.labels(of: node).list.joined(separator: "\n").utf8.count
+    guard bytes > Record.maximumBodyBytes else { return }
+    findings.problem(
+      "cluster.labels", "expected at most \(Record.maximumBodyBytes) bytes with the node's name and zone, got \(bytes)")
   }
 
   /// Requires unique names, because a webhook's position in the event log is stored under its name.

@@ -88,7 +88,7 @@ package struct ConfigurationLoader {
     let directory = DataDirectory.chosen(dataDirectory, environment: environment)
     let (name, nameProblem) = resolveNodeName(tree["node_name"])
     let reading = ConfigurationSchema.read(tree, node: name ?? .placeholder, directory: directory, findings: findings)
-    ConfigurationChecks.run(reading, findings)
+    ConfigurationChecks.run(reading, of: name ?? .placeholder, findings)
     if let contents { ConfigurationChecks.checkLiteralKeys(reading, in: contents, findings) }
     if let nameProblem { findings.problem("", nameProblem.message, nameProblem.source) }
 

@@ -75,6 +75,11 @@ package struct ClusterConfiguration: Sendable {
   package var advertise: HostPort?
   /// The labels that runners can require or prefer.
   package var labels: [String] = []
+
+  /// `labels`, and those that every node has.
+  package func labels(of node: NodeName) -> NodeLabels {
+    NodeLabels(labels + ["node=\(node)"] + (options.zone.isEmpty ? [] : ["zone=\(options.zone)"]))
+  }
   /// The keys that protect the traffic between members. They may be empty only if `listen` is a loopback address, or if
   /// the node runs standalone.
   package var keys = ClusterKeys.empty

@@ -24,3 +24,10 @@ extension Record {
     return floor...protocols.upperBound
   }
 }
+
+extension Sequence<Record> {
+  /// The lowest protocol version that understands these records and the data beside them; 0 for any.
+  package var protocolFloor: UInt8 {
+    filter { $0.kind == .protocolFloor && !$0.isRemoved }.compactMap { UInt8($0.name.rawValue) }.max() ?? 0
+  }
+}

@@ -145,7 +145,7 @@ package actor Node {
       keeper = records.keeper
       try await records.use(store)
       try secrets.start()
-      try await records.publishLabels(of: configuration.nodeName, configuration.cluster)
+      await records.publishLabels(of: configuration.nodeName, configuration.cluster)
       auth.logOpenMethods(to: logger)
       let system = cluster?.makeSystem()
       let registry = try await startRegistry(store, records, processes, executors, system)

@@ -59,22 +59,29 @@ struct NodeRecords {
   }
 
   /// Loads the records of a shared store, and keeps later changes there.
+  /// - Throws: also if the data needs a newer release.
   func use(_ store: NodeStore) async throws(CommandFailure) {
+    try Self.requireUnderstood(await keeper.records)
     guard case .postgres(let database, _) = store else { return }
     let excluded = Set(RecordKind.table.keys.filter { $0.reach == .members })
     do throws(RecordsUnwritable) { try await keeper.use(database, except: excluded) } catch {
       throw .failed("cannot read the keys, schedules and runner settings from the database: \(error.reason)")
     }
+    try Self.requireUnderstood(await keeper.records)
+  }
+
+  /// Throws if a newer release has stored something that this one would misread or erase.
+  static func requireUnderstood(_ records: [Record]) throws(CommandFailure) {
+    let (floor, known) = (records.protocolFloor, ClusterVersions.peerProtocols.upperBound)
+    guard floor > known else { return }
+    throw .usage(
+      "this node's data uses a feature of a newer release: it needs protocol \(floor), and \(Program.version) has \(known)",
+      hints: ["install the newer release again, or restore a backup from before the upgrade"])
   }
 
   /// Publishes a node's labels, for runner placement to match against.
-  func publishLabels(of node: NodeName, _ cluster: ClusterConfiguration) async throws(CommandFailure) {
-    let zone = cluster.options.zone.isEmpty ? [] : ["zone=\(cluster.options.zone)"]
-    let body = LabelDirectory.body(NodeLabels(cluster.labels + ["node=\(node)"] + zone))
-    guard body.count <= Record.maximumBodyBytes else {
-      throw .usage("cluster.labels take \(body.count) bytes; the limit is \(Record.maximumBodyBytes)")
-    }
-    await publish(body, as: LabelDirectory.kind, of: node)
+  func publishLabels(of node: NodeName, _ cluster: ClusterConfiguration) async {
+    await publish(LabelDirectory.body(cluster.labels(of: node)), as: LabelDirectory.kind, of: node)
   }
 
   func publish(_ resources: NodeResources, of node: NodeName) async {

@@ -18,7 +18,8 @@ struct ClusterStatusCommand: AsyncParsableCommand {
       than their peers, and executors that are exempt from confinement. The
       cluster's problems follow the table; they do not change the exit status.
       "failover" says whether the jobs of a failed node run elsewhere, and "size"
-      that the cluster has too many nodes for SQLite.
+      that the cluster has too many nodes for SQLite. "data" names the oldest release
+      that you can go back to.
 
       EXAMPLES
         hero-supervisor cluster status
@@ -90,6 +91,7 @@ struct ClusterStatusCommand: AsyncParsableCommand {
       }
     }
     if let reason = status["alone"]?.stringValue { rows.append(("alone", reason)) }
+    if let release = status["oldest_release"]?.stringValue { rows.append(("data", "for \(release) or later")) }
     return rows
   }
 
