@@ -206,8 +206,8 @@ package actor Node {
       // After a restart in place, clients wait until the node is ready.
       if handover != nil { await server.setAccepting(false) }
       let restart = InPlaceRestart(
-        program, RestartTerms(configuration, registry.context.executors), registry, store, previous: handover?.report,
-        logger: logger, onCommit: handler { $0.stopForRestart() })
+        program, RestartTerms(configuration, registry.context.executors), registry, store, cluster,
+        previous: handover?.report, logger: logger, onCommit: handler { $0.stopForRestart() })
       await registry.restarts.use(restart)
       try watchSignals()
       if let cluster, let system {
@@ -237,9 +237,9 @@ package actor Node {
         await registry.services.startServices(
           logs: ServiceLogs(directory: "\(configuration.dataDirectory)/services", loop: loop), records: records.keeper,
           workerAccess: workers)
-        if let mustStop = handover.take()?.mustStop {
-          if mustStop { stopRequests += 1 }
-          await restart.finish(server)
+        if let handover = handover.take() {
+          if handover.mustStop { stopRequests += 1 }
+          await restart.finish(server, hadPeers: handover.work.hasPeers)
         }
         await NameReservation.release(configuration.nodeName, in: records.keeper)
         announceReady(address)

@@ -21,11 +21,14 @@ actor NodeCluster {
   private(set) var node: ClusterNode?
   /// The peer links' current certificates and the problems found in the last reload; `nil` without `cluster.tls`.
   private(set) var linkFiles: (loaded: ClusterTLSFiles.Loaded, problems: [TLSFileProblem])?
+  /// The cluster keys in use.
+  private(set) var keys: ClusterKeys
 
   /// Creates the layer without opening a port. Returns `nil` for a standalone node.
   init?(_ settings: ClusterConfiguration, name: NodeName, on loop: EventLoop, logger: Logger) {
     guard settings.isConfigured else { return nil }
     self.settings = settings
+    keys = settings.keys
     self.name = name
     self.loop = loop
     self.logger = logger
@@ -143,6 +146,7 @@ actor NodeCluster {
       for warning in warnings { logger.warning("cluster.keys[\(warning.index)]: \(warning.reason)") }
       guard !keys.isEmpty else { return logger.info("SIGHUP: no cluster keys to reload") }
       try await cluster.use(keys: keys.reveal())
+      self.keys = keys
       logger.notice("cluster keys reloaded", metadata: ["keys": "\(keys.reveal().count)"])
     } catch {
       logger.error("cannot reload the cluster keys; the previous keys stay in use", metadata: ["reason": "\(error)"])

@@ -13,9 +13,12 @@ enum NodeStore: Sendable {
   case sqlite(SQLiteJobStore)
   case postgres(PostgresJobStore, InstanceFile)
 
-  static func open(_ configuration: NodeConfiguration, session: Int64? = nil, loop: EventLoop, logger: Logger)
-    async throws -> NodeStore
-  {
+  /// Passes the PostgreSQL server that worked last to the next program, and to its check.
+  static let serverVariable = "_HERO_DATABASE_SERVER"
+
+  static func open(
+    _ configuration: NodeConfiguration, session: Int64? = nil, server: String? = nil, loop: EventLoop, logger: Logger
+  ) async throws -> NodeStore {
     switch configuration.store {
     case .sqlite(let path):
       var options = SQLiteJobStore.Options()

@@ -31,17 +31,23 @@ struct Reexecution: Sendable {
 
   /// Only descriptors without `FD_CLOEXEC` stay open.
   /// - Parameters:
-  ///   - variable: an addition to the environment, as `NAME=value`.
+  ///   - variables: additions to the environment, as `NAME=value`.
   ///   - signals: those that stay pending until the new program unblocks them.
   /// - Returns: only if it fails.
-  func execute(adding variable: String? = nil, blocking signals: [Int32] = []) -> CommandFailure {
-    let added = variable.flatMap { strdup($0) }
-    defer { free(added) }
+  func execute(adding variables: [String] = [], blocking signals: [Int32] = []) -> CommandFailure {
+    let added = variables.map { strdup($0) }
+    defer { for entry in added { free(entry) } }
     let inherited = sequence(first: environ, next: { $0 + 1 }).prefix { $0.pointee != nil }.map(\.pointee)
     // The new program inherits the signal mask of this thread.
     Self.block(signals)
-    execve(path, CommandLine.unsafeArgv, inherited + [added, nil])
+    execve(path, CommandLine.unsafeArgv, inherited + added + [nil])
     return .failed("cannot execute \(path): \(errorText(errno))", hints: ["start the node again"])
+  }
+
+  /// Removes a variable that the previous program has added, and returns it. Call it before any thread starts.
+  static func takeVariable(_ name: String) -> String? {
+    defer { unsetenv(name) }
+    return processEnvironment()[name]
   }
 
   /// Sets the signal mask of the calling thread.

@@ -7,11 +7,20 @@ import Synchronization
 ///
 /// libpq's own lookup blocks for as long as a name server is unresponsive. Here a lookup that fails or times out falls
 /// back to the cached addresses. Certificates are still verified against the name (libpq documentation, "hostaddr").
+///
+/// libpq tries the hosts in order, and waits seconds for each silent one. So the one that worked last comes first.
 final class HostAddresses: Sendable {
   typealias LookUp = @Sendable (String, EventLoop) async throws(UVError) -> [SocketAddress]
 
   private let lookUp: LookUp
   private let known = Mutex<[ExactText: [String]]>([:])
+  private let lastServer = Mutex<String?>(nil)
+
+  /// The server that worked last, as `ADDRESS:PORT`.
+  var preferred: String? {
+    get { lastServer.withLock { $0 } }
+    set { lastServer.withLock { $0 = newValue } }
+  }
 
   /// The lookup timeout. A healthy name server answers sooner. If a query is lost, the cached addresses are used
   /// instead of waiting for the system's resolver to repeat it.
@@ -26,7 +35,7 @@ final class HostAddresses: Sendable {
   }
 
   /// Returns connection parameters that pair each host with each of its addresses, so that libpq needs no DNS.
-  /// - Returns: an empty array if the string has no names to resolve.
+  /// - Returns: an empty array if the string has one host, which is not a name.
   /// - Throws: `notConnected` if no host has an address.
   func parameters(for text: String, on loop: EventLoop) async throws(PostgresError) -> [(String, String)] {
     guard let (hosts, ports) = Self.hosts(in: text) else { return [] }
@@ -45,11 +54,20 @@ final class HostAddresses: Sendable {
       }
     }
     if entries.isEmpty, let failure { throw .notConnected("\(failure)") }
+    let preferred = preferred
+    if let index = entries.firstIndex(where: { Self.server($0.host, $0.address, $0.port) == preferred }) {
+      entries.insert(entries.remove(at: index), at: 0)
+    }
     let lists = [
       ("host", entries.map { $0.host }), ("hostaddr", entries.map { $0.address }), ("port", entries.map { $0.port }),
     ]
     // Omit a parameter that no host sets, so that libpq uses its default.
     return lists.filter { !$0.1.allSatisfy(\.isEmpty) }.map { ($0.0, $0.1.joined(separator: ",")) }
+  }
+
+  /// - Parameter address: empty if `host` is no name.
+  static func server(_ host: String, _ address: String, _ port: String) -> String {
+    "\(isName(host) ? address : host):\(port.isEmpty ? "5432" : port)"
   }
 
   private func addresses(of host: String, on loop: EventLoop) async throws(UVError) -> [String] {
@@ -67,7 +85,7 @@ final class HostAddresses: Sendable {
     }
   }
 
-  /// Returns the hosts and ports of a connection string, or `nil` if there is nothing to resolve.
+  /// Returns the hosts and ports of a connection string, or `nil` if there is nothing to resolve or order.
   private static func hosts(in text: String) -> (hosts: [String], ports: [String])? {
     guard let options = libpq.conninfoParse(text, nil) else { return nil }
     defer { libpq.conninfoFree(options) }
@@ -79,7 +97,8 @@ final class HostAddresses: Sendable {
     var ports = list("port")
     if ports.count == 1 { ports = Array(repeating: ports[0], count: hosts.count) }
     // Let libpq report a mismatch between the numbers of hosts and ports.
-    guard values["hostaddr"] == nil, hosts.contains(where: isName), ports.count == hosts.count else { return nil }
+    guard values["hostaddr"] == nil, ports.count == hosts.count else { return nil }
+    guard hosts.count > 1 || hosts.contains(where: isName) else { return nil }
     return (hosts, ports)
   }
 

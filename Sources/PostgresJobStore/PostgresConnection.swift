@@ -99,6 +99,8 @@ final class PostgresConnection: @unchecked Sendable {
       throw .notConnected("\(error)")
     }
     let made = try opened.get()
+    let parts = [libpq.host, libpq.hostaddr, libpq.port].map { $0?(made.handle).map { String(cString: $0) } ?? "" }
+    addresses.preferred = HostAddresses.server(parts[0], parts[1], parts[2])
     return try await withCheckedContinuation {
       (continuation: CheckedContinuation<Result<PostgresConnection, PostgresError>, Never>) in
       loop.execute {

@@ -38,17 +38,32 @@ extension PostgresJobStore {
     return store
   }
 
-  /// Whether the database has the lease of a session. It changes nothing, and migrates no schema.
-  package static func hasSession(_ session: Int64, _ options: Options, on loop: EventLoop) async throws -> Bool {
+  /// Checks that this program could continue a session without delay. It changes nothing.
+  /// - Returns: for how long that session's jobs outlive a renewal of its lease.
+  package static func checkTakeover(of session: Int64, _ options: Options, on loop: EventLoop) async throws -> Duration
+  {
+    let (schema, seconds): (Schema.State?, Double?)
     do throws(PostgresError) {
       let connection = try await options.connect(on: loop)
       defer { connection.close() }
-      let query = Statement(sql: "SELECT 1 FROM hero_nodes WHERE session = $1", parameters: [.int(session)])
-      return try await connection.run([query]).get()[0].count > 0
+      let query = Statement(sql: "SELECT length FROM hero_nodes WHERE session = $1", parameters: [.int(session)])
+      schema = try await Schema.read(connection)
+      seconds = schema == nil ? nil : try await connection.run([query]).get()[0].first?.double(0)
     } catch {
-      if error.isMissingTableOrColumn { return false }
       throw PostgresJobStoreError(description: "cannot open the store: \(error)")
     }
+    guard let schema, let seconds else {
+      throw PostgresJobStoreError(description: "store.postgres.url names another database than the running node's")
+    }
+    guard schema.version >= schemaVersion else {
+      throw PostgresJobStoreError(
+        description: SchemaMismatch.pendingMigration(found: schema.version, known: schemaVersion))
+    }
+    guard schema.isWritable else {
+      throw PostgresJobStoreError(description: SchemaMismatch.tooNew(found: schema.version, known: schemaVersion))
+    }
+    let now = ContinuousClock.now
+    return now.duration(to: Lease(length: .seconds(seconds)).end(sent: now))
   }
 
   /// Checks the database's encoding and pooler, then migrates the schema.

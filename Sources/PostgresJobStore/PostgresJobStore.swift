@@ -52,6 +52,11 @@ public actor PostgresJobStore: SharedJobStore {
     package var opensReadersOnDemand = false
     /// The DNS cache that all connections share.
     let addresses = HostAddresses()
+    /// The server that worked last, which new connections try first.
+    package var preferredServer: String? {
+      get { addresses.preferred }
+      nonmutating set { addresses.preferred = newValue }
+    }
 
     /// Creates options with the defaults for a node, as opposed to an import.
     public init(url: String, node: NodeName, instance: String) {

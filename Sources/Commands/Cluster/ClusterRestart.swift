@@ -93,7 +93,10 @@ struct ClusterRestart: AsyncParsableCommand {
         throw .failed("\(name) went down during its restart", hints: hints)
       }
       guard report["id"] == id else { throw .failed("\(name) was restarted again by another client") }
-      if let error = report["error"] { throw .failed("\(name) continues with its former program: \(error.cell)") }
+      if let error = report["error"] {
+        let outcome = report["state"] == "done" ? "has restarted, but" : "continues with its former program:"
+        throw .failed("\(name) \(outcome) \(error.cell)")
+      }
       if report["state"] == "done" { return report }
     }
     throw .failed("\(name) did not return from its restart", hints: hints)

@@ -42,12 +42,13 @@ struct Handover {
   }
 
   /// - Returns: only if it fails.
-  func execute(_ next: Reexecution) -> CommandFailure {
+  func execute(_ next: Reexecution, adding variables: [String]) -> CommandFailure {
     let file: MemoryFile
     do { file = try MemoryFile(wireBytes) } catch { return .failed("cannot write the handover: \(error)") }
     defer { file.close() }
     _ = KeptDescriptor(file.descriptor)
-    return next.execute(adding: "\(Self.variable)=\(getpid()):\(file.descriptor)", blocking: [SIGTERM, SIGINT, SIGHUP])
+    return next.execute(
+      adding: variables + ["\(Self.variable)=\(getpid()):\(file.descriptor)"], blocking: [SIGTERM, SIGINT, SIGHUP])
   }
 }
 

@@ -14,6 +14,7 @@ actor InPlaceRestart: NodeRestarter {
   private let terms: RestartTerms
   private let registry: RunnerRegistry
   private let store: NodeStore
+  private let cluster: NodeCluster?
   private let logger: Logger
   /// Tells the node that the restart is certain, so that it calls `execute`.
   private let onCommit: @Sendable () -> Void
@@ -26,10 +27,10 @@ actor InPlaceRestart: NodeRestarter {
   /// - Parameter previous: the restart that this program is finishing.
   init(
     _ program: Reexecution, _ terms: RestartTerms, _ registry: RunnerRegistry, _ store: NodeStore,
-    previous: RestartReport?, logger: Logger, onCommit: @escaping @Sendable () -> Void
+    _ cluster: NodeCluster?, previous: RestartReport?, logger: Logger, onCommit: @escaping @Sendable () -> Void
   ) {
     (self.program, self.terms, self.registry, self.store, self.logger) = (program, terms, registry, store, logger)
-    (loop, lastRestart, self.onCommit) = (registry.loop, previous, onCommit)
+    (loop, self.cluster, lastRestart, self.onCommit) = (registry.loop, cluster, previous, onCommit)
   }
 
   /// Concurrent calls share one restart.
@@ -44,8 +45,9 @@ actor InPlaceRestart: NodeRestarter {
     defer { preparation = nil }
     var report = RestartReport(version: terms.version)
     do throws(RestartRefusal) {
-      let next = try await RestartCheck.terms(of: program, session: store.shared?.session, on: loop)
+      let next = try await RestartCheck.terms(of: program, store: store, on: loop)
       try terms.admit(next, using: [])
+      if let cluster, registry.view.ownership.hasPeers { try next.requireCommonKey(with: await cluster.keys.reveal()) }
       try terms.admit(next, using: try await registry.workKeeper.freeze())
       report.version = next.version
       lastRestart = report
@@ -89,15 +91,21 @@ actor InPlaceRestart: NodeRestarter {
       listeners: sockets.map { Handover.Listener(address: $0.address, socket: KeptDescriptor($0.descriptor)) },
       workerCertificates: certificates, mustStop: mustStop, work: registry.workKeeper.assumeIsolated { $0.keep() })
     (handover.report.jobs, handover.report.copies) = (handover.work.allAttempts.count, handover.work.replicas.count)
-    let failure = handover.execute(program)
+    let variables = store.shared?.options.preferredServer.map { ["\(NodeStore.serverVariable)=\($0)"] } ?? []
+    let failure = handover.execute(program, adding: variables)
     (handover.report.state, handover.report.error) = (.failed, failure.message)
-    Self.abandon(handover.execute(.running), logger)
+    Self.abandon(handover.execute(.running, adding: variables), logger)
   }
 
   /// Ends the restart that this program was executed for, once the node is ready.
-  func finish(_ server: HTTPServer) async {
+  func finish(_ server: HTTPServer, hadPeers: Bool) async {
     guard var report = lastRestart else { return }
-    if report.state == .pending { report.state = .done }
+    if report.state == .pending {
+      report.state = .done
+      if hadPeers, !registry.view.ownership.hasPeers {
+        report.error = "it reaches none of its peers; check its cluster keys and certificates"
+      }
+    }
     report.version = terms.version
     lastRestart = report
     loop.listeners.closeUnclaimed()
@@ -105,7 +113,9 @@ actor InPlaceRestart: NodeRestarter {
     await server.setAccepting(true)
     Reexecution.block([])
     if let error = report.error {
-      logger.error("the node continues with its former program", metadata: ["reason": "\(error)"])
+      logger.error(
+        report.state == .done ? "the node is alone after its restart" : "the node continues with its former program",
+        metadata: ["reason": "\(error)"])
     }
     logger.info("node restarted in place", metadata: ["jobs": "\(report.jobs)", "copies": "\(report.copies)"])
     await registry.restarts.announce(begins: false)

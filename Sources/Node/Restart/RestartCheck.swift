@@ -1,9 +1,12 @@
+import Cluster
 import Configuration
 import EventLoop
 import Glibc
 import JSON
+import JobStoreSupport
 import Logging
 import PostgresJobStore
+import SQLiteJobStore
 import Supervisor
 import SupervisorAPI
 import Terminal
@@ -23,9 +26,18 @@ package enum RestartCheck {
     let logger = Logger(label: "check") { _ in SwiftLogNoOpLogHandler() }
     let loop = try EventLoop()
     let executors = try configuration.makeExecutors(logger)
-    try loop.runToCompletion {
-      await Result.of { try await rehearse(configuration, executors, on: loop, logger) }
+    let limit = try loop.runToCompletion {
+      await Result.of {
+        try await rehearse(configuration, executors, on: loop, logger)
+        return try await checkStore(configuration, on: loop, logger)
+      }
     }.value.get()
+    // The start does all this and more.
+    if let age = processAge, age > limit / 2 {
+      throw CommandFailure.failed(
+        "the check took \(age.components.seconds) s, but a restart in place must end within \(limit.components.seconds) s",
+        hints: ["try again when the machine and the database respond faster"])
+    }
     StandardStreams.out(RestartTerms(configuration, executors).json.pretty())
   }
 
@@ -44,23 +56,54 @@ package enum RestartCheck {
       }
     }
     try await ExecutionParts.trySandboxes(of: executors, by: launcher, in: directory, on: loop, logger)
-    guard case .postgres(let postgres) = configuration.store,
-      let session = processEnvironment()[sessionVariable].flatMap({ Int64($0) })
-    else { return }
-    var options = postgres.options
-    (options.url, options.freshURL) = (postgres.url.reveal(), postgres.freshURL)
-    guard try await PostgresJobStore.hasSession(session, options, on: loop) else {
-      throw CommandFailure.failed("store.postgres.url names another database than the running node's")
+    // The running node may be in the middle of a write. Damage shows as a problem there.
+    let records = try? RecordFile(path: "\(configuration.dataDirectory)/records").read()
+    try NodeRecords.requireUnderstood(records ?? [])
+  }
+
+  /// - Returns: the time after which the guard kills a restart that has not ended.
+  private static func checkStore(_ configuration: NodeConfiguration, on loop: EventLoop, _ logger: Logger) async throws
+    -> Duration
+  {
+    switch configuration.store {
+    case .sqlite(let path):
+      // The running node refuses another path by its terms.
+      guard DataDirectory.exists(path) else { return ClusterRestarts.limit }
+      do {
+        try await SQLiteJobStore.openReadOnly(path: path, loop: loop, logger: logger).close()
+      } catch SQLiteJobStoreError.olderVersion(let found, let known) {
+        throw CommandFailure.failed(SchemaMismatch.pendingMigration(found: found, known: known))
+      } catch {
+        throw CommandFailure.failed("cannot open the store \(path): \(error)")
+      }
+      return ClusterRestarts.limit
+    case .postgres(let postgres):
+      guard let session = processEnvironment()[sessionVariable].flatMap({ Int64($0) }) else {
+        return ClusterRestarts.limit
+      }
+      var options = postgres.options
+      (options.url, options.freshURL) = (postgres.url.reveal(), postgres.freshURL)
+      options.preferredServer = processEnvironment()[NodeStore.serverVariable]
+      return min(ClusterRestarts.limit, try await PostgresJobStore.checkTakeover(of: session, options, on: loop))
     }
+  }
+
+  /// Includes the time that loading the program took.
+  private static var processAge: Duration? {
+    guard let start = ProcessTable.entry(getpid())?.startTicks else { return nil }
+    var now = timespec()
+    clock_gettime(CLOCK_BOOTTIME, &now)
+    return Duration(now) - .seconds(Double(start) / Double(sysconf(Int32(_SC_CLK_TCK))))
   }
 
   // MARK: The running node
 
-  static func terms(of program: Reexecution, session: Int64?, on loop: EventLoop) async throws(RestartRefusal)
+  static func terms(of program: Reexecution, store: NodeStore, on loop: EventLoop) async throws(RestartRefusal)
     -> RestartTerms
   {
     var environment = processEnvironment()
-    environment[sessionVariable] = session.map { String($0) }
+    environment[sessionVariable] = store.shared.map { String($0.session) }
+    environment[NodeStore.serverVariable] = store.shared?.options.preferredServer
     let options = ChildProcess.Options(
       executable: program.path, arguments: CommandLine.arguments.dropFirst() + ["--\(flag)"],
       environment: environment.map { "\($0)=\($1)" }, stdout: .pipe, stderr: .pipe, newSession: true)

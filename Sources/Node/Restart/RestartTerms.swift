@@ -1,6 +1,8 @@
 import Configuration
+import ExactText
 import JSON
 import Supervisor
+import TLS
 import Terminal
 
 /// What must agree between a running node and its next program. That program prints its terms as JSON.
@@ -11,6 +13,8 @@ struct RestartTerms: Sendable {
   private let settings: JSONObject
   /// How each executor isolates its processes, which cannot change while they run.
   private let executors: JSONObject
+  /// Digests of the cluster keys; `nil` from 0.4.0.
+  private let keys: [String]?
 
   init(_ configuration: NodeConfiguration, _ executors: Executors) {
     (version, handovers) = (Program.version, Handover.readableVersions)
@@ -43,6 +47,20 @@ struct RestartTerms: Sendable {
       ]
     }
     self.executors = described
+    keys = Self.digests(of: cluster.keys.reveal())
+  }
+
+  private static func digests(of keys: [[UInt8]]) -> [String] {
+    // Nodes without a key all use the same one.
+    (keys.isEmpty ? [[]] : keys).map { SHA256.digest(Array("restart in place\n".utf8) + $0).hexadecimal }
+  }
+
+  /// Throws if a program with these terms could not talk to peers that accept `running`.
+  func requireCommonKey(with running: [[UInt8]]) throws(RestartRefusal) {
+    guard let keys, Set(keys).isDisjoint(with: Self.digests(of: running)) else { return }
+    throw RestartRefusal(
+      "cluster.keys has none of the keys in use, so the node would lose its peers; add the new key on every node before "
+        + "you remove the old one")
   }
 
   init?(_ json: JSON) {
@@ -50,13 +68,14 @@ struct RestartTerms: Sendable {
       let settings = json["settings"]?.objectValue, let executors = json["executors"]?.objectValue
     else { return nil }
     (self.version, self.settings, self.executors) = (version, settings, executors)
+    keys = json["keys"]?.strings
     self.handovers = handovers.compactMap { $0.intValue.map { Int($0) } }
   }
 
   var json: JSON {
     [
       "version": .string(version), "handovers": .array(handovers.map { .int(Int64($0)) }),
-      "settings": .object(settings), "executors": .object(executors),
+      "settings": .object(settings), "executors": .object(executors), "keys": JSON(strings: keys ?? []),
     ]
   }
 

@@ -19,6 +19,7 @@ package struct RestartReport {
   /// What was kept, once it is done.
   package var jobs = 0
   package var copies = 0
+  /// Why it has failed or, if it is done, what is wrong with the node since.
   package var error: String?
 
   package init(version: String) { (id, self.version) = (.random(in: 1..<1 << 53), version) }
