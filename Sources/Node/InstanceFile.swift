@@ -1,4 +1,5 @@
 import Configuration
+import EventLoop
 import Glibc
 import Supervisor
 import Terminal
@@ -12,6 +13,8 @@ struct InstanceFile {
   /// Differs in a copy of the directory or of the machine, and after a reboot.
   let lockName: String
   private let lock: FileLock
+  /// The file that names the last session which stopped cleanly.
+  private let stopPath: String
 
   /// Locks the directory, then reads or creates the identity.
   init(in dataDirectory: String) throws(CommandFailure) {
@@ -24,6 +27,7 @@ struct InstanceFile {
       case .cannotOpen(let reason): throw .failed("cannot open \(reason)")
       }
     }
+    stopPath = "\(dataDirectory)/instance.stopped"
     var status = stat()
     stat("\(dataDirectory)/instance.lock", &status)
     lockName = "\(status.st_dev) \(status.st_ino) \(ProcessTable.bootID())"
@@ -34,6 +38,14 @@ struct InstanceFile {
       throw .failed("cannot read or create this node's identity file: \(error.path): \(error.reason)")
     }
   }
+
+  /// `nil` if the file is missing or unreadable, which only makes the node wait.
+  var stoppedSession: Int64? {
+    (try? FileBytes.read(stopPath)).flatMap { Int64(String(decoding: $0.bytes.dropLast(), as: UTF8.self)) }
+  }
+
+  /// Blocking.
+  func noteStop(of session: Int64) throws(UVError) { try DurableFile.write(Array("\(session)\n".utf8), to: stopPath) }
 
   func release() { lock.release() }
 }

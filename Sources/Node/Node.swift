@@ -166,6 +166,7 @@ package actor Node {
     await moves?.stop()
     await exports?.stop()
     await processes.close()
+    await store.noteStop(on: loop, logger: logger)
     groups?.remove()
     await keeper?.close()
     await store.close()

@@ -38,6 +38,11 @@ enum NodeStore: Sendable {
       options.instance = instance.identity
       options.site = DirectorySite(lock: instance.lockName)
       options.session = session
+      options.stoppedSession = instance.stoppedSession
+      options.preferredServer = server
+      let status = StartupStatus(in: configuration.dataDirectory)
+      options.onWait = { status.write($0) }
+      defer { status.remove() }
       options.freshURL = postgres.freshURL
       options.requiresWritableSchema = true
       options.waitsForDatabase = true
@@ -81,6 +86,15 @@ enum NodeStore: Sendable {
   /// Begins the work that would only have delayed the node's start: SQLite's first retention pass.
   func nodeBecameReady() async {
     if case .sqlite(let store) = self { await store.requestSweep() }
+  }
+
+  /// Lets the next start skip the wait for this process's lease, which `close` cannot end while the database is down.
+  /// Call it once all jobs and services are dead.
+  func noteStop(on loop: EventLoop, logger: Logger) async {
+    guard case .postgres(let store, let file) = self else { return }
+    do { try await loop.blocking { try file.noteStop(of: store.session) } } catch {
+      logger.warning("cannot note the clean stop in the data directory", metadata: ["reason": "\(error)"])
+    }
   }
 
   func close() async {

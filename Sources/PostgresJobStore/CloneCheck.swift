@@ -1,13 +1,14 @@
 import EventLoop
+import JobModel
 import Logging
 
 /// Refuses a node whose data directory is a copy of a running node's, before it changes anything.
 ///
 /// A lease with this node's identity from another `DirectorySite` is the original's, or was left by a crash before the
-/// machine rebooted. Only the former is renewed.
+/// machine rebooted. Only the former is renewed. A session that has noted its own stop needs no such proof.
 struct CloneCheck {
   let connection: PostgresConnection
-  let instance: String
+  let options: PostgresJobStore.Options
   let site: DirectorySite
   let logger: Logger
 
@@ -19,7 +20,7 @@ struct CloneCheck {
       let asked = ContinuousClock.now
       guard let result = try await read(seesSessions: &seesSessions) else { return }
       var isHeld = false
-      for row in result.rows {
+      for row in result.rows where row.int(0) != options.stoppedSession {
         let (session, beat) = (row.int(0)!, row.int(1)!)
         let first = seen[session] ?? (beat: beat, end: ContinuousClock.now + .seconds(row.double(2)!))
         guard beat == first.beat else {
@@ -32,7 +33,12 @@ struct CloneCheck {
         if first.end <= asked || !DirectorySite.isNamed(by: session) && row.int(5) == 0 { continue }
         isHeld = true
         if seen.updateValue(first, forKey: session) == nil {
-          logger.notice("another process had this data directory's identity; waiting for its lease to expire")
+          let seconds = Int(row.double(2)!.rounded(.up))
+          logger.notice(
+            "another process had this data directory's identity; waiting for its lease to expire",
+            metadata: ["seconds": "\(seconds)"])
+          let end = Timestamp(milliseconds: Timestamp.now.milliseconds + Int64(seconds) * 1000)
+          options.onWait("did not stop cleanly, and waits \(seconds) s, until \(end), for its former lease to expire")
         }
       }
       guard isHeld else { return }
@@ -53,7 +59,7 @@ struct CloneCheck {
       sql: """
         SELECT session, beat, length, name, address, (\(seesSessions ? sessions : "SELECT 1::bigint"))
         FROM hero_nodes AS n WHERE instance = $1 AND NOT is_over AND (session >> 32) <> $2
-        """, parameters: [.text(instance), .int(site.prefix)])
+        """, parameters: [.text(options.instance), .int(site.prefix)])
     switch await connection.run([query]) {
     case .success(let results): return results[0]
     case .failure(let error) where error.isMissingTableOrColumn: return nil

@@ -83,7 +83,7 @@ extension PostgresJobStore {
     }
     if options.isReadOnly { return try await readableSchema(connection) }
     if let site = options.site {
-      try await CloneCheck(connection: connection, instance: options.instance, site: site, logger: logger).run()
+      try await CloneCheck(connection: connection, options: options, site: site, logger: logger).run()
     }
     return try await Schema.migrate(
       connection, olderNodes: OlderNodes(connection: connection, options: options, logger: logger), logger: logger)
@@ -131,7 +131,10 @@ extension PostgresJobStore {
           // Repeat the warning.
           (deadline, last) = (.now + patience, nil)
         }
-        if last != error { logger.warning("waiting for the database", metadata: error.connectFailure) }
+        if last != error {
+          logger.warning("waiting for the database", metadata: error.connectFailure)
+          options.onWait("waits for its database")
+        }
         last = error
         try? await loop.sleep(for: .milliseconds(200))
       }

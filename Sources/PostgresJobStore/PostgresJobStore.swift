@@ -22,6 +22,10 @@ public actor PostgresJobStore: SharedJobStore {
     public var instance: String
     /// If set, opening fails while a copy of the data directory holds a lease.
     package var site: DirectorySite?
+    /// The session that this data directory has ended with all its processes dead, perhaps without the database.
+    package var stoppedSession: Int64?
+    /// Told what `open` waits for, as a sentence that follows "it".
+    package var onWait: @Sendable (String) -> Void = { _ in }
     /// The session to continue after a restart in place, with its lease, runners and running jobs.
     package var session: Int64?
     /// Returns the current connection string if it can change, as with a password file. Called for each new connection,

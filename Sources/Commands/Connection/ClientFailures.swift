@@ -14,10 +14,13 @@ extension CommandFailure {
       let place = endpoints.count == 1 ? "a node at \(endpoints[0])" : "any of \(endpoints.joined(separator: ", "))"
       let service = "unix:\(DataDirectory.standard(environment: [:], isRoot: true))/"
       let unit = endpoints.contains { $0.hasPrefix(service) } ? "`systemctl start hero-supervisor` or " : ""
-      self.init(
-        message: "cannot reach \(place): \(reason)",
-        hints: ["start one with \(unit)`hero-supervisor node`, or name another with --endpoint or HERO_ENDPOINTS"],
-        status: .unreachable)
+      let directories = endpoints.filter { $0.hasPrefix("unix:") && $0.hasSuffix("/api.sock") }.map {
+        String($0.trimmingPrefix("unix:").dropLast("/api.sock".count))
+      }
+      let hint =
+        directories.compactMap { StartupStatus(in: $0).read() }.first.map { "the node is starting: it \($0)" }
+        ?? "start one with \(unit)`hero-supervisor node`, or name another with --endpoint or HERO_ENDPOINTS"
+      self.init(message: "cannot reach \(place): \(reason)", hints: [hint], status: .unreachable)
       isUnsent = true
     case .notSecured(_, let reason): self.init(message: "\(error)", hints: reason.hints, status: .unreachable)
     case .rpc(let code, let message, let data):
