@@ -50,6 +50,10 @@ package actor Node {
   /// Set while the node starts after a restart in place.
   private var handover: Handover?
   private var restartsInPlace = false
+  /// Set if the previous program has just completed a move of the store.
+  private let afterMove: AfterMove?
+  /// The PostgreSQL server that the previous program used.
+  private let databaseServer: String?
 
   /// Runs a node until SIGTERM or SIGINT, then shuts it down. Blocks the calling thread.
   /// - Parameter reload: loads the configuration as a restart would.
@@ -58,6 +62,7 @@ package actor Node {
   ) throws {
     let logger = Logger(label: "node")
     var handover = try Handover.take()
+    let (afterMove, server) = (AfterMove.take(), Reexecution.takeVariable(NodeStore.serverVariable))
     let program = handover.map { Reexecution(path: $0.program) } ?? .installed()
     do throws(FileBytes.Failure) { try DataDirectory.prepare(configuration.dataDirectory) } catch {
       throw CommandFailure.usage(
@@ -67,7 +72,7 @@ package actor Node {
     try DecommissionMark(in: configuration.dataDirectory).refuseStart()
     if let note = try MoveNote.read(in: configuration.dataDirectory) {
       try MoveCompletion.run(note, configuration, logger: logger)
-      throw program.execute()
+      throw program.execute(adding: [AfterMove(isDrained: note.isDrained).variable])
     }
     let processors = configuration.jobs.options.resources.completed().amounts.wholeCPUs
     let slots =
@@ -91,7 +96,8 @@ package actor Node {
       configuration.cluster.options.joinTimeout = min(configuration.cluster.options.joinTimeout, limit)
     }
     let loop = try EventLoop()
-    let node = Node(configuration, program, handover.take(), loop: loop, logger: logger) { () throws(CommandFailure) in
+    let node = Node(configuration, program, handover.take(), afterMove, server: server, loop: loop, logger: logger) {
+      () throws(CommandFailure) in
       try program.check()
       try reload()
     }
@@ -112,9 +118,11 @@ package actor Node {
   private enum Sequel { case exit, restart }
 
   private init(
-    _ configuration: NodeConfiguration, _ program: Reexecution, _ handover: Handover?, loop: EventLoop, logger: Logger,
+    _ configuration: NodeConfiguration, _ program: Reexecution, _ handover: Handover?, _ afterMove: AfterMove?,
+    server: String?, loop: EventLoop, logger: Logger,
     checkRestart: @escaping @Sendable () throws(CommandFailure) -> Void
   ) {
+    (self.afterMove, databaseServer) = (afterMove, server)
     self.checkRestart = checkRestart
     self.program = program
     self.handover = handover
@@ -133,7 +141,7 @@ package actor Node {
     audit = try AuditLog.open(configuration, on: loop)
     loop.listeners.inherit(handover?.listeners.map { ($0.address, $0.socket.take()) } ?? [])
     let store = try await NodeStore.open(
-      configuration, session: handover?.session.map { Int64($0) }, loop: loop, logger: logger)
+      configuration, session: handover?.session.map { Int64($0) }, server: databaseServer, loop: loop, logger: logger)
     let processes = ProcessGuard(
       loop: loop, command: ["/proc/self/exe", GuardProcess.argument, store.instance], logger: logger)
     var keeper: RecordKeeper?
@@ -149,6 +157,7 @@ package actor Node {
       auth.logOpenMethods(to: logger)
       let system = cluster?.makeSystem()
       let registry = try await startRegistry(store, records, processes, executors, system)
+      if afterMove != nil { await registry.keepImportedOwners(for: AfterMove.reservation) }
       let disk = if case .sqlite(let path) = configuration.store { path } else { configuration.dataDirectory }
       await registry.survey.watchSpace(at: disk, maximumBytes: configuration.retention.maximumBytes)
       exports = ExportService(configuration, registry, embedded: store.embedded, on: loop, logger: logger)
@@ -217,7 +226,7 @@ package actor Node {
         let url = "\(certificate == nil ? "" : "https://")\(host)"
         try await cluster.join(
           registry, system, records: records.keeper, store: store, api: url,
-          isDrained: handover?.work.isDrained == true,
+          isDrained: handover?.work.isDrained == true || afterMove?.isDrained == true,
           mustStop: eventHandler { $0.mustStop($1) })
       }
       let scheduler = Scheduler(registry, records.schedules, records.keeper, logger: logger)

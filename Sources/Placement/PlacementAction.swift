@@ -40,6 +40,8 @@ package struct PlacementState: Sendable {
   package var removing: Set<RunnerName> = []
   /// The nodes that are able to acquire a runner; `nil` for all members.
   package var candidates: Set<NodeName>?
+  /// Whether only its importer may claim a runner that a move of the store has imported.
+  package var keepsImportedOwners = false
   /// The runners of the configuration.
   package var configured: [RunnerName: QueueName] = [:]
   /// Members that joined soon after this node. They get their share of the configured runners despite starting later.
@@ -131,7 +133,9 @@ extension Ownership {
     let mine = all.filter {
       $0.isMine && state.hosted[$0.runner.name] == nil && !state.removing.contains($0.runner.name)
     }
-    let orphans = isDrained ? [] : all.filter { !$0.isAlive && !$0.isMine }
+    let reserved = state.keepsImportedOwners ? all.filter(\.isUnclaimed) : []
+    let orphans =
+      isDrained ? [] : all.filter { !$0.isAlive && !$0.isMine && !(state.keepsImportedOwners && $0.isUnclaimed) }
     // Keep a queue together: an orphan goes to the node that owns the other runners of its queue.
     let owners = Dictionary(
       all.filter { $0.isAlive && $0.owner.member != me || $0.isMine }.map { ($0.runner.queue, $0.owner) },
@@ -141,7 +145,7 @@ extension Ownership {
       let keeper = owners[queue].flatMap { takesRunners($0.member) ? $0 : nil }
       return (keeper ?? place(queue, among: state.candidates))?.member == me
     }
-    return (mine + adopted).map { owned in
+    return (mine + reserved.filter { $0.owner.member == me } + adopted).map { owned in
       var runner = owned.runner
       runner.epoch += 1
       runner.newOwner = nil
@@ -152,5 +156,9 @@ extension Ownership {
 
 extension LocalNode {
   /// The hosted runners, as input to placement.
-  package var placementState: PlacementState { PlacementState(hosted: runners.mapValues(\.epoch), removing: removing) }
+  package var placementState: PlacementState {
+    var state = PlacementState(hosted: runners.mapValues(\.epoch), removing: removing)
+    state.keepsImportedOwners = importedOwnersEnd.map { $0 > .now } ?? false
+    return state
+  }
 }

@@ -122,15 +122,17 @@ extension PostgresJobStore {
     let query = Statement(
       name: "runners",
       sql: """
-        SELECT r.name, r.queue, r.is_stopped, r.epoch, r.owner, \(Self.isAlive), r.session = $1, r.last_arrival
+        SELECT r.name, r.queue, r.is_stopped, r.epoch, r.owner, \(Self.isAlive), r.session = $1, r.last_arrival,
+          r.session = 0
         FROM hero_runners AS r ORDER BY r.seq
         """, parameters: [.int(session)])
     let rows = try await pool.read([query])[0].rows
     arrivals.saw(rows.filter { $0.bool(6)! }.map { ($0.name(0), $0.int(7)!) })
     return rows.map { row in
-      OwnedRunner(
-        runner: RegisteredRunner(row), owner: row.name(4), isAlive: row.bool(5)!,
-        isMine: row.bool(6)!)
+      var owned = OwnedRunner(
+        runner: RegisteredRunner(row), owner: row.name(4), isAlive: row.bool(5)!, isMine: row.bool(6)!)
+      owned.isUnclaimed = row.bool(8)!
+      return owned
     }
   }
 

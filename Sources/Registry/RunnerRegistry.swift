@@ -178,6 +178,9 @@ public actor RunnerRegistry {
     }
   }
 
+  /// Leaves each runner that a move of the store has imported to its importer, for a while. Call it before `join`.
+  package func keepImportedOwners(for time: Duration) async { await local.keepImportedOwners(until: .now + time) }
+
   /// Lets the runners of a standalone node take jobs. Call it before the API listens.
   public func open() async { await placement.open(at: nil) }
 

@@ -40,6 +40,8 @@ package actor LocalNode {
   package private(set) var acquiring: Set<RunnerName> = []
   /// Runners that a shared store lists under another process with this node's name, as after a lost data directory.
   private var heldByPredecessor: Set<RunnerName> = []
+  /// Until when placement leaves a runner that nobody has claimed since a move of the store to its former owner.
+  package private(set) var importedOwnersEnd: ContinuousClock.Instant?
   private let acquisitionEnds: Waiters
   package nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
@@ -86,6 +88,8 @@ package actor LocalNode {
     guard heldByPredecessor.contains(name) else { return .runnerNotFound(name) }
     return .nodeNotReached(node, "runner \(name) has no owner at present")
   }
+
+  package func keepImportedOwners(until end: ContinuousClock.Instant) { importedOwnersEnd = end }
 
   package func setHeldByPredecessor(_ names: [RunnerName]) { heldByPredecessor = Set(names) }
 

@@ -364,6 +364,9 @@ private func callRestart(_ node: Peer, _ peer: PeerCallTests.Recorder) async thr
   try await peer.returning(report) { try await node.call(Calls.restart) }
   try await peer.returning(Optional(report)) { try await node.call(Calls.lastRestart) }
   try await node.call(Calls.noteRestart, (NodeName(trusted: "a"), true))
+  var trial = MoveTrial()
+  (trial.shortage, trial.bytes, trial.retainedBytes) = ("s", 1, 2)
+  try await peer.returning(trial) { try await node.call(Calls.tryMove, ("url", 4)) }
 }
 
 private func callWebhooks(_ node: Peer, _ peer: PeerCallTests.Recorder) async throws {

@@ -141,6 +141,8 @@ public struct OwnedRunner: Hashable, Sendable {
   public let isAlive: Bool
   /// Whether this process is the owner.
   public let isMine: Bool
+  /// Whether `owner` has imported or released the runner, and no process has claimed it since.
+  package var isUnclaimed = false
 
   /// Creates a snapshot of a runner's ownership.
   public init(runner: RegisteredRunner, owner: NodeName, isAlive: Bool, isMine: Bool) {

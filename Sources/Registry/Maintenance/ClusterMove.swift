@@ -24,7 +24,9 @@ package actor ClusterMove: NodeActor {
   }
 
   /// Installs the handler of this node's steps.
-  package func provideMoves(by handler: @escaping MoveCall.Handler) async { await providers.provideMoves(by: handler) }
+  package func provideMoves(by handler: @escaping MoveCall.Handler, trials: @escaping MoveTrial.Handler) async {
+    await providers.provideMoves(by: handler, trials: trials)
+  }
 
   package func requireOpen() throws(SupervisorError) { try services.lifecycle.requireOpen() }
 
@@ -50,6 +52,19 @@ package actor ClusterMove: NodeActor {
       try await $0.call(Calls.moveStore, call)
     }
   }
+
+  /// Makes a node hold connections to the database.
+  /// - Returns: `nil` if it does not respond, like a node of 0.4.0. One that is down fails the next step.
+  package func hold(_ count: Int, connectionsTo url: String, at node: NodeName) async -> MoveTrial? {
+    try? await router.ask(node, within: .seconds(30), "its connections") {
+      try await $0.call(Calls.tryMove, (url, count))
+    }
+  }
+
+  package var isDrained: Bool { view.ownership.isDrained }
+
+  /// The services that a move stops.
+  package var runningServices: [ServiceName] { local.overrides.services.all.filter(\.shouldRun).map(\.name) }
 
   package nonisolated var isPaused: Bool { services.lifecycle.isPausedForMove }
 

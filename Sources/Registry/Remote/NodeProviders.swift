@@ -11,13 +11,16 @@ actor NodeProviders {
   private var moves: MoveCall.Handler = { _ async throws(SupervisorError) in
     throw .nodeUnavailable(nil, "this node cannot move its store")
   }
+  private(set) var moveTrials: MoveTrial.Handler = { _, _ in MoveTrial() }
   private var webhookStatuses: @Sendable () async -> [WebhookStatus] = { [] }
   private(set) weak var carrier: (any WebhookCarrier)?
 
   init(on loop: EventLoop) { self.loop = loop }
 
   func provideExports(by handler: @escaping ExportCall.Handler) { exports = handler }
-  func provideMoves(by handler: @escaping MoveCall.Handler) { moves = handler }
+  func provideMoves(by handler: @escaping MoveCall.Handler, trials: @escaping MoveTrial.Handler) {
+    (moves, moveTrials) = (handler, trials)
+  }
   func provideWebhooks(by statuses: @escaping @Sendable () async -> [WebhookStatus]) { webhookStatuses = statuses }
   func provideCarrier(_ carrier: any WebhookCarrier) { self.carrier = carrier }
 

@@ -21,6 +21,9 @@ actor MoveMember {
   /// What is on disk.
   private(set) var note: MoveNote?
   private var watcher: Task<Void, Never>?
+  private let trial: ConnectionTrial
+  /// Closes the trial's connections if the coordinator does not.
+  private var trialEnd: Task<Void, Never>?
   /// The calls that change the pause or the note take turns.
   private var isBusy = false
   private let turnEnded: Waiters
@@ -41,6 +44,7 @@ actor MoveMember {
     self.checkRestart = checkRestart
     self.onCommit = onCommit
     turnEnded = Waiters(on: loop)
+    trial = ConnectionTrial(on: loop)
   }
 
   func stop() async {
@@ -48,16 +52,45 @@ actor MoveMember {
     await turnEnded.wait(while: { isBusy })
     watcher?.cancel()
     await watcher?.value
+    await endTrial()
   }
 
-  func handle(_ call: MoveCall) async throws(SupervisorError) -> MoveReport {
+  private func beginTurn() async throws(SupervisorError) {
     await turnEnded.wait(while: { isBusy })
     guard !isStopping else { throw .stopping }
     isBusy = true
-    defer {
-      isBusy = false
-      turnEnded.resumeAll()
+  }
+
+  private func endTurn() {
+    isBusy = false
+    turnEnded.resumeAll()
+  }
+
+  func hold(_ count: Int, connectionsTo url: String) async throws(SupervisorError) -> MoveTrial {
+    try await beginTurn()
+    defer { endTurn() }
+    await endTrial()
+    var result = MoveTrial()
+    guard count > 0, let space = await store?.space() else { return result }
+    result.bytes = space.bytes.map { $0 - space.reusableBytes }
+    result.retainedBytes = configuration.retention.maximumBytes
+    result.shortage = await trial.open(count, .init(url: url, node: configuration.nodeName, instance: ""))
+    trialEnd = Task(executorPreference: loop) { [loop, trial] in
+      try? await loop.sleep(for: .seconds(60))
+      await trial.close()
     }
+    return result
+  }
+
+  private func endTrial() async {
+    trialEnd?.cancel()
+    await trialEnd.take()?.value
+  }
+
+  func handle(_ call: MoveCall) async throws(SupervisorError) -> MoveReport {
+    try await beginTurn()
+    defer { endTurn() }
+    await endTrial()
     guard case .sqlite(let path) = configuration.store, let store else { throw refusal("it already uses PostgreSQL") }
     if call.step != .release { try await cluster.requireOpen() }
     switch call.step {
@@ -128,7 +161,7 @@ actor MoveMember {
     guard ledger.decision == .open, report.isIdle, members.present == ledger.members.map(\.node) else { return report }
     let note = MoveNote(
       attempt: call.attempt, url: Secret(call.url), node: configuration.nodeName, sqlite: sqlite,
-      runnersOfPeers: await cluster.runnersOfPeers)
+      runnersOfPeers: await cluster.runnersOfPeers, isDrained: await cluster.isDrained)
     do { try await loop.blocking { [configuration] in try note.write(in: configuration.dataDirectory) } } catch {
       throw refusal("\(error)")
     }

@@ -18,8 +18,6 @@ package actor MoveService: StoreMover {
   /// How long one call waits for running jobs.
   private static let callTime = Duration.seconds(1)
 
-  private typealias Checks = [(node: NodeName, report: MoveReport)]
-
   private nonisolated let loop: EventLoop
   package nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   private let configuration: NodeConfiguration
@@ -28,7 +26,7 @@ package actor MoveService: StoreMover {
   private let member: MoveMember
   private let logger: Logger
   /// The checks of the move that this node is leading, which its next call need not repeat.
-  private var checked: (url: String, checks: Checks, until: ContinuousClock.Instant)?
+  private var checked: (url: String, checks: MoveChecks, until: ContinuousClock.Instant)?
   private var isBusy = false
   private let turnEnded: Waiters
   private var isStopping = false
@@ -57,6 +55,9 @@ package actor MoveService: StoreMover {
     await cluster.provideMoves { [weak member] call async throws(SupervisorError) in
       guard let member else { throw .stopping }
       return try await member.handle(call)
+    } trials: { [weak member] url, count async throws(SupervisorError) in
+      guard let member else { throw .stopping }
+      return try await member.hold(count, connectionsTo: url)
     }
   }
 
@@ -120,14 +121,14 @@ package actor MoveService: StoreMover {
     }
     if request.isDryRun {
       let checks = try await check(request.url, at: members(without: request.without))
-      return MoveStatus(.planned, checks: checks, activity: checks.map(\.report))
+      return MoveStatus(.planned, checks: checks, activity: checks.members.map(\.report))
     }
     let previous = checked.take()
     var isUnderWay = previous?.url == request.url && previous.map { $0.until > .now } == true
     do throws(SupervisorError) {
       let nodes = try await members(without: request.without)
-      var checks = previous?.checks ?? []
-      if !isUnderWay || checks.map(\.node) != nodes {
+      var checks = previous?.checks ?? MoveChecks()
+      if !isUnderWay || checks.nodes != nodes {
         checks = try await check(request.url, at: nodes)
         onStart()
         isUnderWay = true
@@ -163,18 +164,35 @@ package actor MoveService: StoreMover {
     return present
   }
 
-  private func check(_ url: String, at nodes: [NodeName]) async throws(SupervisorError) -> Checks {
-    let checks = zip(nodes, try await ask(nodes, MoveCall(.check, url: url))).map { (node: $0, report: $1) }
-    if let other = checks.first(where: { $0.report.database != checks[0].report.database }) {
+  private func check(_ url: String, at nodes: [NodeName]) async throws(SupervisorError) -> MoveChecks {
+    let members = zip(nodes, try await ask(nodes, MoveCall(.check, url: url))).map { (node: $0, report: $1) }
+    if let other = members.first(where: { $0.report.database != members[0].report.database }) {
       throw .nodeUnavailable(
-        nil, "\(checks[0].node) and \(other.node) reach different databases; name a host that is the same for all nodes"
+        nil,
+        "\(members[0].node) and \(other.node) reach different databases; name a host that is the same for all nodes"
       )
     }
-    return checks
+    return MoveChecks(
+      members: members, trials: try await tryConnections(to: url, at: nodes), services: await cluster.runningServices)
   }
 
-  private func pauseAndCommit(_ url: String, _ checks: Checks) async throws(SupervisorError) -> MoveStatus {
-    let (nodes, deadline) = (checks.map(\.node), ContinuousClock.now + Self.callTime)
+  /// Opens all connections of the move at once. After the commit, nodes that each hold a few would wait for each other.
+  private func tryConnections(to url: String, at nodes: [NodeName]) async throws(SupervisorError) -> [MoveTrial?] {
+    // The command follows the move with one of its own.
+    let (each, me) = (StoreCopy.connections, configuration.nodeName)
+    let trials = await nodes.concurrentMap(on: loop) { [cluster] in
+      await cluster.hold($0 == me ? each + 1 : each, connectionsTo: url, at: $0)
+    }
+    _ = await nodes.concurrentMap(on: loop) { [cluster] in await cluster.hold(0, connectionsTo: "", at: $0) }
+    guard let shortage = trials.compactMap({ $0?.shortage }).first else { return trials }
+    throw .nodeUnavailable(
+      nil,
+      "the move needs \(nodes.count * each + 1) connections at once, \(each) for each node and one for this command "
+        + "(\(shortage)); raise the limit of the role, the pooler or the server")
+  }
+
+  private func pauseAndCommit(_ url: String, _ checks: MoveChecks) async throws(SupervisorError) -> MoveStatus {
+    let (nodes, deadline) = (checks.nodes, ContinuousClock.now + Self.callTime)
     while true {
       let activity = try await ask(nodes, MoveCall(.pause))
       if activity.allSatisfy(\.isIdle), let ledger = try await commit(url, checks) {
@@ -187,7 +205,7 @@ package actor MoveService: StoreMover {
 
   /// Makes one attempt.
   /// - Returns: `nil` if a member was not ready after all.
-  private func commit(_ url: String, _ checks: Checks) async throws(SupervisorError) -> MoveLedger? {
+  private func commit(_ url: String, _ checks: MoveChecks) async throws(SupervisorError) -> MoveLedger? {
     // A role that cannot create the tables must fail while the move can still be aborted.
     do {
       try await PostgresJobStore.openForMove(Secret(url), by: configuration.nodeName, on: loop, logger: logger).close()
@@ -196,14 +214,14 @@ package actor MoveService: StoreMover {
     }
     // Small enough for any JSON parser, since it goes into the notes.
     let attempt = Int.random(in: 1..<(1 << 53))
-    let proposal = MoveLedger(members: checks.map { .init(node: $0.node, jobs: $0.report.jobs) }, at: .now)
+    let proposal = MoveLedger(members: checks.members.map { .init(node: $0.node, jobs: $0.report.jobs) }, at: .now)
     try await withTable(url) { (table) async throws(JobStoreError) in
       _ = try await table.inspect()
       try await table.insert(Int64(attempt), state: proposal.wireBytes)
     }
     MoveCrashPoint.proposed.pass()
     let bound = await Result.of { () async throws(SupervisorError) in
-      try await ask(checks.map(\.node), MoveCall(.bind, url: url, attempt: attempt)).allSatisfy(\.isBound)
+      try await ask(checks.nodes, MoveCall(.bind, url: url, attempt: attempt)).allSatisfy(\.isBound)
     }
     if bound == .success(true) {
       MoveCrashPoint.allBound.pass()

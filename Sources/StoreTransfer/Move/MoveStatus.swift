@@ -28,20 +28,14 @@ package struct MoveStatus: Sendable {
   init(_ state: State) { self.state = state }
 
   /// Describes a move that is not committed yet.
-  init(_ state: State, checks: [(node: NodeName, report: MoveReport)], activity: [MoveReport]) {
+  init(_ state: State, checks: MoveChecks, activity: [MoveReport]) {
     self.state = state
-    nodes = zip(checks, activity).map {
+    nodes = zip(checks.members, activity).map {
       Node(name: $0.node.rawValue, jobs: $0.report.jobs, running: $1.running, transfers: $1.transfers)
     }
-    func total(_ count: (MoveReport) -> Int) -> Int { checks.reduce(0) { $0 + count($1.report) } }
     downtimeSeconds =
-      Self.restartSeconds + max(total(\.jobs) / Self.jobsPerSecond, total(\.bytes) / Self.bytesPerSecond)
-    let finished = total(\.finishedJobs)
-    if checks.count > 1, let limit = checks.map(\.report.retainedJobs).min(), finished > limit {
-      warnings.append(
-        "retention.max_jobs (\(limit)) will apply to the whole cluster, and delete the oldest \(finished - limit) "
-          + "finished jobs; raise it on every node first to keep them")
-    }
+      Self.restartSeconds + max(checks.total(\.jobs) / Self.jobsPerSecond, checks.total(\.bytes) / Self.bytesPerSecond)
+    warnings = checks.warnings
   }
 
   /// Describes a committed move.

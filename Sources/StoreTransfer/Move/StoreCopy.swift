@@ -17,6 +17,9 @@ final class StoreCopy {
     var renamed = 0
   }
 
+  /// What a node opens during its copy: one connection for the ledger, and those of `openForMove`.
+  static let connections = 4
+
   private let note: MoveNote
   private let source: SQLiteJobStore
   private let target: PostgresJobStore
@@ -173,7 +176,7 @@ extension PostgresJobStore {
     let name = NodeName(trusted: "import-\(String(UInt64.random(in: .min ... .max), radix: 16))")
     // With the same instance, a session ends the lease of an interrupted one.
     var options = Options(url: url.reveal(), node: name, instance: "move-\(node)")
-    options.connections = 3
+    options.connections = StoreCopy.connections - 1
     options.retention = .keepingAll
     options.requiresWritableSchema = true
     return try await open(options, loop: loop, logger: logger)
