@@ -15,7 +15,10 @@ struct NodeConnection: Sendable {
   private let quietClient: SupervisorClient
   private let endpoints: [Endpoint]
   private let hasKey: Bool
-  /// For how long a command that follows logs or events waits for a failover or for the database.
+  /// Whether all calls wait for the database, as long polls do.
+  var waitsForDatabase = false
+  /// For how long a command that follows logs or events waits for a failover. It waits for the database without a
+  /// limit, like `job wait`.
   private static let followerPatience = Duration.seconds(30)
   private static let lastRetryWarning = Mutex<ContinuousClock.Instant?>(nil)
 
@@ -79,8 +82,8 @@ struct NodeConnection: Sendable {
     to method: String, _ params: JSON, timeout: Duration? = nil
   ) async throws(CommandFailure) -> SupervisorClient.Answer {
     let isLongPoll = ["job.logs", "events.list"].contains(method) && params["wait_seconds"]?.isNull == false
-    // A node that restarts in place cuts off long polls, and keeps new connections waiting.
-    var repeats = isLongPoll ? 5 : 0
+    // A node that restarts in place cuts off the calls that wait, and keeps new connections waiting.
+    var repeats = isLongPoll || ["stop_runner", "stop_all", "node.drain"].contains(method) ? 5 : 0
     var failingSince: ContinuousClock.Instant?
     while true {
       do throws(ClientError) { return try await client.answer(to: method, params, timeout: timeout) } catch {
@@ -89,10 +92,12 @@ struct NodeConnection: Sendable {
           continue
         }
         let failure = failure(error, calling: method)
+        let isUnavailable = failure.code == ErrorCode.unavailable
+        failingSince = isUnavailable ? nil : failingSince ?? .now
         let outage = failingSince?.duration(to: .now) ?? .zero
-        guard isLongPoll, timeout == nil, failure.isTransient, outage < Self.followerPatience else { throw failure }
+        let waits = isLongPoll && failure.isTransient || waitsForDatabase && isUnavailable
+        guard waits, timeout == nil, outage < Self.followerPatience else { throw failure }
         if client !== quietClient { Self.warnOfRetry(after: failure) }
-        failingSince = failingSince ?? .now
         try? await Task.sleep(for: .milliseconds(500))
       }
     }

@@ -76,7 +76,8 @@ struct JobLogs: AsyncParsableCommand {
   }
 
   func run() async throws {
-    let node = try NodeConnection.open(client)
+    var node = try NodeConnection.open(client)
+    node.waitsForDatabase = follow
     let tail = tail ?? (follow && id == nil ? 10 : nil)
     let copy = JobLogCopy(
       node: node, streams: ["stdout", "stderr"].filter { stream == nil || $0 == stream }, follows: follow,

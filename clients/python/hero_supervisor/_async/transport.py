@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import math
 import ssl
 import time
 from collections.abc import Sequence
@@ -12,7 +13,7 @@ from typing import Any, Optional
 from .. import _http, _rpc, _sockets
 from ..endpoints import Endpoint
 from ..errors import CannotConnect, ConnectionLost, HeroError, InvalidAnswer, RPCError, TimedOut, Unavailable
-from .streams import Stream
+from .streams import Stream, sleep
 
 log = logging.getLogger("hero_supervisor")
 
@@ -24,6 +25,10 @@ _CONTINUE_TIMEOUT = 2.0
 
 #: For how many seconds a wait avoids an endpoint that has timed out, as long as another one responds.
 _AVOID_SECONDS = 60.0
+
+#: How often the last endpoint may drop a repeatable call, and the seconds before the next try.
+_MAX_LOSSES = 2
+_LOSS_PAUSE = 0.1
 
 
 @dataclass
@@ -55,7 +60,7 @@ class AsyncTransport:
     """Sends each call to the endpoint that last responded, and fails over to the others.
 
     A failure to connect always fails over, since nothing was sent. A lost connection, a timeout or a temporary refusal
-    fails over only if the call is repeatable.
+    fails over only if the call is repeatable. The last endpoint gets the time to restart in place.
     """
 
     def __init__(
@@ -81,7 +86,7 @@ class AsyncTransport:
             number = untried.pop(0)
             endpoint = self.endpoints[number]
             try:
-                result = await self._ask(endpoint, call, is_last=not untried)
+                result = await (self._ask(endpoint, call, is_last=False) if untried else self._ask_last(endpoint, call))
             except HeroError as error:
                 is_down = _rpc.is_loss(error) or isinstance(error, (CannotConnect, Unavailable))
                 self._preferred = (number + 1) % count if is_down else number
@@ -104,6 +109,37 @@ class AsyncTransport:
                 self._preferred = number
                 self._failing.discard(endpoint)
                 return result
+
+    async def _ask_last(self, endpoint: Endpoint, call: Call) -> Result:
+        """A node that restarts in place closes its connections, and serves no new one for up to 30 seconds."""
+        end = min(time.monotonic() + 6 * self.timeout, math.inf if call.deadline is None else call.deadline)
+        failure: Optional[HeroError] = None
+        losses = 0
+        while True:
+            try:
+                return await self._ask(endpoint, call, is_last=True)
+            except HeroError as error:
+                failure = _more_informative(failure, error)
+                if time.monotonic() >= end or call.raises_on_loss:
+                    raise failure from failure.__cause__
+                if isinstance(error, CannotConnect):
+                    repeats = isinstance(error.__cause__, TimeoutError) and await self._is_listening(endpoint)
+                else:
+                    losses += 1
+                    is_cut_off = isinstance(error, ConnectionLost) and not isinstance(error, TimedOut)
+                    repeats = call.repeatable and is_cut_off and losses <= _MAX_LOSSES
+                if not repeats:
+                    raise failure from failure.__cause__
+            await sleep(_LOSS_PAUSE)
+
+    async def _is_listening(self, endpoint: Endpoint) -> bool:
+        """Tells a node that has yet to answer the TLS handshake from a host that is down."""
+        try:
+            if endpoint.is_secure:
+                (await Stream.open(endpoint, None, min(self.timeout, 1))).close()
+        except OSError:
+            return False
+        return endpoint.is_secure
 
     async def _ask(self, endpoint: Endpoint, call: Call, is_last: bool) -> Result:
         # The last endpoint gets longer, because nodes wait up to ten seconds for each other. A call that cannot be
