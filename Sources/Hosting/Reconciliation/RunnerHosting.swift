@@ -12,6 +12,7 @@ package actor RunnerHosting: NodeActor {
   /// Runners that are being registered, started, stopped or moved, and the calls that wait for their turn.
   private var changing: Set<RunnerName> = []
   private let changeEnds: Waiters
+  private var unsavedStops: Set<RunnerName> = []
   /// Configured queues that an operator has moved here. This node does not pass them on to members that join.
   private(set) var pinned: Set<QueueName> = []
 
@@ -212,8 +213,26 @@ package actor RunnerHosting: NodeActor {
     await beginChange(of: [name])
     defer { endChange(of: [name]) }
     let runner = try await local.runner(name)
-    await publish([RunnerClaim(try await local.beginStop(of: runner, force: force), owner: node)])
+    do throws(SupervisorError) {
+      await publish([RunnerClaim(try await local.beginStop(of: runner, force: force), owner: node)])
+    } catch {
+      if unsavedStops.insert(name).inserted { services.tasks.start { await self.saveStopLater(of: name) } }
+      throw error
+    }
     return runner
+  }
+
+  /// Saves a stop that the store has refused. The runner shows as stopped, and the next restart must not undo that.
+  private func saveStopLater(of name: RunnerName) async {
+    defer { unsavedStops.remove(name) }
+    while (try? await services.loop.sleep(for: .seconds(1))) != nil {
+      await beginChange(of: [name])
+      defer { endChange(of: [name]) }
+      guard let runner = await local.runners[name], await runner.state != .running else { return }
+      if let entry = try? await local.beginStop(of: runner, force: false) {
+        return await publish([RunnerClaim(entry, owner: node)])
+      }
+    }
   }
 
   // MARK: Moving
