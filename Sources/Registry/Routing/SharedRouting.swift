@@ -130,7 +130,8 @@ actor SharedRouting: NodeActor, JobRouting {
       formerOwners[lease.job] = holder
       return state
     } catch {
-      if error.isUnreachable, await recordRenewal(of: lease) { return .active }
+      // A node that has replaced the silent process responds under its name, but must wait for the end of its lease.
+      if await recordRenewal(of: lease) { return .active }
       throw error
     }
   }
