@@ -28,6 +28,7 @@ package actor Node {
   private let stopWaiters: Waiters
   private(set) var server: HTTPServer?
   private var apiPort: UInt16?
+  private var lifecycle: NodeLifecycle?
   /// Measures the event loop's lag while the API listens.
   private(set) var lag: LoopLag?
   /// Records API calls and refused keys.
@@ -219,6 +220,7 @@ package actor Node {
         program, RestartTerms(configuration, registry.context.executors), registry, store, cluster,
         previous: handover?.report, logger: logger, onCommit: handler { $0.stopForRestart() })
       await registry.restarts.use(restart)
+      lifecycle = registry.context.lifecycle
       try watchSignals()
       if let cluster, let system {
         // A node that issues its own certificate advertises a host that the certificate names.
@@ -497,8 +499,9 @@ package actor Node {
       logger.warning("stopping immediately; running jobs are killed")
       _exit(1)
     }
-    // No waiter means that the node is still starting. It may be waiting for DNS or for seeds, so interrupt that.
-    if stopWaiters.isEmpty, !restartsInPlace { cluster?.assumeIsolated { $0.cancelJoin() } }
+    // Interrupt a wait for DNS or for seeds. That closes the cluster's port, which peers take as proof that all processes
+    // of this node are dead, so it must not happen once one may run.
+    if lifecycle?.phase == .joining { cluster?.assumeIsolated { $0.cancelJoin() } }
     stopWaiters.resumeAll()
   }
 

@@ -3,7 +3,8 @@
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from live_nodes import wait_for
+from harness import members
+from live_nodes import PATIENCE, wait_for
 from test_in_place import Scene, is_alive
 
 
@@ -41,3 +42,15 @@ def test_a_replacing_trigger_succeeds(sandbox, store):
     with s.gap():
         s.gates.open("swap")
     assert [s.result(run) for run in (first, trigger.result())] == [{"error": "stopped"}, {"success": ""}]
+
+
+def test_a_node_that_is_stopped_in_its_restart_stays_a_member_while_its_jobs_run(sandbox, new_store):
+    s = Scene(sandbox, new_store("postgres"))
+    s.begin("kept")
+    s.installed.script("os.kill(os.getpid(), 15)")
+    s.call("node.restart", node="n1")
+    wait_for("the runner to move", lambda: s.call("get_runner_status", actor_id="own")["node"] == "n2")
+    assert members(s.other)["n1"] == "alive" and is_alive(s.pid("kept"))
+    s.gates.open("kept")
+    assert s.node.process.wait(PATIENCE) == 0
+    assert s.result("kept") == {"success": ""} and s.gates.starts() == ["kept"]
