@@ -102,7 +102,7 @@ actor InPlaceRestart: NodeRestarter {
     guard var report = lastRestart else { return }
     if report.state == .pending {
       report.state = .done
-      if hadPeers, !registry.view.ownership.hasPeers {
+      if hadPeers, await !findsPeer() {
         report.error = "it reaches none of its peers; check its cluster keys and certificates"
       }
     }
@@ -119,6 +119,13 @@ actor InPlaceRestart: NodeRestarter {
     }
     logger.info("node restarted in place", metadata: ["jobs": "\(report.jobs)", "copies": "\(report.copies)"])
     await registry.restarts.announce(begins: false)
+  }
+
+  /// A node without seeds ends its join at once, and its peers find it a moment later.
+  private func findsPeer() async -> Bool {
+    let deadline = ContinuousClock.now + .seconds(5)
+    while !registry.view.ownership.hasPeers, deadline > .now, await registry.view.change(within: .milliseconds(100)) {}
+    return registry.view.ownership.hasPeers
   }
 
   /// Exits as in a crash, so that the kept processes die and the next start recovers their jobs.

@@ -1,5 +1,7 @@
 """`restart_node`, with a real node and with the failures that follow its check."""
 
+import signal
+import threading
 import unittest
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -29,11 +31,29 @@ class RestartTests(unittest.TestCase):
                 Path(home, "gate").touch()
                 self.assertEqual(client.result(job), "once\n")
 
+    def test_the_only_endpoint_gets_a_repeatable_call_again(self) -> None:
+        for name, make in CLIENTS.items():
+            methods = {"list_runners": mock.Mock(side_effect=[Lost, ["demo"], Lost, Lost, Lost])}
+            with self.subTest(name), FakeNode(methods) as node, make(node.endpoint, "") as client:
+                self.assertEqual(client.list_runners(), ["demo"])
+                self.assertRaises(ConnectionLost, client.list_runners)
+
+    def test_a_call_outlasts_a_gap_in_which_the_tls_handshake_waits(self) -> None:
+        cluster = Cluster(1, by_tls=True)
+        self.addCleanup(cluster.stop)
+        process = cluster.nodes[0].process
+        for name, make in CLIENTS.items():
+            with self.subTest(name), make(cluster.endpoints, cluster.key, **cluster.options, patience=3) as client:
+                process.send_signal(signal.SIGSTOP)
+                threading.Timer(4, process.send_signal, [signal.SIGCONT]).start()
+                self.assertEqual(client.list_runners(), [])
+
     def test_a_failure_after_the_check_is_raised(self) -> None:
         endings = {
             "went down": {},
             "another client": {"restart": {**PENDING, "id": 8, "state": "done"}},
             "former program: no such file": {"restart": {**PENDING, "state": "failed", "error": "no such file"}},
+            "but it is alone": {"restart": {**PENDING, "state": "done", "error": "it is alone"}},
             "unknown key": Unauthorized(-32001, "unknown key"),
         }
         for name, make in CLIENTS.items():

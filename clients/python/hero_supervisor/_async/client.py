@@ -834,6 +834,8 @@ class AsyncClient:
                 raise HeroError(f"{node} was restarted again by another client")
             if report["state"] == "failed":
                 raise HeroError(f"{node} continues with its former program: {report['error']}")
+            if report.get("error"):
+                raise HeroError(f"{node} has restarted, but {report['error']}")
             if report["state"] == "done":
                 return dict(report)
         raise TimedOut(f"{node} did not return from its restart within {wait_seconds} s")
