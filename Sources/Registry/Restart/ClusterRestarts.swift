@@ -57,7 +57,7 @@ package actor ClusterRestarts: NodeActor {
   /// A peer that misses the start treats the silence like a short partition.
   package func announce(begins: Bool) async {
     let told = view.ownership.peers
-    await peers.notify(told) { [node] in try await $0.call(Calls.noteRestart, (node, begins)) }
+    await tell(told, of: node, begins: begins)
     // The peers send no more calls, and the short ones in flight can finish.
     if begins, !told.isEmpty { try? await services.loop.sleep(for: .milliseconds(100)) }
   }
@@ -65,6 +65,8 @@ package actor ClusterRestarts: NodeActor {
   private func noteRestart(of peer: MemberName, begins: Bool) async {
     guard let cluster = view.cluster else { return }
     guard begins else { return await cluster.endRestart(of: peer) }
+    // Each peer that knows of the restart tells a member that joins.
+    if let known = await cluster.restarting[peer], known == view.ownership.members[peer]?.profile.startedAt { return }
     guard let member = await cluster.beginRestart(of: peer) else { return }
     services.logger.info("member restarting in place", metadata: ["member": "\(peer)"])
     services.tasks.start { await self.watch(member, in: cluster) }
@@ -74,8 +76,17 @@ package actor ClusterRestarts: NodeActor {
   private func watch(_ peer: Member, in cluster: ClusterNode) async {
     // The peer's limit begins at its exec, which follows the announcement.
     var deadline = ContinuousClock.now + Self.limit + .seconds(15)
-    while (try? await services.loop.sleep(for: .seconds(1))) != nil, deadline > .now {
-      guard await cluster.restarting[peer.name] == peer.profile.startedAt else { return }
+    var (nextProbe, known, newcomers) = (ContinuousClock.now + .seconds(1), starts, Set<NodeName>())
+    while (try? await services.loop.sleep(for: .milliseconds(50))) != nil, deadline > .now,
+      await cluster.restarting[peer.name] == peer.profile.startedAt
+    {
+      // A member that joins now has missed the announcement, and would declare the peer dead.
+      let joined = starts.filter { $0.key != peer.nodeName && known[$0.key] != $0.value }
+      known.merge(joined) { $1 }
+      newcomers.formUnion(joined.keys)
+      await tell(Array(joined.keys), of: peer.nodeName, begins: true)
+      guard nextProbe <= .now else { continue }
+      nextProbe = .now + .seconds(1)
       if await PortProbe.isRefused(at: peer.profile.address.rawValue, on: services.loop) { break }
       // After a crash, the next process knows of no restart.
       if await cluster.member(peer.name)?.profile.startedAt != peer.profile.startedAt {
@@ -83,6 +94,17 @@ package actor ClusterRestarts: NodeActor {
       }
     }
     if await cluster.restarting[peer.name] == peer.profile.startedAt { await cluster.endRestart(of: peer.name) }
+    await tell(Array(newcomers), of: peer.nodeName, begins: false)
+  }
+
+  /// When each live peer has started.
+  private var starts: [NodeName: UInt64] {
+    let live = view.ownership.members.values.lazy.filter { [node] in $0.isPresent && $0.name != node.member }
+    return Dictionary(uniqueKeysWithValues: live.map { ($0.nodeName, $0.profile.startedAt) })
+  }
+
+  private func tell(_ nodes: [NodeName], of restarting: NodeName, begins: Bool) async {
+    await peers.notify(nodes) { try await $0.call(Calls.noteRestart, (restarting, begins)) }
   }
 }
 

@@ -47,6 +47,7 @@ def test_a_replacing_trigger_succeeds(sandbox, store):
 def test_a_node_that_is_stopped_in_its_restart_stays_a_member_while_its_jobs_run(sandbox, new_store):
     s = Scene(sandbox, new_store("postgres"))
     s.begin("kept")
+    s.configure({"jobs": {"drain_seconds": 600}})
     s.installed.script("os.kill(os.getpid(), 15)")
     s.call("node.restart", node="n1")
     wait_for("the runner to move", lambda: s.call("get_runner_status", actor_id="own")["node"] == "n2")
@@ -54,3 +55,14 @@ def test_a_node_that_is_stopped_in_its_restart_stays_a_member_while_its_jobs_run
     s.gates.open("kept")
     assert s.node.process.wait(PATIENCE) == 0
     assert s.result("kept") == {"success": ""} and s.gates.starts() == ["kept"]
+
+
+def test_a_node_that_joins_during_a_restart_is_told_of_it(sandbox, new_store):
+    s = Scene(sandbox, new_store("sqlite"))
+    n3 = s.cluster.add(config={"cluster": {"seeds": s.cluster.seeds[1:], "join_timeout_seconds": 1}})
+    with s.gap():
+        n3.launch()
+        wait_for("the announcement", lambda: "member restarting in place" in (sandbox.path / "n3.log").read_text())
+    s.cluster.start()
+    assert n3.call("get_runner_status", actor_id="own")["node"] == "n1"
+    assert "member failed" not in (sandbox.path / "n3.log").read_text()
