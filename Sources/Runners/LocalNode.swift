@@ -289,7 +289,8 @@ package actor LocalNode {
 
   /// Forgets a runner and ends its jobs.
   /// - Parameter beforeWaiting: runs once the waiting jobs have ended, before the running ones are stopped.
-  package func forget(_ name: RunnerName, beforeWaiting: @Sendable () async -> Void = {}) async throws(SupervisorError)
+  package func forget(_ name: RunnerName, beforeWaiting: (@Sendable () async -> Void)? = nil)
+    async throws(SupervisorError)
   {
     let runner = try runner(name)
     try await mappingStoreErrors(await store.forget(name))
@@ -304,7 +305,7 @@ package actor LocalNode {
     logger.info("runner removed", metadata: ["runner": "\(name)"])
   }
 
-  private func endJobs(ofRemoved runner: Runner, beforeWaiting: @Sendable () async -> Void)
+  private func endJobs(ofRemoved runner: Runner, beforeWaiting: (@Sendable () async -> Void)?)
     async throws(SupervisorError)
   {
     let reason = "its runner \(runner.name) was removed"
@@ -313,7 +314,7 @@ package actor LocalNode {
     // A running job may be queued again, for a retry, before the running ones are listed. It then stays queued, since
     // the queue does not take it back, so the last pass finds it.
     for status in [JobStatus.created, .queued, .running, .queued] {
-      if status == .running { await beforeWaiting() }
+      if status == .running { await beforeWaiting?() }
       // The store has forgotten the runner, so no later call could end these jobs. Wait until it is available again.
       while let error = await stopJobs(of: runner, status, reason) {
         guard case .unavailable = error, lifecycle.phase < .leaving,
