@@ -54,6 +54,10 @@ struct HostAddressesTests {
       ]
       for text in others { #expect(try await parameters(text) == [], "\(text)") }
       await #expect(throws: PostgresError.self) { try await parameters("host=nowhere") }
+      addresses.preferred = HostAddresses.server("a", "fd00::1", "5432")
+      #expect(try await parameters("host=b,a") == ["host=a,b,a", "hostaddr=fd00::1,10.0.0.2,10.0.0.1"])
+      addresses.preferred = HostAddresses.server("10.0.0.9", "10.0.0.9", "2")
+      #expect(try await parameters("host=10.0.0.9,10.0.0.9 port=1,2") == ["host=10.0.0.9,10.0.0.9", "port=2,1"])
     }
   }
 

@@ -14,6 +14,7 @@ CLIENT = "Tests/Python/Client"
 CORE = "Tests/Python/Cluster/test_core_methods.py"
 
 MODELS = "BacklogWindow|LeaseHistory|LeaseHold|NameHistory|ParkedJobs|PlacementHistory|QueueOrder|TransferHistory"
+MODELS += "|RenewalHistory"
 LIBRARIES = (
     "Catalog|Configuration|EventLoop|ExactText|Execution|HTTPServer|JobModel|JSON|JSONRPC|Queueing|Supervisor"
     "|SupervisorClient|TLS|Terminal"

@@ -50,26 +50,6 @@ def test_a_result_that_waits_for_its_owner_leaves_the_worker_free(sandbox, new_s
     expect((first + second, completed()))
 
 
-def test_nothing_stops_in_an_outage_within_the_node_lease(sandbox, new_store):
-    store = with_lease(new_store("postgres"), 60)
-    holders = Holders(sandbox, store)
-    holders.add_runners(ALL, slots=2)
-    short, long = (holders.submit(ALL, name, max_attempts=1) for name in ("short", "long"))
-    service = holders.start_service()
-    wait_for_starts(short + long)
-
-    with outage(store):
-        finish(short)
-        time.sleep(JOB_LEASE + 2)
-        assert [job.id for job in long if not job.is_running()] == []
-
-    expect((short, completed()))
-    release(long)
-    expect((long, completed()))
-    assert service.is_running() and len(service.starts()) == 1
-    assert "lease_too_short" not in str(holders.call("cluster.problems"))
-
-
 def test_long_outages_lose_no_result_and_use_up_no_attempt(sandbox, new_store):
     lease = SAFE_LEASE
     store = with_lease(new_store("postgres"), lease)

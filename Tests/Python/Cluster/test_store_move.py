@@ -309,3 +309,31 @@ def test_retried_runs_still_take_turns_after_a_restore(sandbox, new_store):
     restored.cli("store", "import", "backup")
     waiting = restored.start().call("job.get", job_id=f"{second}.one")["waiting"]
     assert waiting == "its run waits for its turn in a schedule"
+
+
+def test_the_plan_names_what_the_move_will_break(sandbox, url):
+    cluster = Cluster(sandbox, {"sqlite": {}}, 2, {"retention": {"max_bytes": 3 << 20}})
+    for node in cluster.nodes:
+        cluster.runner(node.name, node)
+        node.call("job.run", job=job(node.name, node.name, "head -c 2000000 /dev/urandom >a", artifacts=["a"]))
+    n1 = cluster.nodes[0]
+    for name in ("database", "stopped"):
+        n1.call("service.create", name=name, runner="n1", payload="exec sleep 9999")
+    n1.call("service.stop", name="stopped")
+    sizes, services = n1.call("store.move", postgres=url, dry_run=True)["warnings"]
+    assert sizes.startswith("retention.max_bytes (3.0 MiB) will apply to the whole cluster")
+    assert "has ended: database; the database and its pooler or proxy must not be among them" in services
+
+
+def test_a_move_without_room_for_its_connections_is_refused(sandbox, url):
+    role = f"limited_{os.urandom(4).hex()}"
+    sql(url, f"CREATE ROLE {role} LOGIN CONNECTION LIMIT 8; ALTER DATABASE {url.rpartition('/')[2]} OWNER TO {role}")
+    cluster, limited = Cluster(sandbox, {"sqlite": {}}, 2), url.replace("hero@", f"{role}@")
+    refusal = cluster.nodes[0].cli("store", "move", "--postgres", limited, "--yes", check=False)
+    assert refusal.returncode == 4 and "the move needs 9 connections at once" in refusal.stderr
+    assert tables(url) == "0"
+
+    sql(url, f"ALTER ROLE {role} CONNECTION LIMIT 9")
+    wait_for("room", lambda: sql(url, f"SELECT count(*) FROM pg_stat_activity WHERE usename = '{role}'") == "0")
+    cluster.nodes[0].cli("store", "move", "--postgres", limited, "--yes")
+    wait_for_postgres(*cluster.nodes)

@@ -27,6 +27,27 @@ import Testing
     return ownership
   }
 
+  @Test func `a drained node passes on the queues that it still owns`() {
+    let claims = [claim("a", "q", "n1"), claim("b", "other", "n2")]
+    let moves = ownership("n1", [member("n1", isDraining: true), member("n2")], claims).placements(PlacementState())
+    #expect(moves == [.move(QueueName(trusted: "q"), to: NodeName(trusted: "n2"))])
+    #expect(ownership("n1", [member("n1", isDraining: true)], claims).placements(PlacementState()) == [])
+  }
+
+  @Test(arguments: ["n1", "n2", "n3"]) func `after a move of the store, only its importer claims a runner`(me: String) {
+    let imported = (0..<20).map { number in
+      let runner = RegisteredRunner(name: RunnerName(trusted: "r\(number)"), queue: QueueName(trusted: "q\(number)"))
+      var owned = OwnedRunner(runner: runner, owner: NodeName(trusted: "n1"), isAlive: false, isMine: false)
+      owned.isUnclaimed = true
+      return owned
+    }
+    let view = ownership(me, ["n1", "n2", "n3"].map { member($0) })
+    var state = PlacementState()
+    #expect((1..<20).contains(view.due(imported, state).count))
+    state.keepsImportedOwners = true
+    #expect(view.due(imported, state).count == (me == "n1" ? 20 : 0))
+  }
+
   @Test func `what a dead node owned goes to exactly one survivor, the same in all views, with the next epoch`() {
     let claims = (0..<60).map { claim("r\($0)", "q\($0)", "dead", epoch: 7) }
     let members = [member("dead", .failed), member("n1"), member("n2"), member("n3")]
