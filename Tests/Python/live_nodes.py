@@ -117,8 +117,7 @@ class Node:
         self.process, self.connect = None, http.client.HTTPConnection
 
     @property
-    def endpoint(self):
-        """Where the command line calls it."""
+    def cli_endpoint(self):
         return self.address
 
     def launch(self, wrapper=()):
@@ -178,7 +177,7 @@ class Node:
     def cli(self, *arguments, binary=None, check=True):
         done = subprocess.run(
             [binary or self.binary, *arguments],
-            env=ENVIRONMENT | self.variables | {"HERO_ENDPOINTS": self.endpoint, "HERO_SECRET": KEY},
+            env=ENVIRONMENT | self.variables | {"HERO_ENDPOINTS": self.cli_endpoint, "HERO_SECRET": KEY},
             cwd=self.sandbox.path,
             stdin=subprocess.DEVNULL,
             capture_output=True,

@@ -1,4 +1,4 @@
-"""Checks docs/guarantees.md: each event with every feature, each order, and some pairs. `make test-long` has all pairs."""
+"""Checks docs/guarantees.md: each event with every feature, and some pairs. `make test-long` has all pairs."""
 
 import functools
 
@@ -23,10 +23,10 @@ SETTINGS = {
 # Add a pair that has found a fault, unless a cheaper test shows that fault. Each order occurs here.
 PAIRS = [
     "postgres/patient/move,restart-in-place",
+    "postgres/patient/move,silent-host",
     "postgres/patient/drain+upgrade",
     "sqlite/patient/drain,store-move",
     "sqlite/patient/stop-runner+restart-in-place",
-    "postgres/patient/stop-runner+kill",
     "postgres/patient/stop-job+kill",
     "sqlite/patient/remove-runner+kill",
     "postgres/patient/pause-runner+full-restart",

@@ -1,4 +1,4 @@
-"""Plays every ordered pair of events and some longer sequences, or the given ones. Run it with scripts/test-combinations."""
+"""Plays every ordered pair of events and some longer sequences, or the given ones."""
 
 import argparse
 import json
@@ -61,7 +61,7 @@ class Progress:
 
 
 def main():
-    parser = argparse.ArgumentParser(prog="scripts/test-combinations", description=__doc__.partition(" Run")[0])
+    parser = argparse.ArgumentParser(prog="scripts/test-combinations", description=__doc__)
     parser.add_argument(
         "plans", nargs="*", type=plans.Plan.parse, help="such as postgres/defaults/drain+kill@owner,move"
     )

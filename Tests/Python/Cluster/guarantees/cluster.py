@@ -41,7 +41,7 @@ class JoinedNode(Member):
         self.install(BINARY)
 
     @property
-    def endpoint(self):
+    def cli_endpoint(self):
         return f"unix:{self.data}/api.sock"
 
     def install(self, binary):

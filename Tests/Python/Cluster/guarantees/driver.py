@@ -47,11 +47,13 @@ def overlap(first, second):
         # Both faults are in effect for a moment.
         time.sleep(2)
         second.recover()
+        second.is_over.set()
 
     def recover():
         if has_begun.wait(OVERLAP):
             time.sleep(2)
         first.recover()
+        first.is_over.set()
 
     # Either recovery may need the other.
     for done in wait([in_background(follow), in_background(recover)], return_when=FIRST_EXCEPTION).done:

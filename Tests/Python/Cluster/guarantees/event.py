@@ -1,12 +1,13 @@
 """What all events have in common."""
 
+import threading
 import time
 
 from live_nodes import wait_for
 
 
 class Event:
-    """`begin` returns once the event is in effect, and `recover` once it is over. A second event may begin in between."""
+    """`begin` returns once the event is in effect, and `recover` once it is over. Another may begin in between."""
 
     # As in docs/guarantees.md.
     title = None
@@ -23,6 +24,8 @@ class Event:
     lasts = False
     # Whether it can keep a restart in place from ending in time.
     may_fail_restarts = False
+    # Whether an order may fail, after it has taken effect in a node's memory.
+    refuses_writes = False
     # Whether it is an order that waits for a job of its own.
     waits_for_job = False
     needs_volumes = False
@@ -33,6 +36,7 @@ class Event:
         self.scene, self.wanted = scene, target
         # The event that overlaps this one. Commands may fail then, and the operator repeats them.
         self.other = None
+        self.is_over = threading.Event()
 
     @classmethod
     def name(cls):

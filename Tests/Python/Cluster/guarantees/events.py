@@ -89,7 +89,7 @@ class DatabaseOutage(Event):
     """It is longer than the job leases if the node lease allows that. Otherwise it is longer than the node lease."""
 
     title, stores = "Database outage", ("postgres",)
-    is_outage = may_fail_restarts = ends_job = True
+    is_outage = may_fail_restarts = ends_job = refuses_writes = True
     problems = ("database_unavailable", "schedule_failing", "queue_unserved")
 
     @classmethod
@@ -114,7 +114,8 @@ class DatabaseOutage(Event):
             for node in scene.cluster.nodes:
                 scene.may_interrupt(node.name, self.since)
         # Without the database, only the owner can renew a job's lease.
-        lacks_owner = self.other and self.other.is_outage or self.seconds > scene.node_lease * 0.8
+        stops_node = self.other and (self.other.is_outage or isinstance(self.other, RestartInPlace))
+        lacks_owner = stops_node or self.seconds > scene.node_lease * 0.8
         if lacks_owner and scene.outlasts_job_leases(self.since):
             scene.may_interrupt(EVERYWHERE, self.since)
 
@@ -129,10 +130,11 @@ class BrokenMachine(Event):
         if self.has_peer and not self.scene.is_drained(self.target):
             self.scene.cluster.runner(self.probe, self.target)
 
-    def expect_detour(self):
-        if not self.other and self.probe in self.scene.owners():
-            result = self.scene.call("job.run", job=job(self.probe, self.probe, "echo $HERO_NODE"))
-            assert result["success"] != f"{self.target.name}\n"
+    def runs_elsewhere(self):
+        if self.probe not in self.scene.owners():
+            return True
+        result = self.scene.call("job.run", job=job(f"probe-{time.time_ns()}", self.probe, "echo $HERO_NODE"))
+        return result["success"] != f"{self.target.name}\n"
 
 
 class SickNode(BrokenMachine):
@@ -145,7 +147,7 @@ class SickNode(BrokenMachine):
     def begin(self):
         self.work, self.misplaced = self.target.data / "work", self.target.data / "misplaced"
         self.work.rename(self.misplaced)
-        self.expect_detour()
+        assert self.other or self.runs_elsewhere()
 
     def recover(self):
         # A node that has started meanwhile has made a new one.
@@ -157,7 +159,7 @@ class SickNode(BrokenMachine):
 
 
 class FullDisk(BrokenMachine):
-    title, needs_volumes = "Full disk", True
+    title, needs_volumes, refuses_writes = "Full disk", True, True
     problems = (*BrokenMachine.problems, "disk_low", "schedule_failing")
 
     @classmethod
@@ -166,10 +168,12 @@ class FullDisk(BrokenMachine):
 
     def begin(self):
         scene = self.scene
-        scene.volumes[self.target.name].fill()
+        volume = scene.volumes[self.target.name]
+        volume.fill()
         self.expect("the problem", lambda: self.target.name in low_disks(scene.node))
         self.expect("the refusal", lambda: scene.is_shared or disk(self.target)["full"])
-        self.expect_detour()
+        # The node may have freed some space since.
+        self.expect("a job to run elsewhere", lambda: volume.fill() or self.runs_elsewhere())
 
     def recover(self):
         self.scene.volumes[self.target.name].free()

@@ -112,7 +112,8 @@ def services_run(scene, work):
 
         def runs_or_is_reported(name=name, probe=probe):
             if scene.call("service.get", name=name)["state"] == "running":
-                return probe.is_running()
+                # A copy that has overlapped another holds no lock.
+                return probe.is_running() or "overlap" in probe.starts()
             is_reported = name in [problem["subject"] for problem in scene.call("cluster.problems")["problems"]]
             return is_reported and name == "pinned" and scene.first not in scene.cluster.nodes
 

@@ -154,20 +154,28 @@ class RunnerOrder(Event):
 
         def is_given():
             if self.process and self.is_in_effect():
-                return True
+                # What a node shows is on disk a moment later. A stop is, once it has taken a second.
+                time.sleep(3 if self.ignores_signals else 1)
+                return self.is_in_effect()
             if not self.process or self.process.poll() is not None:
                 assert not self.process or self.other or self.is_in_effect(), f"{arguments} had no effect"
+                self.scene.work.signal_mark(self.running).unlink(missing_ok=True)
                 self.process = time.sleep(1 if self.process else 0) or self.scene.command(*arguments)
 
         self.wait_for(f"{arguments} to take effect", is_given)
-        # What a node shows is on disk a moment later. A stop is, once it has taken a second.
-        time.sleep(3 if self.ignores_signals else 1)
         self.starts = self.count_starts()
+
+    def has_signalled(self):
+        """A node that stops sends the job a signal too, but then the command fails."""
+        return self.scene.work.signal_mark(self.running).exists() and not self.process.poll()
 
     def count_starts(self):
         return [len(self.scene.work.starts(job)) for job in (self.running, self.queued)]
 
     def recover(self):
+        if self.other and self.other.refuses_writes and self.other.is_over.wait(self.scene.patience):
+            if self.process.poll():
+                self.begin()
         self.gate.open()
         status = self.process.wait(self.scene.patience)
         assert status == 0 or self.other, f"the command exited with status {status}"
@@ -220,7 +228,7 @@ class StopJob(RunnerOrder):
 
     def is_in_effect(self):
         status = (self.scene.peek("job.status", job_id=self.running) or {}).get("status")
-        return self.scene.work.was_signalled(self.running) or status in ("failed", "completed")
+        return self.has_signalled() or status in ("failed", "completed")
 
     def begin(self):
         self.scene.work.may_fail.add(self.running)
@@ -235,7 +243,7 @@ class RemoveRunner(RunnerOrder):
 
     def is_in_effect(self):
         names = self.scene.peek("list_runners")
-        return self.scene.work.was_signalled(self.running) or names is not None and self.runner not in names
+        return self.has_signalled() or names is not None and self.runner not in names
 
     def begin(self):
         self.scene.work.may_fail |= {self.running, self.queued}

@@ -78,7 +78,7 @@ class Plan:
 
 
 def choose(names, seed):
-    """Picks the store, the settings, the targets and the overlaps of some events. Returns None if they are impossible."""
+    """Picks the store, settings, targets and overlaps of some events. Returns None if they are impossible."""
     chance = random.Random(f"{seed} {names}")
     settings = chance.choice(["defaults", "recommended"])
     targets = ["n1", *(chance.choice(["n1", "owner"]) for _ in names[1:])]

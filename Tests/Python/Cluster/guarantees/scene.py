@@ -41,7 +41,7 @@ class Scene:
         self.interruptions = []
         # The problems that are true at some time, as kind or as kind and subject.
         self.true_problems = set()
-        self.loses_jobs = self.was_split = self.was_restored = self.is_moving = False
+        self.loses_jobs = self.was_split = self.was_restored = self.lacked_nodes = False
 
         self.work = work(self)
         config = merged({"jobs": {"drain_seconds": 0}}, self.work.config)
@@ -81,6 +81,7 @@ class Scene:
                 free = [node for node in candidates or self.cluster.nodes if node in self.available]
                 chosen = preferred if preferred in free else next(iter(free), None)
                 self.taken.update([chosen] if chosen else [])
+                self.lacked_nodes |= not self.available
                 return chosen
 
         return wait_for("an available node", choose, self.patience)
@@ -122,7 +123,8 @@ class Scene:
         return time.time() - since > self.job_lease / 2
 
     def note_absence(self, node, since):
-        if not self.is_shared and self.outlasts_job_leases(since):
+        """With PostgreSQL, any node can renew the leases of an absent owner."""
+        if (self.lacked_nodes or not self.is_shared) and self.outlasts_job_leases(since):
             self.may_interrupt(EVERYWHERE, since)
 
     def settle(self):
@@ -130,7 +132,7 @@ class Scene:
         for node in self.cluster.nodes:
             wait_for(f"{node.name} to be ready", node.is_ready, self.patience)
         self.cluster.start()
-        # A node that returns kills what a silent one could not.
+        self.lacked_nodes = False
         self.interruptions = [[place, start, min(end, time.time())] for place, start, end in self.interruptions]
 
     # Calls
@@ -160,7 +162,7 @@ class Scene:
     def command(self, *arguments):
         """Starts the command line, with the endpoints of the nodes that are available now."""
         self.note(f"$ {' '.join(arguments)}")
-        endpoints = ",".join(node.endpoint for node in [self.node, *self.available[-2::-1]])
+        endpoints = ",".join(node.cli_endpoint for node in [self.node, *self.available[-2::-1]])
         return self.sandbox.spawn("command", [self.first.binary, *arguments], HERO_ENDPOINTS=endpoints, HERO_SECRET=KEY)
 
     def owners(self):

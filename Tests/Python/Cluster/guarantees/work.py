@@ -1,4 +1,4 @@
-"""Work that spans the events: long jobs on the owner, its peers and a worker, a scheduled pipeline, and two services."""
+"""Work that spans the events: long jobs on the owner, its peers and a worker, a pipeline, and two services."""
 
 import contextlib
 import fcntl
@@ -99,8 +99,8 @@ class Work:
     def starts(self, name):
         return [entry for entry in ledger.entries(self.app) if (entry.word, entry.job) == ("start", name)]
 
-    def was_signalled(self, name):
-        return (self.app / f"{name}.signalled").exists()
+    def signal_mark(self, name):
+        return self.app / f"{name}.signalled"
 
     # What events ask for
 
