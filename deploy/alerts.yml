@@ -132,6 +132,13 @@ groups:
         annotations:
           summary: A scheduled run is lost or out of order, or a job waits for one that does not exist
           runbook: docs/operations/troubleshooting.md#a-schedule-does-not-run
+      - alert: HeroJobsStuck
+        expr: max by (job, kind, subject) (hero_problem{kind=~"job_stuck|results_held"})
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: A job is still running long after its timeout, or its result waits for a node that is down
+          runbook: docs/operations/troubleshooting.md#a-job-fails-or-does-not-end
       - alert: HeroScheduledRunsInTrouble
         expr: max by (job, kind, subject) (hero_problem{kind=~"schedule_slow|schedule_blocked|schedule_runs_failing"})
         for: 1m

@@ -245,6 +245,19 @@ tests:
               runbook: docs/operations/troubleshooting.md#a-schedule-does-not-run
   - interval: 1m
     input_series:
+      - series: hero_problem{job="hero-supervisor",instance="n1",kind="job_stuck",subject="j"}
+        values: _x10 1x30
+    alert_rule_test:
+      - {alertname: HeroJobsStuck, eval_time: 10m, exp_alerts: []}
+      - alertname: HeroJobsStuck
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: hero-supervisor, kind: job_stuck, subject: j, severity: warning}
+            exp_annotations:
+              summary: A job is still running long after its timeout, or its result waits for a node that is down
+              runbook: docs/operations/troubleshooting.md#a-job-fails-or-does-not-end
+  - interval: 1m
+    input_series:
       - series: hero_problem{job="hero-supervisor",instance="n1",kind="dependency_missing",subject="default"}
         values: _x10 1x30
     alert_rule_test:
