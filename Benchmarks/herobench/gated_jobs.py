@@ -18,9 +18,10 @@ class Group:
         self._starts.touch()
         fcntl.flock(self._gate, fcntl.LOCK_EX)
 
-    def submit(self, node: Node) -> None:
+    def submit(self, node: Node, **fields: str) -> None:
         payload = f"echo $HERO_JOB_ID >>{self._starts}; flock -s {self._gate.name} echo $HERO_JOB_ID"
-        node.rpc("jobs.submit", {"jobs": [job(name, "shell", payload) | {"timeout": 86400} for name in self.ids]})
+        jobs = [job(name, "shell", payload) | {"timeout": 86400} | fields for name in self.ids]
+        node.rpc("jobs.submit", {"jobs": jobs})
         until(120, "the jobs do not start", lambda: len(self.starts()) == len(self.ids), pause=0.1)
 
     def starts(self) -> Counter[str]:
