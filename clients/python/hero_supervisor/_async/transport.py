@@ -120,7 +120,8 @@ class AsyncTransport:
                 return await self._ask(endpoint, call, is_last=True)
             except HeroError as error:
                 failure = _more_informative(failure, error)
-                if time.monotonic() >= end or call.raises_on_loss:
+                # A worker repeats its own calls, and has to know of the outage.
+                if time.monotonic() >= end or call.raises_on_loss or call.method.startswith("work."):
                     raise failure from failure.__cause__
                 if isinstance(error, CannotConnect):
                     repeats = isinstance(error.__cause__, TimeoutError) and await self._is_listening(endpoint)
