@@ -320,7 +320,13 @@ def test_the_plan_names_what_the_move_will_break(sandbox, url):
     for name in ("database", "stopped"):
         n1.call("service.create", name=name, runner="n1", payload="exec sleep 9999")
     n1.call("service.stop", name="stopped")
-    sizes, services = n1.call("store.move", postgres=url, dry_run=True)["warnings"]
+
+    def both_warnings():
+        """A node measures its store once a second."""
+        warnings = n1.call("store.move", postgres=url, dry_run=True)["warnings"]
+        return len(warnings) == 2 and warnings
+
+    sizes, services = wait_for("two warnings", both_warnings)
     assert sizes.startswith("retention.max_bytes (3.0 MiB) will apply to the whole cluster")
     assert "has ended: database; the database and its pooler or proxy must not be among them" in services
 
