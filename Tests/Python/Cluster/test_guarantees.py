@@ -22,7 +22,7 @@ SETTINGS = {
 }
 # Add a pair that has found a fault, unless a cheaper test shows that fault. Each order occurs here.
 PAIRS = [
-    "postgres/patient/move,restart-in-place",
+    "postgres/patient-distant/move,restart-in-place",
     "postgres/patient/move,silent-host",
     "postgres/patient/drain+upgrade",
     "sqlite/patient/drain,store-move",

@@ -317,7 +317,7 @@ class Restore(Event):
     def recover(self):
         scene = self.scene
         if scene.is_shared:
-            scene.database = scene.new_store("postgres")
+            scene.create_database()
             for node in self.nodes:
                 (node.data / "postgres.url").write_text(scene.url + "\n")
         self.nodes[-1].cli("store", "import", self.backup)

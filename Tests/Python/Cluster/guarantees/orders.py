@@ -97,7 +97,8 @@ class StoreMove(Event):
 
     def prepare(self):
         super().prepare()
-        self.scene.database, self.process = self.scene.new_store("postgres"), None
+        self.scene.create_database()
+        self.process = None
         self.arguments = ("store", "move", "--postgres", self.scene.url, "--yes")
 
     def begin(self):

@@ -9,13 +9,15 @@ from .events import FAULTS
 from .orders import ORDERS
 
 EVENTS = {event.name(): event for event in (*FAULTS, *ORDERS)}
-# The node lease and the gossip profile. Job leases keep their default.
+# The node lease, the gossip profile and the round trip to PostgreSQL. Job leases keep their default.
 SETTINGS = {
     "defaults": {},
     # docs/operations/postgresql-ha.md
     "recommended": {"node_lease": 120},
     # For a machine that runs other tests too.
     "patient": {"node_lease": 60, "profile": "wan"},
+    "distant": {"database_delay_ms": 10},
+    "patient-distant": {"node_lease": 60, "profile": "wan", "database_delay_ms": 10},
 }
 
 
@@ -80,9 +82,10 @@ class Plan:
 def choose(names, seed):
     """Picks the store, settings, targets and overlaps of some events. Returns None if they are impossible."""
     chance = random.Random(f"{seed} {names}")
-    settings = chance.choice(["defaults", "recommended"])
     targets = ["n1", *(chance.choice(["n1", "owner"]) for _ in names[1:])]
     for store in chance.sample(["sqlite", "postgres"], 2):
+        has_database = store == "postgres" or any(EVENTS[name].store_afterwards for name in names)
+        settings = chance.choice(["defaults", "recommended", *(["distant"] if has_database else [])])
         plan = Plan(store, settings, tuple(map(Step, names, targets)))
         if not plan.is_possible():
             continue

@@ -7,6 +7,7 @@ import threading
 import time
 from http.client import HTTPException
 
+from delay_proxy import DelayProxy
 from harness import TRANSIENT, merged
 from live_nodes import KEY, PATIENCE, RPCError, wait_for
 from volumes import Volume
@@ -23,7 +24,11 @@ class Scene:
     def __init__(self, sandbox, new_store, kind, settings, work, needs_volumes=False):
         """`work` is the class of the workload, which chooses the nodes' configuration."""
         self.sandbox, self.new_store, self.is_shared = sandbox, new_store, kind == "postgres"
-        self.database = new_store(kind) if self.is_shared else None
+        self.database_delay_ms = settings.get("database_delay_ms")
+        # The settings of the store, and the URL with which the nodes reach it.
+        self.database = self.url = None
+        if self.is_shared:
+            self.create_database()
         self.job_lease = settings.get("job_lease", JOB_LEASE)
         self.node_lease = settings.get("node_lease", NODE_LEASE) if self.is_shared else NODE_LEASE
         self.volumes = {name: Volume(sandbox, sandbox.path / name, 64) for name in ("n1", "n2", "n3") if needs_volumes}
@@ -52,9 +57,11 @@ class Scene:
         self.cluster = JoinedCluster(sandbox, self.url, config, self.work.is_confined)
         self.first = self.cluster.nodes[0]
 
-    @property
-    def url(self):
-        return self.database and self.database["postgres"]["url"]
+    def create_database(self):
+        self.database = self.new_store("postgres")
+        self.url = self.database["postgres"]["url"]
+        if self.database_delay_ms:
+            self.url = self.sandbox.enter_context(DelayProxy.before(self.url, self.database_delay_ms)).url(self.url)
 
     def note(self, text):
         print(time.strftime("%T", time.gmtime()), text, file=self.log)
