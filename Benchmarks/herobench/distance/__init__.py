@@ -1,0 +1,1 @@
+"""Benchmarks/database-distance: what the latency between a node and PostgreSQL costs."""
