@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import dataclasses
+import functools
 import os
 import stat
 import tempfile
@@ -11,7 +12,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Callable, Optional
 
-from ._async.files import Caller, download, upload
+from ._async.files import Caller, download, transfer_all, upload
 from ._files import Manifest
 from ._patterns import search
 from .errors import FileError
@@ -19,6 +20,7 @@ from .types import LeasedJob
 
 #: How many of the entries that were left out a job's error names.
 _NAMED_PROBLEMS = 20
+_CONCURRENT_SOURCES = 32
 
 
 class Workspace:
@@ -30,18 +32,24 @@ class Workspace:
 
     async def fill(self, call: Caller) -> LeasedJob:
         """Downloads the inputs, and returns the job with their local paths."""
-        job, stdin = self._job, None
+        job, stdin, sources = self._job, None, []
         for part in await call("work.inputs", {}) if job.stdin or job.inputs or job.input_from else []:
-            source = {"source": part["source"]}
             if part["source"] == "stdin":
-                (stdin,) = await download(call, source, part["files"], self._path.with_name("stdin"))
+                (stdin,) = await download(call, {"source": "stdin"}, part["files"], self._path.with_name("stdin"))
+            elif part["source"] == "inputs":  # They go first, since they may contain the directory of a source.
+                await self._download(part, call)
             else:
-                paths = await download(call, source, part["files"], self._path, metadata=part.get("metadata"))
-                for path in paths if part.get("unreadable") else ():
-                    _make_unreadable(path)
+                sources.append(functools.partial(self._download, part))
             if "warning" in part:
                 job.write(f"hero-supervisor: warning: {part['warning']}\n", stream="stderr")
+        await transfer_all(call, sources, _CONCURRENT_SOURCES)
         return dataclasses.replace(job, workspace=self._path, stdin=stdin)
+
+    async def _download(self, part: Mapping[str, Any], call: Caller) -> None:
+        source = {"source": part["source"]}
+        paths = await download(call, source, part["files"], self._path, metadata=part.get("metadata"))
+        for path in paths if part.get("unreadable") else ():
+            _make_unreadable(path)
 
     async def collect(self, call: Caller, limits: Mapping[str, Any], check: Callable[[], None]) -> None:
         """Uploads the artifacts that can be collected, and then raises an error about the others.

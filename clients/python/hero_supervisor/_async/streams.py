@@ -1,4 +1,4 @@
-"""Socket I/O and `sleep` for the asyncio client."""
+"""Socket I/O, `sleep` and concurrency for the asyncio client."""
 
 from __future__ import annotations
 
@@ -8,13 +8,27 @@ import os
 import socket
 import ssl
 import sys
-from typing import Optional
+from collections.abc import Awaitable
+from typing import Callable, Optional
 
+from .._cancelling import cancel
 from .._sockets import is_quiet, prepare, reachable
 from ..endpoints import Endpoint
 
 sleep = asyncio.sleep
 offload = asyncio.to_thread
+Lock = asyncio.Lock
+
+
+async def run_copies(function: Callable[[], Awaitable[None]], count: int) -> None:
+    """Calls a function `count` times concurrently, and at least once. It must handle its own errors."""
+    others = [asyncio.ensure_future(function()) for _ in range(count - 1)]
+    try:
+        await function()
+        if others:
+            await asyncio.wait(others)
+    finally:
+        await cancel(*others)
 
 
 class Stream:

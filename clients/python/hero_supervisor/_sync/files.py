@@ -4,8 +4,9 @@
 from __future__ import annotations
 
 import base64
+import functools
 import os
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Optional, Protocol, Union
@@ -13,7 +14,7 @@ from typing import Any, Optional, Protocol, Union
 from .. import _files
 from ..errors import FileError, MethodNotFound, Unsupported
 from ..types import FileSet, Job, LocalPath
-from .streams import offload
+from .streams import Lock, offload, run_copies
 
 #: The feature that each job field needs. A node without it would ignore the field.
 _FEATURES = {
@@ -27,21 +28,76 @@ _FEATURES = {
 }
 #: Chunks can be missing again if the runner moves during an upload.
 _UPLOAD_ROUNDS = 5
+_CONCURRENT_UPLOADS = 16
+
+#: For each chunk of one runner, the lock that an upload holds while it sends that chunk.
+_Senders = dict[str, Lock]
 
 
 class Caller(Protocol):
     def __call__(self, method: str, params: Mapping[str, Any], /) -> Any: ...
 
 
-def upload(call: Caller, owner: Mapping[str, str], manifest: _files.Manifest) -> FileSet:
-    """Sends the chunks that the node lacks. `owner` is a `runner`, or empty if `call` adds a lease."""
+class Transfer(Protocol):
+    def __call__(self, call: Caller, /) -> Any: ...
+
+
+def transfer_all(call: Caller, transfers: Sequence[Transfer], at_once: int) -> list[Any]:
+    """Runs transfers concurrently, and returns their results in order. The first error ends each at its next call."""
+    waiting = deque(enumerate(transfers))
+    results: list[Any] = [None] * len(transfers)
+    errors: list[BaseException] = []
+
+    def call_unless_failed(method: str, params: Mapping[str, Any]) -> Any:
+        if errors:
+            raise FileError("another transfer has failed")
+        return call(method, params)
+
+    def work() -> None:
+        while not errors:
+            try:
+                index, transfer = waiting.popleft()
+            except IndexError:  # Checking for emptiness first would race with other threads.
+                return
+            try:
+                results[index] = transfer(call_unless_failed)
+            except BaseException as error:
+                errors.append(error)
+                if not isinstance(error, Exception):
+                    raise
+
+    try:
+        run_copies(work, min(len(transfers), at_once))
+    except BaseException as interruption:
+        errors.append(interruption)
+        raise
+    if errors:
+        raise errors[0]
+    return results
+
+
+def upload(
+    call: Caller, owner: Mapping[str, str], manifest: _files.Manifest, senders: Optional[_Senders] = None
+) -> FileSet:
+    """Sends the chunks that the node lacks. `owner` is a `runner`, or empty if `call` adds a lease.
+
+    :param senders: shared by concurrent uploads, so that a file that they have in common is sent once.
+    """
     for _ in range(_UPLOAD_ROUNDS):
         state = call("files.commit", {**owner, **manifest.fields()})
         if state["id"]:
             return FileSet(state["id"])
-        for names in _files.in_calls((name, manifest.size(name)) for name in state["missing"]):
-            chunks = [base64.b64encode(manifest.read(name)).decode() for name in names]
-            call("files.put", {**owner, "chunks": chunks})
+        # Only the first round relies on other uploads.
+        locks, senders = {} if senders is None else senders, None
+        sending = Lock()
+        with sending:
+            own = [name for name in state["missing"] if locks.setdefault(name, sending) is sending]
+            for names in _files.in_calls((name, manifest.size(name)) for name in own):
+                chunks = [base64.b64encode(manifest.read(name)).decode() for name in names]
+                call("files.put", {**owner, "chunks": chunks})
+        for lock in {locks[name] for name in state["missing"]}:
+            with lock:
+                pass
     raise FileError(f"the node still lacks chunks after {_UPLOAD_ROUNDS} uploads")
 
 
@@ -103,21 +159,33 @@ class Submissions:
 
     def encode(self, call: Caller, jobs: Iterable[Job]) -> list[dict[str, Any]]:
         encoded = [job.to_json() for job in jobs]
-        uploaded: dict[object, FileSet] = {}
+        senders: dict[str, _Senders] = defaultdict(dict)
+        uploads: dict[object, Transfer] = {}
+        uses = []
         for job in encoded:
             self.confirm(call, job)
             for field in "stdin", "inputs":
                 value = job.get(field)
                 if value is None or isinstance(value, FileSet):
                     continue
-                key = job["runner"], field, tuple(value) if isinstance(value, list) else value
-                if key not in uploaded:
-                    send = self._upload_stdin if field == "stdin" else self.upload_inputs
-                    uploaded[key] = send(call, job["runner"], value)
+                runner = job["runner"]
+                key = runner, field, tuple(value) if isinstance(value, list) else value
+                uploads[key] = functools.partial(self._upload, runner, field, value, senders[runner])
+                uses.append((job, field, key))
+        if uploads:
+            uploaded = dict(zip(uploads, transfer_all(call, list(uploads.values()), _CONCURRENT_UPLOADS)))
+            for job, field, key in uses:
                 job[field] = uploaded[key]
         return encoded
 
     def upload_inputs(self, call: Caller, runner: str, paths: Union[LocalPath, Iterable[LocalPath]]) -> FileSet:
+        return self._upload(runner, "inputs", paths, {}, call)
+
+    def _upload(self, runner: str, field: str, value: Any, senders: _Senders, call: Caller) -> FileSet:
+        manifest = (self._list_stdin(value) if field == "stdin" else self._list_inputs(call, value))
+        return upload(call, {"runner": runner}, manifest, senders)
+
+    def _list_inputs(self, call: Caller, paths: Union[LocalPath, Iterable[LocalPath]]) -> _files.Manifest:
         self.confirm(call, {"inputs": paths})
         if not self._support.get("file_metadata"):  # The cluster may have been upgraded since.
             self._support = call("node.features", {})
@@ -128,11 +196,11 @@ class Submissions:
         manifest = _files.Manifest(self._support, roots)
         for path, root in zip(map(Path, given), roots):
             offload(manifest.add, path, _files.input_name(path), root)
-        return upload(call, {"runner": runner}, manifest)
+        return manifest
 
-    def _upload_stdin(self, call: Caller, runner: str, source: Union[LocalPath, bytes]) -> FileSet:
+    def _list_stdin(self, source: Union[LocalPath, bytes]) -> _files.Manifest:
         if not isinstance(source, bytes) and not os.path.isfile(source):
             raise FileError(f"stdin must be bytes or the path of a regular file, got {str(source)[:200]!r}")
         manifest = _files.Manifest(self._support)
         offload(manifest.add_content, "stdin", source if isinstance(source, bytes) else Path(source))
-        return upload(call, {"runner": runner}, manifest)
+        return manifest

@@ -1,10 +1,12 @@
-"""Socket I/O and `sleep` for the blocking client."""
+"""Socket I/O, `sleep` and concurrency for the blocking client."""
 
 from __future__ import annotations
 
+import contextlib
 import os
 import socket
 import ssl
+import threading
 from time import sleep as sleep
 from typing import Any, Callable, Optional, TypeVar
 
@@ -13,10 +15,27 @@ from ..endpoints import Endpoint
 
 T = TypeVar("T")
 
+Lock = threading.Lock
+
 
 def offload(function: Callable[..., T], *arguments: Any) -> T:
     """Calls a function that the asyncio client runs in a thread."""
     return function(*arguments)
+
+
+def run_copies(function: Callable[[], None], count: int) -> None:
+    """Calls a function up to `count` times concurrently, and at least once. It must handle its own errors."""
+    others = []
+    try:
+        with contextlib.suppress(RuntimeError):  # No thread can start, as in an `atexit` handler.
+            for _ in range(count - 1):
+                thread = threading.Thread(target=function, name="hero-transfer", daemon=True)
+                thread.start()
+                others.append(thread)
+        function()
+    finally:
+        for thread in others:
+            thread.join()
 
 
 class Stream:
