@@ -2,6 +2,7 @@
 
 import asyncio
 import unittest
+from unittest import mock
 
 from cluster import Cluster
 
@@ -44,6 +45,11 @@ class ReportTests(unittest.IsolatedAsyncioTestCase):
     async def test_an_ended_lease_affects_only_its_report(self):
         await self.client.call("work.finish", {"lease": self.leases[0], "error": "ended"})
         self.assertEqual(await self.report(2, expected=2), [(False, ["3"]), (True, ["4"])])
+
+    async def test_output_counts_towards_the_size_of_a_batch(self):
+        reports = Reports(mock.Mock(), lambda: 2)
+        call = {"lease": self.leases[0], "success": "", "next": self.request, "output": {"stdout": "a" * 5000}}
+        self.assertEqual(await asyncio.gather(reports.finish(call, ""), reports.finish(call, "")), [(False, [])] * 2)
 
     async def test_a_rejected_batch_is_left_to_single_calls(self):
         self.assertEqual(await self.report(3, expected=3), [(False, [])] * 3)

@@ -104,6 +104,15 @@ class Output:
         marks = self._clock.marks()
         return outcome if marks is None else {**outcome, "output_times": marks}
 
+    def inline(self, limit: int) -> Optional[dict[str, str]]:
+        """Returns the `output` of `work.finish`, if all of the closed output is still here and within `limit` bytes."""
+        streams = self._streams.values()
+        if self._number or any(stream.tail or stream.dropped for stream in streams):
+            return None
+        if not 0 < sum(len(stream.head) for stream in streams) <= limit:
+            return None
+        return _encoded({name: stream.head for name, stream in self._streams.items()})
+
     def next_chunk(self) -> Optional[dict[str, Any]]:
         """Returns the parameters of the next upload. They stay the same until `accepted` or `rejected` is called."""
         with self._lock:
@@ -121,8 +130,7 @@ class Output:
                 numbers["number"] = _TAIL_NUMBER
             else:
                 return None
-            encoded = {name: base64.b64encode(part).decode() for name, part in parts.items()}
-            self._pending = {**numbers, **encoded, "encoding": "base64"}
+            self._pending = {**numbers, **_encoded(parts)}
             return self._pending
 
     @property
@@ -150,3 +158,7 @@ class Output:
             self._is_discarding = True
             for stream in self._streams.values():
                 stream.discard()
+
+
+def _encoded(parts: dict[str, bytearray]) -> dict[str, str]:
+    return {**{name: base64.b64encode(part).decode() for name, part in parts.items()}, "encoding": "base64"}

@@ -34,7 +34,9 @@ class Reports:
 
     async def finish(self, params: Mapping[str, Any], payload: str) -> _Receipt:
         """If the outcome is not recorded, the caller makes the idempotent call itself, and handles its errors."""
-        if "next" not in params or "success" not in params or len(payload) + len(params["success"]) > _MAX_CHARACTERS:
+        if "next" not in params or "success" not in params:
+            return False, []
+        if sum(map(len, [payload, params["success"], *params.get("output", {}).values()])) > _MAX_CHARACTERS:
             return False, []
         loop = asyncio.get_running_loop()
         receipt: asyncio.Future[_Receipt] = loop.create_future()

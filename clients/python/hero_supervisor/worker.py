@@ -384,6 +384,9 @@ class _Work:
         self._output = Output(item.get("max_output_bytes", DEFAULT_LIMIT), Mask(secrets.values()))
         #: Nodes that send their cap also count the bytes of a chunk that they do not store.
         self._node_counts_drops = "max_output_bytes" in item
+        self._inline_limit: int = item.get("max_inline_output_bytes", 0)
+        #: The output that goes with the report, which saves a call and its commit.
+        self._inline_output: Optional[dict[str, str]] = None
         job = {**item["job"], "attempt": item["attempt"], "_written": self._output}
         if secrets:
             job["env_vars"] = SecretVariables(job["env_vars"])
@@ -431,8 +434,10 @@ class _Work:
                 with contextlib.suppress(asyncio.CancelledError):  # The outcome must still be reported.
                     await self._uploader
             self._output.close()
-            while await self._send_output():
-                pass
+            if outcome and "success" in outcome:
+                self._inline_output = self._output.inline(self._inline_limit)
+            if not self._inline_output:
+                await self._send_remaining_output()
             if outcome and self._node_counts_drops:  # Older nodes would certainly refuse them.
                 outcome = self._output.with_times(outcome)
             await self._report(outcome and self._output.with_counts(outcome))
@@ -545,6 +550,10 @@ class _Work:
                 pass
             await asyncio.wait([ended], timeout=_UPLOAD_SECONDS)
 
+    async def _send_remaining_output(self) -> None:
+        while await self._send_output():
+            pass
+
     async def _send_output(self) -> bool:
         """Uploads the next chunk of output. Returns whether there was one to upload."""
         chunk = None if self._output.is_empty else self._output.next_chunk()
@@ -622,6 +631,8 @@ class _Work:
             self.next_runner = extras["next"]["runner"]
         if not self._is_lost:
             params = {"lease": self._lease.text, **outcome, **extras}
+            if self._inline_output:
+                params["output"] = self._inline_output
             is_recorded, leased = await self._reports.finish(params, self.job.payload)
             if leased:
                 self._following, extras = (leased[0], since), usage
@@ -638,6 +649,15 @@ class _Work:
             await self._call_finish({name: value for name, value in outcome.items() if name not in extras})
 
     async def _call_finish(self, params: Mapping[str, Any]) -> Any:
+        if self._inline_output:
+            try:
+                return await self._call("work.finish", {**params, "output": self._inline_output})
+            except WrongState:
+                raise
+            except HeroError:
+                # A 0.4.0 node behind the same address does not know the field, and an error report cannot carry it.
+                self._inline_output = None
+                await self._send_remaining_output()
         try:
             return await self._call("work.finish", params)
         except HeroError as error:
