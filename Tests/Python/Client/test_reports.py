@@ -44,7 +44,7 @@ class ReportTests(unittest.IsolatedAsyncioTestCase):
 
     async def test_an_ended_lease_affects_only_its_report(self):
         await self.client.call("work.finish", {"lease": self.leases[0], "error": "ended"})
-        self.assertEqual(await self.report(2, expected=2), [(False, ["3"]), (True, ["4"])])
+        self.assertEqual(await self.report(2, expected=2), [(False, []), (True, ["3"])])
 
     async def test_output_counts_towards_the_size_of_a_batch(self):
         reports = Reports(mock.Mock(), lambda: 2)

@@ -62,12 +62,8 @@ class Reports:
         results: dict[int, Any] = {}
         try:
             if len(reports) > 1:
-                calls = [dict(params) for params, _ in reports]
-                requests = [call.pop("next") for call in calls]
-                calls[-1]["next"] = {**requests[-1], "max": len(calls)}
                 with contextlib.suppress(HeroError):
-                    results = await self._client._calls.batch("work.finish", calls)
+                    results = await self._client._calls.batch("work.finish", [params for params, _ in reports])
         finally:
-            jobs = results.get(len(reports) - 1) or []
             for index, (_, receipt) in enumerate(reports):
-                receipt.set_result((index in results, jobs[index : index + 1]))
+                receipt.set_result((index in results, results.get(index) or []))

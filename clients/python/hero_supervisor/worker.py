@@ -635,7 +635,7 @@ class _Work:
                 params["output"] = self._inline_output
             is_recorded, leased = await self._reports.finish(params, self.job.payload)
             if leased:
-                self._following, extras = (leased[0], since), usage
+                self._following = leased[0], since
             if is_recorded:
                 return
         try:
