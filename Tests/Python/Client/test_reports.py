@@ -1,9 +1,10 @@
-"""Batched reports, against a real node."""
+"""Batched reports, against a real node and against slow commits."""
 
 import asyncio
 import unittest
 from unittest import mock
 
+import pytest
 from cluster import Cluster
 
 from hero_supervisor import AsyncClient, Job
@@ -29,9 +30,9 @@ class ReportTests(unittest.IsolatedAsyncioTestCase):
         self.leases = [(await self.client.call("work.fetch", fetch))[0]["lease"] for _ in range(3)]
 
     async def report(self, count, expected):
-        reports = Reports(self.client, lambda: expected)
+        reports = Reports(self.client, lambda seconds: expected)
         calls = [{"lease": lease, "success": lease, "next": self.request} for lease in self.leases[:count]]
-        receipts = await asyncio.gather(*(reports.finish(call, "") for call in calls))
+        receipts = await asyncio.gather(*(reports.finish(call, "", 0) for call in calls))
         return [(is_recorded, [item["job"]["payload"] for item in leased]) for is_recorded, leased in receipts]
 
     async def test_each_report_leases_one_job_in_order(self):
@@ -47,9 +48,43 @@ class ReportTests(unittest.IsolatedAsyncioTestCase):
         self.assertEqual(await self.report(2, expected=2), [(False, []), (True, ["3"])])
 
     async def test_output_counts_towards_the_size_of_a_batch(self):
-        reports = Reports(mock.Mock(), lambda: 2)
+        reports = Reports(mock.Mock(), lambda seconds: 2)
         call = {"lease": self.leases[0], "success": "", "next": self.request, "output": {"stdout": "a" * 5000}}
-        self.assertEqual(await asyncio.gather(reports.finish(call, ""), reports.finish(call, "")), [(False, [])] * 2)
+        receipts = await asyncio.gather(reports.finish(call, "", 0), reports.finish(call, "", 0))
+        self.assertEqual(receipts, [(False, [])] * 2)
 
     async def test_a_rejected_batch_is_left_to_single_calls(self):
         self.assertEqual(await self.report(3, expected=3), [(False, [])] * 3)
+
+
+@pytest.mark.timing
+class SlowCommitTests(unittest.IsolatedAsyncioTestCase):
+    """The second of two reports comes later than a report normally waits, but sooner than a batch takes."""
+
+    async def asyncSetUp(self):
+        self.reports = Reports(mock.Mock(_calls=self), lambda seconds: 2)
+        await asyncio.gather(self.report(0), self.report(0))
+
+    async def batch(self, method, calls):
+        await asyncio.sleep(0.1)
+        return dict.fromkeys(range(len(calls)), [])
+
+    async def report(self, seconds):
+        is_recorded, _ = await self.reports.finish({"success": "", "next": {}}, "", seconds)
+        return is_recorded
+
+    async def share_a_batch(self, seconds):
+        first = asyncio.ensure_future(self.report(seconds))
+        await asyncio.sleep(0)
+        await asyncio.sleep(0.02)
+        return all([await self.report(seconds), await first])
+
+    async def test_short_tasks_wait_for_each_other(self):
+        self.assertTrue(await self.share_a_batch(seconds=0.001))
+
+    async def test_a_task_that_outlasts_a_commit_does_not_wait(self):
+        self.assertFalse(await self.share_a_batch(seconds=1))
+
+    async def test_a_wait_in_vain_is_not_repeated(self):
+        self.assertFalse(await self.report(0.001))
+        self.assertFalse(await self.share_a_batch(seconds=0.001))

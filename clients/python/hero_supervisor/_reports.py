@@ -4,14 +4,17 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import time
 from collections.abc import Mapping
 from typing import Any, Callable, Optional
 
 from ._async.client import AsyncClient
 from .errors import HeroError
 
-#: The longest that a report waits for others.
-_LINGER_SECONDS = 0.002
+#: How long a report waits for others, and the most that slow commits can raise that to.
+_LINGER_SECONDS, _MAX_LINGER_SECONDS = 0.002, 0.1
+#: A job that arrived within this time may be about to end, so other reports wait briefly for its report.
+_RECENT_SECONDS = 0.01
 #: In a larger pool, the other processes run tasks while a batch is committed.
 _MAX_REPORTS = 8
 #: Larger tasks are reported singly, to keep requests and responses within the node's limits.
@@ -25,15 +28,20 @@ _Report = tuple[Mapping[str, Any], "asyncio.Future[_Receipt]"]
 class Reports:
     """Batches `work.finish` calls. Like single calls, a batch leases at most one job for each process that it frees."""
 
-    def __init__(self, client: AsyncClient, expected: Callable[[], int]) -> None:
-        """:param expected: returns how many reports a batch should wait for."""
-        self._client, self._expected = client, expected
+    def __init__(self, client: AsyncClient, count_jobs: Callable[[float], int]) -> None:
+        """:param count_jobs: returns how many of the worker's jobs have arrived within the given number of seconds."""
+        self._client, self._count_jobs = client, count_jobs
+        #: How long the last batch took, up to `_MAX_LINGER_SECONDS`.
+        self._batch_seconds = 0.0
         self._waiting: list[_Report] = []
         self._timer: Optional[asyncio.TimerHandle] = None
         self._senders: set[asyncio.Task[None]] = set()
 
-    async def finish(self, params: Mapping[str, Any], payload: str) -> _Receipt:
-        """If the outcome is not recorded, the caller makes the idempotent call itself, and handles its errors."""
+    async def finish(self, params: Mapping[str, Any], payload: str, seconds: float) -> _Receipt:
+        """If the outcome is not recorded, the caller makes the idempotent call itself, and handles its errors.
+
+        :param seconds: how long the job took.
+        """
         if "next" not in params or "success" not in params:
             return False, []
         if sum(map(len, [payload, params["success"], *params.get("output", {}).values()])) > _MAX_CHARACTERS:
@@ -41,10 +49,13 @@ class Reports:
         loop = asyncio.get_running_loop()
         receipt: asyncio.Future[_Receipt] = loop.create_future()
         self._waiting.append((params, receipt))
-        if len(self._waiting) >= min(self._expected(), _MAX_REPORTS):
+        # Tasks that are shorter than a commit would split into two groups, each waiting for the other's commit.
+        # Waiting for the batch in flight joins them.
+        linger = self._batch_seconds if seconds < self._batch_seconds else 0
+        if len(self._waiting) >= min(self._count_jobs(max(2 * linger, _RECENT_SECONDS)), _MAX_REPORTS):
             await self._send(self._take())
         elif not self._timer:
-            self._timer = loop.call_later(_LINGER_SECONDS, self._stop_waiting)
+            self._timer = loop.call_later(max(linger, _LINGER_SECONDS), self._stop_waiting)
         return await receipt
 
     def _take(self) -> list[_Report]:
@@ -54,6 +65,8 @@ class Reports:
         return reports
 
     def _stop_waiting(self) -> None:
+        if len(self._waiting) == 1:  # The wait was in vain, and no batch may follow to correct the estimate.
+            self._batch_seconds = 0
         sender = asyncio.ensure_future(self._send(self._take()))
         self._senders.add(sender)
         sender.add_done_callback(self._senders.discard)
@@ -62,8 +75,10 @@ class Reports:
         results: dict[int, Any] = {}
         try:
             if len(reports) > 1:
+                start = time.monotonic()
                 with contextlib.suppress(HeroError):
                     results = await self._client._calls.batch("work.finish", [params for params, _ in reports])
+                    self._batch_seconds = min(time.monotonic() - start, _MAX_LINGER_SECONDS)
         finally:
             for index, (_, receipt) in enumerate(reports):
                 receipt.set_result((index in results, results.get(index) or []))

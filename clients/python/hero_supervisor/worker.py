@@ -41,8 +41,6 @@ _FETCH_SECONDS = 1 if "HERO_SERVICE" in os.environ else 5
 _MAX_FETCH = 100
 #: The delay between retries, in seconds.
 _PAUSE = 1.0
-#: A job that arrived within this time may be about to end, so other reports wait briefly for its report.
-_RECENT_SECONDS = 0.01
 #: The time between uploads of a running job's output.
 _UPLOAD_SECONDS = 1.0
 #: The time between checks for stopped jobs, and the most leases that one call may name.
@@ -295,8 +293,8 @@ class Worker:
             work.give_up_after(_LAST_REPORT_SECONDS)
         return work
 
-    def _count_recent_jobs(self) -> int:
-        since = time.monotonic() - _RECENT_SECONDS
+    def _count_recent_jobs(self, seconds: float) -> int:
+        since = time.monotonic() - seconds
         return sum(work.received > since for work in self._jobs.values())
 
     def _execution(self, executor: str, threads: Threads) -> _Execution:
@@ -633,7 +631,7 @@ class _Work:
             params = {"lease": self._lease.text, **outcome, **extras}
             if self._inline_output:
                 params["output"] = self._inline_output
-            is_recorded, leased = await self._reports.finish(params, self.job.payload)
+            is_recorded, leased = await self._reports.finish(params, self.job.payload, since - self.received)
             if leased:
                 self._following = leased[0], since
             if is_recorded:
