@@ -38,16 +38,18 @@ class Answer:
 _LARGE_BODY = 1 << 20
 
 
-def request_head(endpoint: Endpoint, key: Optional[str], length: int) -> bytes:
+def request_head(endpoint: Endpoint, key: Optional[str], length: int, wants_progress: bool = False) -> bytes:
     """Returns the request line and headers of a JSON POST.
 
     :param length: the size of the body in bytes.
+    :param wants_progress: asks the node to send spaces ahead of a slow response, as long as the call makes progress.
     """
     authorization = f"Authorization: Bearer {key}\r\n" if key else ""
     expectation = "Expect: 100-continue\r\n" if expects_continue(length) else ""
+    progress = "Hero-Progress: 1\r\n" if wants_progress else ""
     return (
         f"POST {endpoint.path} HTTP/1.1\r\nHost: {endpoint.authority}\r\nContent-Type: application/json\r\n"
-        f"Content-Length: {length}\r\nAccept: application/json\r\n{authorization}{expectation}\r\n"
+        f"Content-Length: {length}\r\nAccept: application/json\r\n{authorization}{expectation}{progress}\r\n"
     ).encode()
 
 

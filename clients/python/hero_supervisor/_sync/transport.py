@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Optional
 
-from .. import _http, _rpc, _sockets
+from .. import _http, _methods, _rpc, _sockets
 from ..endpoints import Endpoint
 from ..errors import CannotConnect, ConnectionLost, HeroError, InvalidAnswer, RPCError, TimedOut, Unavailable
 from .streams import Stream, sleep
@@ -150,23 +150,24 @@ class Transport:
         if call.raises_on_loss:
             timeout = self.timeout
         idle_timeout = None if call.wait is None else call.wait + timeout
+        is_bulk = call.method in _methods.BULK
         if call.is_batch:
             body = _rpc.batch_request(call.method, call.params)
-            answer = self._exchange(endpoint, body, idle_timeout, call.deadline)
+            answer = self._exchange(endpoint, body, idle_timeout, call.deadline, is_bulk)
             return Result(_rpc.batch_results(answer, str(endpoint)), answer.unreachable)
         number, body = _rpc.request(call.method, call.params)
-        answer = self._exchange(endpoint, body, idle_timeout, call.deadline)
+        answer = self._exchange(endpoint, body, idle_timeout, call.deadline, is_bulk)
         return Result(_rpc.result(answer, number, str(endpoint)), answer.unreachable)
 
     def _exchange(
-        self, endpoint: Endpoint, body: bytes, idle_timeout: Optional[float], deadline: Optional[float]
+        self, endpoint: Endpoint, body: bytes, idle_timeout: Optional[float], deadline: Optional[float], is_bulk: bool
     ) -> _http.Answer:
         """Sends a request and reads the response. `idle_timeout` limits each read and write, `deadline` the total."""
         stream = self._connection(endpoint, deadline)
         parser = _http.AnswerParser()
         answer, is_sent = None, False
         try:
-            head = _http.request_head(endpoint, self._key, len(body))
+            head = _http.request_head(endpoint, self._key, len(body), wants_progress=is_bulk)
             if _http.expects_continue(len(body)):
                 _send_all(stream, head, idle_timeout, deadline)
                 answer = _refusal(stream, parser, deadline)
