@@ -116,16 +116,15 @@ package struct Backlog: Sendable {
 
   /// Returns the jobs among which a cluster runner's next start is chosen. It reads nothing from the store.
   /// - Parameter size: what a job holds on its node; `nil` if its runner forbids it.
-  mutating func candidates(for runner: RunnerName, at now: ContinuousClock.Instant, size: (Needs) -> ResourceAmounts?)
-    -> Candidates
-  {
+  mutating func candidates(
+    for runner: RunnerName, at now: ContinuousClock.Instant, size: @escaping @Sendable (Needs) -> ResourceAmounts?
+  ) -> Candidates {
     guard hasRoom(for: runner, at: now), let own = slots[runner] else { return Candidates() }
     let limit = transfers.limit
-    var jobs: [Candidates.Entry] = []
-    for head in waiting.heads(at: now) where head.position <= limit && own.mayLease(head.lane.needs.executor) {
-      if let size = size(head.lane.needs) { jobs.append(Candidates.Entry(head: head, size: size)) }
-    }
-    return Candidates(jobs: jobs, bars: waiting.ready.bars, mayPass: slots.free > 1)
+    return Candidates(
+      heads: waiting.heads(at: now),
+      size: { $0.position <= limit && own.mayLease($0.lane.needs.executor) ? size($0.lane.needs) : nil },
+      bars: waiting.ready.bars, mayPass: slots.free > 1)
   }
 
   /// Returns an upper bound on the jobs that a runner could start now.

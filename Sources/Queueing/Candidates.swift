@@ -1,3 +1,4 @@
+import DequeModule
 import JobModel
 
 /// A node that executes the jobs of a cluster runner, as the runner's owner sees it.
@@ -24,37 +25,53 @@ package struct Candidates: Sendable {
     let size: ResourceAmounts
   }
 
-  var jobs: [Entry] = []
+  var heads = Deque<Backlog.Head>()
+  /// What a job holds on its node; `nil` if the runner cannot start it.
+  var size: @Sendable (Backlog.Head) -> ResourceAmounts? = { _ in nil }
   var bars = StartBars()
   /// See `Backlog.Taker`.
   var mayPass = true
   var reservation: NodeReservation.Choice?
 
-  /// Keeps the jobs that a node may take, and the reservation if it is that node's.
-  package func narrowed(to node: WorkNode) -> Candidates {
-    var rest = self
-    rest.jobs = jobs.filter {
+  /// Lazy, since a start needs only the first few of what may be thousands.
+  var jobs: some Sequence<Entry> { heads.lazy.compactMap { head in size(head).map { Entry(head: head, size: $0) } } }
+
+  /// The jobs that a node may take.
+  func jobs(for node: WorkNode) -> some Sequence<Entry> {
+    let suitable = jobs.lazy.filter {
       node.suits($0.head.lane.needs) && $0.head.lane.avoided.value?.declined?.contains(node.site) != true
     }
-    if bars.sites.contains(node.site) {
-      if !mayPass, let first = rest.jobs.first, !bars.allow(node.site, first.head.lane) { rest.jobs = [] }
-      rest.jobs.removeAll { !bars.allow(node.site, $0.head.lane) }
-    }
-    if reservation?.site != node.site { rest.reservation = nil }
-    return rest
+    let isBarred = bars.sites.contains(node.site)
+    let isBlocked =
+      isBarred && !mayPass && suitable.first { _ in true }.map { !bars.allow(node.site, $0.head.lane) } == true
+    return suitable.prefix(isBlocked ? 0 : .max).lazy.filter { !isBarred || bars.allow(node.site, $0.head.lane) }
   }
 
-  package var offer: SizeOffer {
-    var (offer, seen) = (SizeOffer(), Set<ResourceAmounts>())
-    for job in jobs where offer.sizes.count < SizeOffer.maximumSizes {
-      if seen.insert(job.size).inserted { offer.sizes.append(job.size) }
-      if let reservation, job.head == reservation.head { offer.reserved = job.size }
+  /// Keeps the first jobs that a node may take, and the reservation if it is that node's.
+  package func narrowed(to node: WorkNode) -> OfferedJobs {
+    OfferedJobs(jobs(for: node), reserved: reservation?.site == node.site ? reservation?.head : nil)
+  }
+}
+
+/// The first jobs for a node, up to the number of sizes that an offer holds.
+package struct OfferedJobs: Sendable {
+  private var jobs: [Candidates.Entry] = []
+  package private(set) var offer = SizeOffer()
+
+  init(_ candidates: some Sequence<Candidates.Entry>, reserved: Backlog.Head? = nil) {
+    var seen = Set<ResourceAmounts>()
+    for job in candidates {
+      if seen.insert(job.size).inserted {
+        if offer.sizes.count == SizeOffer.maximumSizes { break }
+        offer.sizes.append(job.size)
+      }
+      if job.head == reserved { offer.reserved = job.size }
+      jobs.append(job)
     }
-    return offer
   }
 
   package func room(for sizes: [ResourceAmounts]) -> Backlog.Room {
     let wanted = Set(sizes)
-    return .only(wanted.isEmpty ? [] : Set(jobs.filter { wanted.contains($0.size) }.map(\.head.lane.needs)))
+    return .only(wanted.isEmpty ? [] : Set(jobs.lazy.filter { wanted.contains($0.size) }.map(\.head.lane.needs)))
   }
 }

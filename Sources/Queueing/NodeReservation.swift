@@ -23,7 +23,7 @@ struct NodeReservation: Sendable {
     at now: ContinuousClock.Instant
   ) {
     let lists = nodes.map { node, room in
-      candidates.narrowed(to: node).jobs.filter { $0.size.fits(in: room.attainable) }
+      Array(candidates.jobs(for: node).filter { $0.size.fits(in: room.attainable) })
     }
     if let leader = lists.compactMap(\.first).filter({ !$0.size.isEmpty }).min(by: { $0.head.rank < $1.head.rank }) {
       leads[leader.head] = (leads[leader.head]?.first ?? now, now)

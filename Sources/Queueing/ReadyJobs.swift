@@ -1,3 +1,4 @@
+import DequeModule
 import JobModel
 
 /// The jobs of a backlog that are due and have no unmet dependencies. Picks the next one by priority, position, aging
@@ -7,7 +8,7 @@ struct ReadyJobs: Sendable {
   private typealias Lane = Backlog.Lane
 
   /// Tickets by position, in one lane per priority and needs, since a node or worker can take only some jobs.
-  private var lanes: [Lane: TicketLane] = [:]
+  private var lanes = OrderedLanes()
   /// The position of each ready job. A ticket in `lanes` that does not match an entry here is stale.
   private var waiting: [JobID: Int64] = [:]
   /// How many tickets have become stale since the lanes were last rebuilt.
@@ -43,31 +44,36 @@ struct ReadyJobs: Sendable {
   var nextOpening: ContinuousClock.Instant? { limits.nextOpening }
   /// The waiting job with the lowest position.
   var first: JobID? {
-    lanes.values.compactMap { lane in lane.first { waiting[$0.id] == $0.position } }.min { $0.position < $1.position }?
-      .id
+    lanes.all.values.compactMap { lane in lane.first { waiting[$0.id] == $0.position } }
+      .min { $0.position < $1.position }?.id
   }
 
   /// What the jobs need, once for each lane.
   var needs: [Backlog.Needs] {
-    lanes.filter { _, lane in lane.first(where: { waiting[$0.id] == $0.position }) != nil }.map(\.key.needs)
+    lanes.all.filter { _, lane in lane.first(where: { waiting[$0.id] == $0.position }) != nil }.map(\.key.needs)
   }
 
   /// Whether so many shapes wait that the queue does not search the store for more.
   var hasManyShapes: Bool {
-    lanes.count >= SizeOffer.maximumSizes && Set(lanes.keys.compactMap(\.needs.shape)).count >= SizeOffer.maximumSizes
+    guard lanes.count >= SizeOffer.maximumSizes else { return false }
+    var shapes: Set<JobShape> = []
+    return lanes.heads.contains { head in
+      if let shape = head.lane.needs.shape { shapes.insert(shape) }
+      return shapes.count >= SizeOffer.maximumSizes
+    }
   }
 
   var laneCount: Int { lanes.count }
 
-  func hasLane(_ lane: Backlog.Lane) -> Bool { lanes[lane] != nil }
+  func hasLane(_ lane: Backlog.Lane) -> Bool { lanes.all[lane] != nil }
 
   /// Returns an upper bound on the jobs ahead of a waiting job, since stale tickets may count; `nil` if the job does
   /// not wait here, or if some of those are only in the store.
   func count(before id: JobID, in window: BacklogWindow) -> Int? {
     guard let position = waiting[id] else { return nil }
-    let priority = lanes.first { $0.value.has(id, at: position) }?.key.priority ?? 0
+    let priority = lanes.all.first { $0.value.has(id, at: position) }?.key.priority ?? 0
     guard window.gaps.isEmpty, window.coversAll(ahead: priority, position) else { return nil }
-    let before = lanes.reduce(0) { count, lane in
+    let before = lanes.all.reduce(0) { count, lane in
       if lane.key.priority < priority { return count }
       return count + (lane.key.priority > priority ? lane.value.count : lane.value.count(before: position))
     }
@@ -108,24 +114,31 @@ struct ReadyJobs: Sendable {
 
   mutating func insert(_ ticket: Ticket) {
     let ticket = withBars(ticket)
-    lanes[Lane(ticket), default: TicketLane()].insert(ticket)
+    lanes.change(Lane(ticket)) { $0.insert(ticket) }
     if ticket.shape != nil { hasShapes = true }
-    waiting[ticket.id] = ticket.position
+    setPosition(ticket.position, of: ticket.id)
+  }
+
+  /// A ticket of the job with its former position becomes stale.
+  private mutating func setPosition(_ position: Int64?, of id: JobID) {
+    let former = exchange(&waiting[id], with: position)
+    if let former, former != position { lanes.markUnchecked(at: former) }
   }
 
   mutating func merge(_ tickets: [Ticket]) {
     let new = tickets.map { withBars($0) }.sorted { $0.position < $1.position }
     for (lane, tickets) in Dictionary(grouping: new, by: { Lane($0) }) {
-      lanes[lane, default: TicketLane()].merge(tickets)
+      lanes.change(lane) { $0.merge(tickets) }
       if lane.needs.shape != nil { hasShapes = true }
     }
     waiting.reserveCapacity(waiting.count + new.count)
-    for ticket in new { waiting[ticket.id] = ticket.position }
+    for ticket in new { setPosition(ticket.position, of: ticket.id) }
   }
 
   /// Removes a job and returns whether it was present.
   mutating func remove(_ id: JobID) -> Bool {
-    guard waiting.removeValue(forKey: id) != nil else { return false }
+    guard waiting[id] != nil else { return false }
+    setPosition(nil, of: id)
     // Starts discard stale tickets too, but jobs may be stopped or expire for days while none starts.
     staleCount += 1
     if staleCount > waiting.count { restore(takeAll()) }
@@ -137,7 +150,7 @@ struct ReadyJobs: Sendable {
   /// No ticket may be dropped without rebuilding both, because it may be the one whose turn would readmit others.
   private mutating func takeAll() -> [Ticket] {
     var seen = Set<JobID>()
-    let all = limits.takeAllAside() + exchange(&lanes, with: [:]).values.flatMap(\.all)
+    let all = limits.takeAllAside() + exchange(&lanes, with: OrderedLanes()).all.values.flatMap(\.all)
     staleCount = 0
     return all.filter { waiting[$0.id] == $0.position && seen.insert($0.id).inserted }.sorted {
       $0.position < $1.position
@@ -159,11 +172,11 @@ struct ReadyJobs: Sendable {
     // ticket is skipped (`clearHeads`) or its job ends, and neither happens while it is evicted.
     let isRemoved = { [limits] in isEvictable($0) && !limits.hasAside(sharingKeyWith: $0) }
     // Every job may have a shape, and thus a lane, of its own.
-    for (index, lane) in firstOfLanes.sorted(by: { $0.rank < $1.rank }).map(\.lane).enumerated() {
-      defer { if lanes[lane]!.first == nil { lanes[lane] = nil } }
+    for (index, lane) in lanes.heads.map(\.lane).enumerated() {
       let kept = lane.needs.shape == nil || index < count ? share : 0
-      for ticket in lanes[lane]!.removeAll(after: kept, where: isRemoved) where waiting[ticket.id] == ticket.position {
-        waiting[ticket.id] = nil
+      let removed = lanes.change(lane) { $0.removeAll(after: kept, where: isRemoved) }
+      for ticket in removed where waiting[ticket.id] == ticket.position {
+        setPosition(nil, of: ticket.id)
         evicted.append(ticket)
       }
     }
@@ -179,7 +192,7 @@ struct ReadyJobs: Sendable {
     isInDemand: (Backlog.Needs, ContinuousClock.Instant) -> Bool
   ) -> [BacklogGaps.Gap: [Ticket]] {
     let lastAttempt = lastAttempt
-    let unwanted = Set(lanes.keys.map(\.needs)).filter { needs in
+    let unwanted = Set(lanes.all.keys.map(\.needs)).filter { needs in
       hasShapes || lastAttempt.map { !isInDemand(needs, $0) } == true
     }
     guard limits.hasAside || !unwanted.isEmpty else { return [:] }
@@ -252,21 +265,17 @@ struct ReadyJobs: Sendable {
     priorityStreak = first.priority > oldestPriority ? priorityStreak + 1 : 0
     var taken = first
     if let oldest, aging > 0, priorityStreak >= aging { (taken, priorityStreak) = (oldest, 0) }
-    lanes[Lane(taken)]!.removeFirst()
-    waiting[taken.id] = nil
+    lanes.change(Lane(taken)) { $0.removeFirst() }
+    setPosition(nil, of: taken.id)
     limits.begin(taken, at: now)
     return taken
   }
 
-  /// Returns the first job of each lane that no limit holds back, in no order.
-  mutating func allHeads(at now: ContinuousClock.Instant) -> [Backlog.Head] {
+  /// Returns the first job of each lane that no limit holds back, in queue order.
+  mutating func allHeads(at now: ContinuousClock.Instant) -> Deque<Backlog.Head> {
     lastAttempt = now
     clearHeads(at: now) { _ in true }
-    return firstOfLanes
-  }
-
-  private var firstOfLanes: [Backlog.Head] {
-    lanes.compactMap { lane, tickets in tickets.first.map { Backlog.Head(lane: lane, position: $0.position) } }
+    return lanes.heads
   }
 
   /// Finds the first job by priority and the oldest one that may start, and notes whether the store has better ones.
@@ -277,12 +286,20 @@ struct ReadyJobs: Sendable {
     lastAttempt = now
     clearHeads(at: now, where: isAllowed)
     var (first, oldest): (Ticket?, Ticket?)
-    for (lane, tickets) in lanes where isAllowed(lane.needs) && (!taker.mayPass || bars.allow(taker.site, lane)) {
-      if lane.avoided.value?.declined?.contains(taker.site) == true { continue }
-      guard let head = tickets.first, head.position <= limit else { continue }
+    var start = 0
+    while start < lanes.heads.count {
+      let run = lanes.priorityRun(from: start)
+      start = run.upperBound
+      // Within a priority, only the earliest job that may start counts.
+      let last = first == nil ? limit : min(limit, oldest?.position ?? .max)
+      let found = lanes.heads[run].first { head in
+        head.position > last
+          || isAllowed(head.lane.needs) && (!taker.mayPass || bars.allow(taker.site, head.lane))
+            && head.lane.avoided.value?.declined?.contains(taker.site) != true
+      }
+      guard let found, found.position <= last, let head = lanes.all[found.lane]?.first else { continue }
       if window.coversAll(upTo: head.position), head.position < oldest?.position ?? .max { oldest = head }
-      guard window.coversAll(ahead: lane.priority, head.position, upTo: limit) else { continue }
-      if first.map({ (-lane.priority, head.position) < (-$0.priority, $0.position) }) ?? true { first = head }
+      if first == nil, window.coversAll(ahead: head.priority, head.position, upTo: limit) { first = head }
     }
     let hasMore = !window.coversAll(upTo: limit)
     (lacksFirst, lacksOldest) = (hasMore && first == nil, hasMore && oldest == nil && aging > 0)
@@ -295,24 +312,22 @@ struct ReadyJobs: Sendable {
 
   /// Removes tickets that cannot start now from the head of each lane.
   private mutating func clearHeads(at now: ContinuousClock.Instant, where isAllowed: (Backlog.Needs) -> Bool) {
-    var isDone = false
+    var isDone = lanes.unchecked.isEmpty
     while !isDone {
       isDone = true
-      let unchecked = lanes.compactMap { lane, tickets -> Lane? in
-        guard let head = tickets.first else { return lane }
-        return head.caller == nil && head.timing.value?.limit == nil && waiting[head.id] == head.position ? nil : lane
-      }
-      for lane in unchecked where isAllowed(lane.needs) {
-        while let head = lanes[lane]!.first {
+      for lane in Array(lanes.unchecked) where isAllowed(lane.needs) {
+        while let head = lanes.all[lane]?.first {
           // Withdrawn jobs leave their ticket behind; it is thrown away when it comes to the head.
           let isWithdrawn = waiting[head.id] != head.position
           // A job whose key is at its concurrency or rate limit is set aside until the key has capacity again.
-          guard isWithdrawn || limits.holdsBack(head, at: now) else { break }
-          lanes[lane]!.removeFirst()
+          guard isWithdrawn || limits.holdsBack(head, at: now) else {
+            if head.caller == nil, head.timing.value?.limit == nil { lanes.markChecked(lane) }
+            break
+          }
+          lanes.change(lane) { $0.removeFirst() }
           // Readmit jobs set aside for its keys that have capacity, possibly into a lane that was already visited.
           for key in limits.free(of: head, at: now) where readmit(key) { isDone = false }
         }
-        if lanes[lane]!.first == nil { lanes[lane] = nil }
       }
     }
   }
@@ -322,7 +337,7 @@ struct ReadyJobs: Sendable {
   @discardableResult
   private mutating func readmit(_ key: KeyedLimits.Key) -> Bool {
     let tickets = limits.takeAside(key) { waiting[$0.id] == $0.position }
-    for ticket in tickets { lanes[Lane(ticket), default: TicketLane()].insert(ticket) }
+    for ticket in tickets { lanes.change(Lane(ticket)) { $0.insert(ticket) } }
     if tickets.contains(where: { $0.shape != nil }) { hasShapes = true }
     return !tickets.isEmpty
   }

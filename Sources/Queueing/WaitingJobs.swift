@@ -1,3 +1,4 @@
+import DequeModule
 import JobModel
 
 /// The waiting jobs of a queue that are in memory, and which part of the store's backlog they are: only the front of a
@@ -119,12 +120,13 @@ struct WaitingJobs: Sendable {
   }
 
   /// Returns the first job of each lane that no limit holds back, in queue order.
-  mutating func heads(at now: ContinuousClock.Instant) -> [Backlog.Head] {
+  mutating func heads(at now: ContinuousClock.Instant) -> Deque<Backlog.Head> {
     ready.readmitDue(at: now)
     var heads = ready.allHeads(at: now)
-    heads += window.gaps.heads { ready.holdsBack($0, at: now) }.filter { !ready.hasLane($0.lane) }
+    let stored = window.gaps.heads { ready.holdsBack($0, at: now) }
+    for head in stored where !ready.hasLane(head.lane) { heads.insertInOrder(head) }
     ready.hasShapes = heads.contains { $0.lane.needs.shape != nil } || window.gaps.hasShapes
-    return heads.sorted { $0.rank < $1.rank }
+    return heads
   }
 
   /// Whether `takeFirst` would return a job.

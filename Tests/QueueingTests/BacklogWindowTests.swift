@@ -30,7 +30,7 @@ extension Backlog {
   /// Starts a job as a node does: it chooses among the sizes that are offered.
   fileprivate mutating func next(of runners: [RunnerName], within cpus: Int) -> Start? {
     for runner in runners {
-      let jobs = candidates(for: runner, at: .now) { $0.shape?.resources ?? ResourceAmounts() }
+      let jobs = OfferedJobs(candidates(for: runner, at: .now) { $0.shape?.resources ?? ResourceAmounts() }.jobs)
       let room = jobs.room(for: jobs.offer.sizes.filter { $0.milliCPUs <= cpus })
       setRoom(waiting.ready.hasShapes ? room : .withoutShape, of: runner)
     }

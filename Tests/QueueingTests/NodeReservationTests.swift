@@ -17,11 +17,10 @@ import Testing
         room: NodeRoom(attainable: labels.resources, free: ResourceAmounts(["gpus": count]))
       )
     }
-    let entries = jobs.map {
-      Candidates.Entry(head: .init(lane: .init($0), position: $0.position), size: $0.shape!.resources)
-    }
+    let heads = jobs.map { Backlog.Head(lane: .init($0), position: $0.position) }
+    let candidates = Candidates(heads: .init(heads), size: { $0.lane.needs.shape?.resources })
     for second in seconds {
-      reservation.review(Candidates(jobs: entries), on: nodes, patience: .seconds(10), at: start + .seconds(second))
+      reservation.review(candidates, on: nodes, patience: .seconds(10), at: start + .seconds(second))
     }
     guard let choice = reservation.choice else { return [] }
     return [Int(choice.head.position), nodes.firstIndex { $0.node.site == choice.site }!]
