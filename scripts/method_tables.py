@@ -39,6 +39,8 @@ class Traits:
     all_runners: bool = False
     #: The response may take as long as a job or another node, so clients apply no timeout.
     waits: bool = False
+    #: Its time grows with the number of items, so clients ask for signs of progress.
+    bulk: bool = False
     #: It creates jobs, so unreachable nodes mean unchecked ids, not an incomplete response.
     checks_ids: bool = False
     #: The handler reports its acceptance to the audit log, which records the end only if it is an error.
@@ -124,6 +126,7 @@ def client_sets(methods: list[Object]) -> Iterator[tuple[str, str, list[str]]]:
     for name, comment, members in (
         ("repeatable", "Safe to send again when the outcome is unknown.", [n for n in traits if traits[n].repeatable]),
         ("prompt", "They wait neither for jobs nor for other nodes.", [n for n in traits if not traits[n].waits]),
+        ("bulk", "They may take long while they make progress.", [n for n in traits if traits[n].bulk]),
         ("checking_ids", "They check the ids of new jobs at every node.", [n for n in traits if traits[n].checks_ids]),
     ):
         yield name, comment, members

@@ -161,7 +161,7 @@ actor HTTPConnection: ServedConnection {
       guard state != .closed else { return }
       if state == .draining || response.rest != nil && framing.isHTTP10 { framing.closes = true }
       framing.hasStreamedLength = response.streamedLength != nil
-      writer.append(response, framing)
+      if writer.isPadding { writer.append(afterPadding: response, framing) } else { writer.append(response, framing) }
       if let rest = response.rest {
         await send(rest, after: response.body.count, framing)
         guard state != .closed else { return }
@@ -214,7 +214,9 @@ actor HTTPConnection: ServedConnection {
       transport.counters.requests &+= 1
       writer.beginHandling(requestBytes: entry.bytes, hasValidKey: hasValidKey)
       if hasHungUp { transport.armHalfCloseTimeout() }
+      let padding = beginPadding(request, framing)
       let response = await setup.handler(request)
+      _ = padding?.cancel()
       writer.endPhase()
       reader.releaseFreedBytes()
       if hasHungUp { transport.clearHalfCloseTimeout() }
@@ -224,6 +226,25 @@ actor HTTPConnection: ServedConnection {
         response.rest != nil || writer.reserve(framing.sendsBody(of: response) ? response.body.count : 0, for: request)
       return (fits ? response : budgetExhaustedResponse(), framing)
     }
+  }
+
+  /// Less than the five seconds of silence after which clients try another node.
+  private static var paddingInterval: Duration { .seconds(3) }
+
+  /// Sends spaces ahead of a slow JSON response, if the request asks for signs of progress.
+  private func beginPadding(_ request: HTTPRequest, _ framing: ResponseFraming) -> DelayedTask? {
+    guard let isWorking = setup.configuration.makesProgress, request.method == .post, !framing.isHTTP10,
+      request.headers["hero-progress"] != nil
+    else { return nil }
+    return DelayedTask(after: Self.paddingInterval, on: setup.loop) { [loop = setup.loop] in
+      repeat {
+        if await isWorking() { await self.pad(framing) }
+      } while (try? await loop.sleep(for: Self.paddingInterval)) != nil
+    }
+  }
+
+  private func pad(_ framing: ResponseFraming) {
+    if !Task.isCancelled, state != .closed, transport.stream.queuedBytes == 0 { writer.pad(framing) }
   }
 
   /// Whether a response waits for those that are being built for other connections. Writes in a row wake the clients

@@ -31,6 +31,8 @@ public struct HTTPServerConfiguration: Sendable {
   public var unauthenticatedRequestBytes = 64 * 1024
   /// Distinguishes authenticated from unauthenticated clients; `nil` treats all clients as authenticated.
   public var keyJudge: (any KeyJudge)?
+  /// Returns whether slow calls are making progress. With `nil`, the header `Hero-Progress` has no effect.
+  package var makesProgress: (@Sendable () async -> Bool)?
   /// How long a connection may be idle between requests before it is closed, and how long a peer may leave a response
   /// unread.
   public var idleTimeout: Duration = .seconds(60)

@@ -18,6 +18,8 @@ final class ResponseWriter {
   private let transport: Transport
   private let setup: ConnectionSetup
   private var output: [UInt8] = []
+  /// Whether the current response has begun with `pad`.
+  private(set) var isPadding = false
 
   init(_ transport: Transport, share: BudgetShare, setup: ConnectionSetup) {
     self.transport = transport
@@ -69,6 +71,21 @@ final class ResponseWriter {
       flush()
       transport.write(response.body)
     }
+  }
+
+  /// Sends a space, which JSON allows before a value. The first call fixes the status and the headers.
+  func pad(_ framing: ResponseFraming) {
+    var start = HTTPResponse.json([UInt8(ascii: " ")])
+    start.rest = HTTPResponse.Rest(end: []) { nil }
+    // This keeps nginx from buffering the spaces.
+    start.headers.append(("X-Accel-Buffering", "no"))
+    if exchange(&isPadding, with: true) { append(chunk: start.body, framing) } else { append(start, framing) }
+    flush()
+  }
+
+  func append(afterPadding response: HTTPResponse, _ framing: ResponseFraming) {
+    isPadding = false
+    if response.rest == nil { append(lastChunk: response.body, framing) } else { append(chunk: response.body, framing) }
   }
 
   func append(chunk: [UInt8], _ framing: ResponseFraming) {

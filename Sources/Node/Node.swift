@@ -364,6 +364,8 @@ package actor Node {
     let keys = RequestKeys(
       authenticator: auth, metrics: metrics, maximumBatch: api.maxBatch, audit: trail, scanning: SerialWork(on: loop))
     options.keyJudge = keys
+    // With a store for each node, slow calls wait for members, and their responses must name those in a header.
+    if case .shared = store.jobs.kind { options.makesProgress = { await store.jobs.unavailability() == nil } }
     options.webSockets =
       RPCWebSockets(
         loop: loop, dispatcher: dispatcher, authenticator: auth, keys: keys, parsing: parsing,

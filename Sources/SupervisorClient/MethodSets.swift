@@ -169,6 +169,19 @@ package enum MethodSets {
     "job.artifacts",
     "work.inputs",
   ]
+  /// They may take long while they make progress.
+  package static let bulk: Set<String> = [
+    "jobs.submit",
+    "jobs.start",
+    "job.delete",
+    "job.retry",
+    "template.run",
+    "jobs.retry",
+    "jobs.delete",
+    "work.output",
+    "config.apply",
+    "work.inputs",
+  ]
   /// They check the ids of new jobs at every node.
   package static let checkingIDs: Set<String> = [
     "jobs.create",

@@ -21,6 +21,8 @@ actor NodeTransport {
     var idleTimeout: Duration?
     /// The long-poll duration, during which silence is expected. It is included in `idleTimeout`.
     var wait = Duration.zero
+    /// Whether to ask the node for signs of progress, which restart `idleTimeout`.
+    var wantsProgress = false
     /// Whether the request is idempotent, so that two nodes may receive it.
     var isSafe = false
     /// The index of the endpoint to try first, instead of the preferred one.
@@ -373,6 +375,7 @@ actor NodeTransport {
     }
     if let secret { head += "Authorization: Bearer \(secret)\r\n" }
     if let traceparent { head += "traceparent: \(traceparent)\r\n" }
+    if request.wantsProgress { head += "Hero-Progress: 1\r\n" }
     head += "Accept: application/json\r\n\r\n"
     return Array(head.utf8) + request.body
   }

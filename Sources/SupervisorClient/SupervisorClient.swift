@@ -175,7 +175,10 @@ public actor SupervisorClient {
     // A timeout leaves the outcome of a non-idempotent call unknown, so allow it more time.
     let idleTimeout =
       !methods.allSatisfy(MethodSets.prompt.contains) ? nil : isSafe ? limits.idleTimeout : limits.idleTimeout * 2
-    return NodeTransport.Request(body: body.serialized(), timeout: timeout, idleTimeout: idleTimeout, isSafe: isSafe)
+    var request = NodeTransport.Request(
+      body: body.serialized(), timeout: timeout, idleTimeout: idleTimeout, isSafe: isSafe)
+    request.wantsProgress = methods.contains(where: MethodSets.bulk.contains)
+    return request
   }
 
   private func nextID() -> Int64 {

@@ -171,6 +171,20 @@ PROMPT = {
     "work.inputs",
 }
 
+#: They may take long while they make progress.
+BULK = {
+    "jobs.submit",
+    "jobs.start",
+    "job.delete",
+    "job.retry",
+    "template.run",
+    "jobs.retry",
+    "jobs.delete",
+    "work.output",
+    "config.apply",
+    "work.inputs",
+}
+
 #: They check the ids of new jobs at every node.
 CHECKING_IDS = {
     "jobs.create",

@@ -1,19 +1,17 @@
-import EventLoop
-
 /// A task that is created only after a delay, so that short jobs pay for a timer and no more. Use it on the loop, and
 /// always cancel it.
-final class DelayedTask {
+package final class DelayedTask {
   private let timer: Timer
   private var task: Task<Void, Never>?
 
-  init(after delay: Duration, on loop: EventLoop, _ body: @escaping @Sendable () async -> Void) {
+  package init(after delay: Duration, on loop: EventLoop, _ body: @escaping @Sendable () async -> Void) {
     timer = Timer(on: loop)
     timer.schedule(after: max(delay, .zero)) { [self] in task = Task(executorPreference: loop) { await body() } }
   }
 
   /// - Returns: the task, if it has started.
   @discardableResult
-  func cancel() -> Task<Void, Never>? {
+  package func cancel() -> Task<Void, Never>? {
     timer.close()
     task?.cancel()
     return task
