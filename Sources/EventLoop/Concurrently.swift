@@ -1,3 +1,5 @@
+import Synchronization
+
 extension EventLoop {
   /// Runs `body` in a child task and cancels it when `timeout` has passed.
   /// - Returns: the result of `body`, or `nil` if the timeout expired or the caller was cancelled first. In either case
@@ -27,10 +29,19 @@ extension Array where Element: Sendable {
     atOnce maximum: Int = .max, on executor: (any TaskExecutor)? = nil,
     _ transform: @escaping @Sendable (Element) async -> Value
   ) async -> [Value] {
+    await concurrentMap(atOnce: maximum, on: executor, yieldingEvery: .max, transform)
+  }
+
+  /// - Parameter interval: after how many starts an event loop that is the executor serves its I/O.
+  package func concurrentMap<Value: Sendable>(
+    atOnce maximum: Int, on executor: (any TaskExecutor)?, yieldingEvery interval: Int,
+    _ transform: @escaping @Sendable (Element) async -> Value
+  ) async -> [Value] {
     await withTaskGroup(of: (Int, Value).self) { group in
       var values = [Value?](repeating: nil, count: count)
       for (index, element) in enumerated() {
         if index >= maximum, let (done, value) = await group.next() { values[done] = .some(value) }
+        if index > 0, index.isMultiple(of: interval) { await (executor as? EventLoop)?.yieldToIO() }
         let work: @Sendable @concurrent () async -> (Int, Value) = {
           // Await outside the tuple: Swift 6.3.1 with -O may lose tuple elements that precede an await.
           let value = await transform(element)
@@ -46,6 +57,26 @@ extension Array where Element: Sendable {
       for await (index, value) in group { values[index] = .some(value) }
       return values.map { $0! }
     }
+  }
+
+  /// Like `concurrentMap`, but starts no more tasks after a failure.
+  /// - Throws: the first failure in element order, once the tasks that had started have ended.
+  package func concurrentMapUntilFailure<Value: Sendable, Failure: Error>(
+    atOnce maximum: Int, on executor: (any TaskExecutor)? = nil,
+    _ transform: @escaping @Sendable (Element) async throws(Failure) -> Value
+  ) async throws(Failure) -> [Value] {
+    if count == 1 { return [try await transform(self[0])] }
+    let hasFailed = Atomic(false)
+    let results = await concurrentMap(atOnce: maximum, on: executor) { element -> Result<Value, Failure>? in
+      if hasFailed.load(ordering: .relaxed) { return nil }
+      do throws(Failure) { return .success(try await transform(element)) } catch {
+        hasFailed.store(true, ordering: .relaxed)
+        return .failure(error)
+      }
+    }
+    var values: [Value] = []
+    for case let result? in results { values.append(try result.get()) }
+    return values
   }
 }
 

@@ -286,6 +286,12 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
     await withCheckedContinuation { continuation in runOrExecute { self.executeAfterPoll { continuation.resume() } } }
   }
 
+  /// Suspends until the work that is ready, and all that it causes, has run. Call it on the loop.
+  package func finishReadyWork() async {
+    guard hasReadyWork else { return }
+    await withCheckedContinuation { continuation in executeInNextTurn { continuation.resume() } }
+  }
+
   /// Whether other work waits to run before the loop polls again. Call it on the loop.
   public var hasReadyWork: Bool { !ready.isEmpty }
 

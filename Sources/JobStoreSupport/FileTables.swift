@@ -10,6 +10,10 @@ package protocol FileTables: FileStore {
     async throws(JobStoreError) -> [Value]
   /// Runs statements in one durable transaction.
   func change(_ statements: [FileStatement]) async throws(JobStoreError)
+  /// Runs a statement durably, and then a query.
+  func change<Value: Sendable>(
+    _ statement: FileStatement, thenSelect query: FileStatement, _ decode: @escaping @Sendable (any StoredRow) -> Value
+  ) async throws(JobStoreError) -> [Value]
   static var fileDialect: FileDialect { get }
 }
 
@@ -26,8 +30,16 @@ package struct FileStatement: Sendable {
   package let values: [Value]
   /// Whether it only frees space, and so must also run on a full disk.
   package fileprivate(set) var isDeletion = false
+  /// Whether it may scan many rows, as opposed to looking some up.
+  package fileprivate(set) var isSearch = false
 
   init(_ sql: String, _ values: Value...) { (self.sql, self.values) = (sql, values) }
+
+  fileprivate var asSearch: FileStatement {
+    var search = self
+    search.isSearch = true
+    return search
+  }
 }
 
 /// The SQL that differs between the databases.
@@ -53,6 +65,13 @@ package struct FileDialect: Sendable {
 
 extension FileTables {
   private var sql: FileDialect { Self.fileDialect }
+
+  package func change<Value: Sendable>(
+    _ statement: FileStatement, thenSelect query: FileStatement, _ decode: @escaping @Sendable (any StoredRow) -> Value
+  ) async throws(JobStoreError) -> [Value] {
+    try await change([statement])
+    return try await select(query, decode)
+  }
 
   package func put(_ chunks: [[UInt8]], for runner: RunnerName) async throws(JobStoreError) {
     // One order for all transactions prevents deadlocks.
@@ -96,11 +115,12 @@ extension FileTables {
   }
 
   package func fileSet(_ id: String) async throws(JobStoreError) -> FileSet? {
-    try await firstSet(where: "id = $1", id)
+    try Self.first(await select(Self.firstSet(where: "id = $1", id), Self.decodeSet))
   }
 
   package func usedFileSet(after id: String) async throws(JobStoreError) -> FileSet? {
-    try await firstSet(where: "id > $1 AND NOT (\(sql.isUnused))", id)
+    let query = Self.firstSet(where: "id > $1 AND NOT (\(sql.isUnused))", id)
+    return try Self.first(await select(query.asSearch, Self.decodeSet))
   }
 
   /// Whether a job has files with times or links, or is yet to collect artifacts by a pattern.
@@ -113,16 +133,29 @@ extension FileTables {
         AND (artifacts LIKE '%*%' OR artifacts LIKE '%?%' OR artifacts LIKE '_%[%')
       """
     }
-    for query in [sets] + jobs where try await !texts(FileStatement("\(query) LIMIT 1")).isEmpty { return true }
+    for query in [sets] + jobs where try await !texts(FileStatement("\(query) LIMIT 1").asSearch).isEmpty {
+      return true
+    }
     return false
   }
 
   package func retain(_ id: String, of runner: RunnerName) async throws(JobStoreError) -> Bool {
+    try await !retain(id, of: runner, selecting: "id") { _ in true }.isEmpty
+  }
+
+  package func retainedSet(_ id: String, of runner: RunnerName) async throws(JobStoreError) -> FileSet? {
+    try Self.first(await retain(id, of: runner, selecting: "files, runner", Self.decodeSet))
+  }
+
+  private func retain<Value: Sendable>(
+    _ id: String, of runner: RunnerName, selecting columns: String,
+    _ decode: @escaping @Sendable (any StoredRow) -> Value
+  ) async throws(JobStoreError) -> [Value] {
     func statement(_ start: String) -> FileStatement {
       FileStatement("\(start) WHERE id = $1 AND runner = $2", .text(id), .text(runner.rawValue))
     }
-    try await change([statement("UPDATE @file_sets SET touched_at = \(sql.now)")])
-    return try await !texts(statement("SELECT id FROM @file_sets")).isEmpty
+    let touch = statement("UPDATE @file_sets SET touched_at = \(sql.now)")
+    return try await change(touch, thenSelect: statement("SELECT \(columns) FROM @file_sets"), decode)
   }
 
   package func chunks(_ names: [String], ofSet id: String) async throws(JobStoreError) -> [[UInt8]]? {
@@ -177,7 +210,7 @@ extension FileTables {
     var cursor = ""
     while !Task.isCancelled {
       let keys = try await texts(
-        FileStatement("SELECT \(key) \(rows) > $1 ORDER BY \(key) LIMIT \(atOnce)", .text(cursor)))
+        FileStatement("SELECT \(key) \(rows) > $1 ORDER BY \(key) LIMIT \(atOnce)", .text(cursor)).asSearch)
       guard let last = keys.last else { return }
       var deletion = FileStatement("DELETE \(rows) IN (\(sql.list))", .texts(keys))
       deletion.isDeletion = true
@@ -186,10 +219,15 @@ extension FileTables {
     }
   }
 
-  private func firstSet(where condition: String, _ id: String) async throws(JobStoreError) -> FileSet? {
-    let query = FileStatement(
-      "SELECT files, runner FROM @file_sets AS t WHERE \(condition) ORDER BY id LIMIT 1", .text(id))
-    let found = try await select(query) { FileSet(encoded: $0.data(0)!, of: RunnerName(trusted: $0.text(1)!)) }
+  private static func firstSet(where condition: String, _ id: String) -> FileStatement {
+    FileStatement("SELECT files, runner FROM @file_sets AS t WHERE \(condition) ORDER BY id LIMIT 1", .text(id))
+  }
+
+  private static var decodeSet: @Sendable (any StoredRow) -> FileSet? {
+    { FileSet(encoded: $0.data(0)!, of: RunnerName(trusted: $0.text(1)!)) }
+  }
+
+  private static func first(_ found: [FileSet?]) throws(JobStoreError) -> FileSet? {
     guard let first = found.first else { return nil }
     guard let first else { throw .unavailable("a stored list of files is damaged") }
     return first

@@ -99,21 +99,34 @@ final class Committer {
 
   /// Waits until all earlier steps are committed or refused, so that they cannot land after a later write. Stops
   /// waiting if the writer loses its connection.
-  /// - Returns: `false` on timeout, for example when the server keeps rejecting a step.
+  /// - Returns: `false` if no step has left the queue for `time`, for example when the server keeps rejecting one.
   @discardableResult
   func flush(within time: Duration = .seconds(5)) async -> Bool {
     let count = stepCount
-    return await progress.waitUnlessCancelled(
-      while: { pool.writer.connection != nil && steps.first.map { $0.number <= count } == true }, atMost: time)
+    while pool.writer.connection != nil, let oldest = steps.first?.number, oldest <= count {
+      guard
+        await progress.waitUnlessCancelled(
+          while: { pool.writer.connection != nil && steps.first?.number == oldest }, atMost: time)
+      else { return false }
+    }
+    return true
   }
 
   /// Runs statements in one transaction on the writer connection, in up to three attempts. Unlike a `Batch` of steps,
   /// the transaction has no fence, so the statements must check ownership themselves.
   /// - Parameter onDoubt: called for each attempt that may have committed although its results were lost.
   func write(_ statements: [Statement], onDoubt: () -> Void = {}) async throws(JobStoreError) -> [QueryResult] {
-    guard !pool.isClosed else { throw .closed }
-    guard pool.schema.isWritable else { throw pool.schemaMismatch }
-    if let stall = stalls.stall { throw .database(.unanswered(stall)) }
+    do { return try await transact(statements, isShared: false, onDoubt: onDoubt) } catch { throw error.error }
+  }
+
+  /// Like `write`, for `SharedWrites`.
+  /// - Parameter isShared: whether the statements have several callers, who repeat them apart after a rejection.
+  func transact(_ statements: [Statement], isShared: Bool, onDoubt: () -> Void = {})
+    async throws(BatchFailure) -> [QueryResult]
+  {
+    guard !pool.isClosed else { throw BatchFailure(error: .closed) }
+    guard pool.schema.isWritable else { throw BatchFailure(error: pool.schemaMismatch) }
+    if let stall = stalls.stall { throw BatchFailure(error: .database(.unanswered(stall))) }
     let deadline = ContinuousClock.now + ConnectionPool.timeout
     var outage = pool.writer.outage
     for attempt in 1...3 {
@@ -126,18 +139,19 @@ final class Committer {
       case .failure(let error):
         statistics.failedCommits += 1
         if error.isInDoubt { onDoubt() }
-        // After a timeout the caller has no time left for a retry, and a shortage does not end at once.
-        let isLast = attempt == 3 || error.isLockTimeout || error.isUnanswered || error.isShortage
         if error.isOutage { pool.replaceWriter(connection, because: error) }
-        if isLast {
+        // After a timeout the caller has no time left for a retry, and a shortage does not end at once.
+        let isBlocked = error.isLockTimeout || error.isUnanswered || error.isShortage
+        if isShared, !isBlocked, !error.isOutage { throw BatchFailure(error: .database(error), scope: .request) }
+        if isBlocked || attempt == 3 {
           if error.isDiskFull { stalls.noteFullDisk() }
           health.failed(.other, error)
-          throw .database(error)
+          throw BatchFailure(error: .database(error), scope: error.isUnanswered || error.isLockTimeout ? .all : .batch)
         }
         outage = error
       }
     }
-    throw .database(outage)
+    throw BatchFailure(error: .database(outage), scope: .all)
   }
 
   func writerFailed(_ error: PostgresError) {
@@ -177,7 +191,10 @@ final class Committer {
   }
 
   private func commitAll() async {
-    while !steps.waiting.isEmpty, let connection = pool.writer.connection {
+    while !steps.waiting.isEmpty {
+      // One step often causes another, as a job's end causes the next start. They then share the commit.
+      await context.loop.finishReadyWork()
+      guard !steps.waiting.isEmpty, let connection = pool.writer.connection else { break }
       steps.begin(upTo: batchCount)
       let batch = Batch(steps.inFlight, by: pool.writerIdentity)
       let start = ContinuousClock.now
@@ -203,16 +220,25 @@ final class Committer {
   /// The number of steps in the next transaction: at most one per job, within the size limits, and all with the same
   /// `isForOwner`. Steps keep their request order, so a job's start never precedes the end that freed its slot.
   /// A unique key occurs once, since its guard sees only earlier transactions. A group is one transaction of any size.
+  /// A job's start may join the step that clears its dependencies, because either both apply or neither does.
   private var batchCount: Int {
     if let group = steps.waiting[0].group { return steps.waiting.prefix { $0.group == group }.count }
     var keys: Set<ExclusiveName> = []
     var jobs: Set<JobID> = []
+    var unblocked: Set<JobID> = []
     var bytes = 0
     return steps.waiting.prefix(Self.maximumBatchSteps).prefix { step in
       defer { bytes += step.bytes }
       if let key = step.key, !keys.insert(key.name).inserted { return false }
-      return step.group == nil && bytes < Self.maximumBatchBytes && step.isForOwner == steps.waiting[0].isForOwner
-        && jobs.insert(step.id).inserted
+      guard step.group == nil, bytes < Self.maximumBatchBytes, step.isForOwner == steps.waiting[0].isForOwner else {
+        return false
+      }
+      switch step.kind {
+      case .transition(.narrowDependencies): unblocked.insert(step.id)
+      case .transition(.start) where unblocked.remove(step.id) != nil: return true
+      default: break
+      }
+      return jobs.insert(step.id).inserted
     }.count
   }
 

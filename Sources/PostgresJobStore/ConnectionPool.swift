@@ -25,6 +25,9 @@ final class ConnectionPool {
   /// For how long a caller waits for the database.
   static let timeout = Duration.seconds(4)
 
+  /// Limits a batch of reads, because each may return a payload or an output.
+  static var readsPerRequest: Int { 256 }
+
   /// The timeout of a request that is about to be sent. The server gets a second even if the node has used up the time.
   static func timeLeft(until deadline: ContinuousClock.Instant) -> Duration {
     max(ContinuousClock.now.duration(to: deadline), .seconds(1))
@@ -60,6 +63,7 @@ final class ConnectionPool {
   /// Wakes `watchSlowReads`, which sleeps while no read is in flight.
   private let readStarted: Waiters
   private var demand = ReaderDemand()
+  private var shortReads: Gatherer<Never, [Statement], [QueryResult]>!
   /// Includes the reads that still wait for a connection.
   private var activeReads = 0
 
@@ -86,6 +90,9 @@ final class ConnectionPool {
         on: context.loop, open: { [unowned self] () async throws(PostgresError) in try await openReader() },
         setUp: { [unowned self] (new) async throws(PostgresError) in try await setUpFollower(new, as: .reader) },
         onConnect: { [unowned self] in connected() }, onFailure: { [unowned self] in failed($0) })
+    }
+    shortReads = Gatherer(context, maximumBatches: readers.count, capacity: Self.readsPerRequest) {
+      [unowned self] (statements: [Statement], _: Bool) async throws(BatchFailure) in try await request(statements)
     }
   }
 
@@ -125,17 +132,32 @@ final class ConnectionPool {
   /// Waits for the connectors' tasks to finish.
   func close() async {
     for connector in all { await connector.close() }
+    await shortReads.waitUntilIdle()
   }
 
   // MARK: Calls
 
-  /// Runs read-only statements on a reader connection, or on the writer's if no reader is connected.
+  /// Runs short read-only statements. Concurrent callers share a request.
+  /// - Parameter weight: the cost, in lookups of one job.
+  func read(_ statements: [Statement], weight: Int = 1) async throws(JobStoreError) -> [QueryResult] {
+    guard !isClosed else { throw .closed }
+    return try await shortReads.submit(statements, weight: weight)
+  }
+
+  /// Runs read-only statements that may be slow, in a request of their own.
+  func read(_ statements: [Statement], within limit: Duration) async throws(JobStoreError) -> [QueryResult] {
+    do { return try await request(statements, within: limit) } catch { throw error.error }
+  }
+
+  /// Sends one request on a reader connection, or on the writer's if no reader is connected.
   /// - Parameter limit: the timeout. The server's statement timeout is raised to match if necessary.
-  func read(_ statements: [Statement], within limit: Duration = ConnectionPool.timeout) async throws(JobStoreError)
+  func request(_ statements: [Statement], within limit: Duration = ConnectionPool.timeout) async throws(BatchFailure)
     -> [QueryResult]
   {
-    guard !isClosed else { throw .closed }
-    if let snapshot { return try await read(statements, in: snapshot) }
+    guard !isClosed else { throw BatchFailure(error: .closed) }
+    if let snapshot {
+      do { return try await read(statements, in: snapshot) } catch { throw BatchFailure(error: error) }
+    }
     let deadline = ContinuousClock.now + limit
     var outage: PostgresError?
     // A connection may have died unnoticed, and reads are safe to retry. Give up after the server rejects three
@@ -155,14 +177,23 @@ final class ConnectionPool {
       switch await connector.connection!.run(all, within: Self.timeLeft(until: deadline), isRead: true) {
       case .success(let results): return isLong ? Array(results.dropFirst(2).dropLast()) : results
       case .failure(let error):
-        if isClosed { throw .closed }
+        if isClosed { throw BatchFailure(error: .closed) }
         outage = error
         if connector.connection != nil { refusals += 1 }
-        if error.isLockTimeout || error.isUnanswered { throw .database(error) }
-        if case .refused = error, !error.isOutage, !error.isConflict { throw .database(error) }
+        if error.isLockTimeout { throw BatchFailure(error: .database(error), scope: .all) }
+        if error.isUnanswered { throw failure(error) }
+        if case .refused = error, !error.isOutage, !error.isConflict {
+          throw BatchFailure(error: .database(error), scope: .request)
+        }
       }
     }
-    throw .database(outage ?? readers.first { !$0.isParked }?.outage ?? writer.outage ?? control.outage)
+    throw failure(outage ?? readers.first { !$0.isParked }?.outage ?? writer.outage ?? control.outage)
+  }
+
+  /// The reads in the queue fail too, unless another connection is responsive.
+  private func failure(_ error: PostgresError?) -> BatchFailure {
+    let hasSpare = readers.contains { $0.isAnswering(within: Self.timeout / 2) }
+    return BatchFailure(error: .database(error), scope: hasSpare ? .batch : .all)
   }
 
   /// Begins a read transaction on a connection of its own, which lasts until `disconnect`.
@@ -231,7 +262,8 @@ final class ConnectionPool {
     demand.note(at: .now)
     if readers.allSatisfy({ $0.isParked || $0.load > 0 }) { readers.first(where: \.isParked)?.wake() }
     readStarted.resumeAll()
-    _ = await ready(readers, until: .now + .seconds(1))
+    // A long read on the writer would hold up all commits.
+    _ = await ready(readers, until: .now + (isLong ? Self.timeout : .seconds(1)))
   }
 
   private func parkIdleReaders() async {

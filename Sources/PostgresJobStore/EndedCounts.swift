@@ -1,57 +1,50 @@
 import JobModel
-import JobStoreSupport
 
-/// Caches the number of finished jobs per runner. Counting scans an index in linear time, so larger counts stay cached
-/// longer.
+/// The latest numbers of finished jobs per runner. Counting takes linear time, so costly counts are reused for a while.
 struct EndedCounts {
-  private var known: [RunnerName: (jobs: EndedJobs, at: ContinuousClock.Instant)] = [:]
+  private struct Count {
+    let jobs: EndedJobs
+    let expiry: ContinuousClock.Instant
+    let isCostly: Bool
+  }
+
   /// Smaller counts take a millisecond or two and are not cached.
   static let minimumCached = 10_000
+  /// The sum at which even small counts are cached.
+  private static let costlySum = 100_000
+  /// How long an expired count is kept for callers that cannot wait for a new one.
+  private static let staleLimit = Duration.seconds(600)
 
-  /// How long a count stays cached: 100 times the cost of counting, at about 20 million rows per second.
-  private static func lifetime(of jobs: EndedJobs) -> Duration { .microseconds(5 * jobs.total) }
+  private var known: [RunnerName: Count] = [:]
+  /// Until when counting must pause, so that it takes a tenth of one connection's time.
+  private var pauseEnd: ContinuousClock.Instant?
 
-  /// Evicts expired counts and returns the remaining ones for these runners.
-  mutating func fresh(of runners: [RunnerName], at now: ContinuousClock.Instant) -> [RunnerName: EndedJobs] {
-    known = known.filter { now - $0.value.at < Self.lifetime(of: $0.value.jobs) }
-    if known.isEmpty { return [:] }
-    return Dictionary(runners.compactMap { name in known[name].map { (name, $0.jobs) } }, uniquingKeysWith: { $1 })
-  }
+  subscript(runner: RunnerName) -> EndedJobs? { known[runner]?.jobs }
 
-  /// Caches the counts that reach `minimumCached`.
-  mutating func note(_ counts: [RunnerName: EndedJobs], at now: ContinuousClock.Instant) {
-    for (name, jobs) in counts where jobs.total >= Self.minimumCached { known[name] = (jobs, now) }
-  }
-}
+  func isDue(_ runner: RunnerName, at now: ContinuousClock.Instant) -> Bool { known[runner]?.expiry ?? now <= now }
+  func isLarge(_ runner: RunnerName) -> Bool { known[runner]?.jobs.total ?? 0 >= Self.minimumCached }
+  func isCostly(_ runner: RunnerName) -> Bool { known[runner]?.isCostly == true }
 
-/// Counts the finished jobs of runners in the database, unless `EndedCounts` has them.
-final class EndedJobCounter {
-  private let pool: ConnectionPool
-  private var endedCounts = EndedCounts()
-
-  init(pool: ConnectionPool) { self.pool = pool }
-
-  /// The timeout for counting. If it expires, a runner's status shows the counts that its owner keeps in memory
-  /// instead.
-  private static var timeout: Duration { .seconds(1) }
-
-  func endedJobs(of runners: [RunnerName]) async throws(JobStoreError) -> [RunnerName: EndedJobs] {
-    let fresh = endedCounts.fresh(of: runners, at: .now)
-    let uncached = runners.filter { fresh[$0] == nil }
-    guard !uncached.isEmpty else { return fresh }
-    // The statuses are a parameter rather than literals, so the planner cannot choose the partial index of finished
-    // jobs and uses `hero_jobs_by_runner` (`Schema`).
-    let query = Statement(
-      sql: """
-        SELECT x.runner, s.status, (SELECT count(*) FROM hero_jobs j WHERE j.runner = x.runner AND j.status = s.status)
-        FROM unnest($1::text[]) AS x(runner) CROSS JOIN unnest($2::bigint[]) AS s(status)
-        """,
-      parameters: [.names(uncached), .ints(JobStatus.allCases.filter(\.isFinal).map(\.number))])
-    var found: [RunnerName: EndedJobs] = [:]
-    for row in try await pool.read([query], within: Self.timeout)[0].rows {
-      found[row.name(0), default: EndedJobs()].add(JobStatus(number: row.int(1)!), Int(row.int(2)!))
+  /// Takes the result of a count that stopped at `minimumCached`. A large runner then has a lower bound, and stays due.
+  mutating func noteCapped(_ counts: [RunnerName: EndedJobs], took time: Duration, at now: ContinuousClock.Instant) {
+    let isCostly = counts.values.reduce(0) { $0 + $1.total } >= Self.costlySum
+    let expiry = isCostly ? pause(after: time, at: now) : now
+    known = known.filter { now - $0.value.expiry < Self.staleLimit }
+    for (runner, var jobs) in counts where !isLarge(runner) {
+      let isLarge = jobs.total >= Self.minimumCached
+      jobs.isLowerBound = isLarge
+      known[runner] = Count(jobs: jobs, expiry: isLarge ? now : expiry, isCostly: isCostly || isLarge)
     }
-    endedCounts.note(found, at: .now)
-    return fresh.merging(found) { $1 }
+  }
+
+  mutating func noteExact(_ counts: [RunnerName: EndedJobs], took time: Duration, at now: ContinuousClock.Instant) {
+    let expiry = pause(after: time, at: now)
+    for (runner, jobs) in counts { known[runner] = Count(jobs: jobs, expiry: expiry, isCostly: true) }
+  }
+
+  private mutating func pause(after time: Duration, at now: ContinuousClock.Instant) -> ContinuousClock.Instant {
+    let end = max(now, pauseEnd ?? now) + time * 9
+    pauseEnd = end
+    return end
   }
 }

@@ -38,7 +38,8 @@ struct PostgresCompaction {
       """
     let row = try await execute(columns).first?.text(0) ?? "0"
     let copy = try await number("SELECT sum(400::bigint + \(row))::bigint FROM \(table)")
-    return copy + min(copy, 1 << 30)
+    // Even an empty table takes pages for its indexes and in the catalog.
+    return max(copy + min(copy, 1 << 30), 64 << 10)
   }
 
   /// SQL cannot report free space, so this takes it for a moment, with a table that writes no WAL.

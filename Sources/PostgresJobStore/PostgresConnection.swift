@@ -27,9 +27,11 @@ final class PostgresConnection: @unchecked Sendable {
     }
 
     func setTimeout(_ time: Duration, on loop: EventLoop, _ expired: @escaping () -> Void) {
-      timer = Timer(on: loop)
+      timer = timer ?? Timer(on: loop)
       timer!.schedule(timeout: time, expired)
     }
+
+    var isAnswered: Bool { continuation == nil }
 
     func answer(_ answer: Answer) {
       timer.take()?.close()
@@ -64,6 +66,8 @@ final class PostgresConnection: @unchecked Sendable {
   private var prepared: [String: String] = [:]
   /// Why the connection ended; `nil` while it is open.
   private(set) var end: PostgresError?
+  /// When a call last succeeded, or a part of a large request or response was transferred.
+  private(set) var lastProgress = ContinuousClock.now
   /// The server's identity, once it has been queried.
   var server: DatabaseServer?
   /// Called with the payload of each notification received.
@@ -185,8 +189,8 @@ final class PostgresConnection: @unchecked Sendable {
   ///
   /// An error skips the remaining statements and rolls back any open transaction.
   /// - Parameters:
-  ///   - limit: the timeout, including time queued behind other calls. After a timeout the server still executes what
-  ///     was sent and the connection stays busy: dropping it would orphan the session on the server.
+  ///   - limit: how long the connection may make no progress, with this call or those before it. After a timeout the
+  ///     server still executes what was sent and the connection stays busy: dropping it would orphan the session.
   ///   - isRead: whether `failReads` applies to the call.
   func run(_ statements: [Statement], within limit: Duration? = .seconds(30), isRead: Bool = false) async -> Answer {
     loop.preconditionCurrent()
@@ -200,6 +204,12 @@ final class PostgresConnection: @unchecked Sendable {
   }
 
   private func expire(_ call: Call, _ limit: Duration) {
+    var rest = limit - lastProgress.duration(to: .now)
+    // A listing may take long on a healthy server. Its own timeout covers the reads behind it.
+    if let first = flight?.call, first !== call, call.isRead, first.isRead, !first.isAnswered {
+      rest = max(rest, .milliseconds(100))
+    }
+    if rest > .zero { return call.setTimeout(rest, on: loop) { [weak self] in self?.expire(call, limit) } }
     waiting.removeAll { $0 === call }
     let rounded = Duration.milliseconds((limit / .milliseconds(100)).rounded() * 100)
     call.answer(.failure(.unanswered("the server did not respond within \(rounded)")))
@@ -273,8 +283,10 @@ final class PostgresConnection: @unchecked Sendable {
   private func watchSocket(alsoToWrite: Bool = false) throws(UVError) {
     try watch.watch(alsoToWrite ? [.readable, .writable] : .readable) { [weak self] events in
       guard let self, end == nil else { return }
+      let began = flight?.began
       if events.contains(.readable) { read() }
       if events.contains(.writable), end == nil { flush() }
+      if flight != nil, flight?.error == nil, flight?.began == began { lastProgress = .now }
     }
   }
 
@@ -375,6 +387,7 @@ final class PostgresConnection: @unchecked Sendable {
     // Reads from this server may be stale and writes may be lost, so make the caller retry elsewhere.
     if flight.error == nil, refusesWrites { return fail("the server has become read-only") }
     self.flight = nil
+    if flight.error == nil { lastProgress = .now }
     let answer: Answer = flight.error.map { .failure($0) } ?? .success(flight.results)
     flight.call.answer(answer)
     // Queued reads would each wait out their own `lock_timeout`, one after another.

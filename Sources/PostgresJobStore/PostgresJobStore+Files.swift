@@ -8,7 +8,11 @@ extension PostgresJobStore: FileTables {
   package func select<Value: Sendable>(_ query: FileStatement, _ decode: @escaping @Sendable (any StoredRow) -> Value)
     async throws(JobStoreError) -> [Value]
   {
-    try await pool.read([Statement(query)], within: SessionSettings.readTimeout)[0].rows.map { decode($0) }
+    let statements = [Statement(query)]
+    let results =
+      query.isSearch
+      ? try await pool.read(statements, within: SessionSettings.readTimeout) : try await pool.read(statements)
+    return results[0].rows.map { decode($0) }
   }
 
   package func change(_ statements: [FileStatement]) async throws(JobStoreError) {
@@ -16,7 +20,13 @@ extension PostgresJobStore: FileTables {
       _ = try await retention.run(deletion: Statement(statements[0]))
       return
     }
-    _ = try await committer.write(statements.map { Statement($0) })
+    try await sharedWrites.write(statements.map { Statement($0) })
+  }
+
+  package func change<Value: Sendable>(
+    _ statement: FileStatement, thenSelect query: FileStatement, _ decode: @escaping @Sendable (any StoredRow) -> Value
+  ) async throws(JobStoreError) -> [Value] {
+    try await sharedWrites.write([Statement(statement), Statement(query)])[1].rows.map { decode($0) }
   }
 }
 

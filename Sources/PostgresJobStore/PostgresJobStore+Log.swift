@@ -30,16 +30,17 @@ extension PostgresJobStore {
       case .since(let time): (position("AND at < $2 ORDER BY seq DESC LIMIT 1"), .time(time.milliseconds))
       case .end: (position("\(condition) ORDER BY seq DESC LIMIT 1 OFFSET $2"), .int(Int64(limit)))
       }
-    let results = try await pool.read([
-      Statement(sql: "SELECT \(position("ORDER BY seq DESC LIMIT 1"))", parameters: [name]),
-      Statement(
-        sql: """
-          SELECT seq, job, runner, caller_id, events, trace FROM hero_log WHERE node = $1 AND seq > \(start)\(condition)
-          ORDER BY seq LIMIT \(limit)
-          """, parameters: [name, value] + values),
-      // Read after the events, so that it covers whatever retention deleted before they were read.
-      Statement(sql: "SELECT \(pruned), min(seq) FROM hero_log WHERE node = $1", parameters: [name]),
-    ])
+    let results = try await pool.read(
+      [
+        Statement(sql: "SELECT \(position("ORDER BY seq DESC LIMIT 1"))", parameters: [name]),
+        Statement(
+          sql: """
+            SELECT seq, job, runner, caller_id, events, trace FROM hero_log WHERE node = $1 AND seq > \(start)\(condition)
+            ORDER BY seq LIMIT \(limit)
+            """, parameters: [name, value] + values),
+        // Read after the events, so that it covers whatever retention deleted before they were read.
+        Statement(sql: "SELECT \(pruned), min(seq) FROM hero_log WHERE node = $1", parameters: [name]),
+      ], weight: 16)
     let (end, rows) = (results[0].first!.int(0)!, Array(results[1].rows))
     var beforeFirst = results[2].first!.int(0)!
     // Nodes of older versions prune without recording it. Then the reader's own position is missing from the log.

@@ -2,16 +2,19 @@ import JobModel
 import JobStoreSupport
 
 extension PostgresJobStore: PagedOutputStore {
-  package func storedOutput(of record: JobRecord, attempt: Int) async throws(JobStoreError) -> StoredOutput {
+  package func storedOutput(of record: JobRecord, attempt: Int, from first: Int) async throws(JobStoreError)
+    -> StoredOutput
+  {
     let parameters: [Parameter] = [.text(record.job.id.rawValue), .int(Int64(attempt))]
     // The pieces come first: if the job's end deletes them meanwhile, its row has the output.
     let results = try await pool.read([
       Statement(
         name: "piece outlines",
         sql: """
-          SELECT \(PieceOutline.columns) FROM hero_pieces
-          WHERE job = $1 AND (attempt = $2 OR attempt = 0 AND number >= $2) ORDER BY attempt, number
-          """, parameters: parameters),
+          SELECT \(PieceOutline.columns) FROM hero_pieces WHERE job = $1 AND attempt = 0 AND number >= $2
+          UNION ALL SELECT \(PieceOutline.columns) FROM hero_pieces WHERE job = $1 AND attempt = $2 AND number >= $3
+          ORDER BY attempt, number
+          """, parameters: parameters + [.int(Int64(first))]),
       Statement(
         name: "final output",
         sql: """
@@ -68,7 +71,7 @@ extension PostgresJobStore: PagedOutputStore {
         .ints(outputs.map { $0.storedGaps.stdout }), .ints(outputs.map { $0.storedGaps.stderr }),
       ])
     let complete = Statement(sql: "DELETE FROM hero_pieces WHERE job = $1 AND attempt = 0", parameters: [job])
-    _ = try await committer.write(page.completes ? [insert, complete] : [insert])
+    try await sharedWrites.write(page.completes ? [insert, complete] : [insert])
   }
 
   private static var placeholder: String { "SELECT 1 FROM hero_pieces WHERE job = $1 AND attempt = 0" }

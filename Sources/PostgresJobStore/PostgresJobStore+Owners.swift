@@ -31,7 +31,7 @@ extension PostgresJobStore {
     let runners = runners.sorted { $0.name < $1.name }
     backlogs.forget(runners.map(\.name))
     let names = Parameter.texts(runners.map(\.name.rawValue))
-    let results = try await committer.write([
+    let statements = [
       Statement(
         name: "add runners",
         sql: """
@@ -59,7 +59,9 @@ extension PostgresJobStore {
           .text(options.node.rawValue), .int(session), names, .ints(runners.map { Int64(clamping: $0.epoch) }),
           .bool(consented),
         ]),
-    ])
+    ]
+    // Registrations claim one runner each. A failover locks many rows, which must happen in name order.
+    let results = runners.count == 1 ? try await sharedWrites.write(statements) : try await committer.write(statements)
     for row in results[2].rows { arrivals.begin(row.name(0), last: row.int(4)!, backlogEnd: row.int(5) ?? 0) }
     return results[2].rows.map { RegisteredRunner($0) }
   }
@@ -68,7 +70,7 @@ extension PostgresJobStore {
   /// - Throws: `unavailable` if another process owns the runner and still has a lease.
   public func save(_ runner: RegisteredRunner) async throws(JobStoreError) {
     backlogs.forget([runner.name])
-    let results = try await committer.write([
+    let results = try await sharedWrites.write([
       Statement(
         name: "save runner",
         sql: """
@@ -93,7 +95,7 @@ extension PostgresJobStore {
   public func forget(_ runner: RunnerName) async throws(JobStoreError) {
     backlogs.forget([runner])
     arrivals.forget(runner)
-    _ = try await committer.write([
+    try await sharedWrites.write([
       Statement(
         name: "forget runner",
         sql: "DELETE FROM hero_runners AS r WHERE r.name = $1 AND (r.session = $2 OR NOT \(Self.isAlive))",
@@ -110,7 +112,8 @@ extension PostgresJobStore {
   public func release(_ runners: [RunnerName]) async throws(JobStoreError) {
     backlogs.forget(runners)
     let names = Parameter.names(runners)
-    _ = try await committer.write([
+    // It must not overtake a `save`, which would take the runner back.
+    try await sharedWrites.write([
       Self.lockRunners(names),
       Statement(
         name: "release runners", sql: "UPDATE hero_runners SET session = 0 WHERE name = ANY($1) AND session = $2",

@@ -1,3 +1,4 @@
+import EventLoop
 import JobModel
 import JobStoreSupport
 
@@ -74,11 +75,21 @@ extension PostgresJobStore {
   }
 
   public func query(_ query: JobQuery) async throws(JobStoreError) -> JobPage {
-    let rows = try await pool.read([try Self.statement(query)], within: SessionSettings.readTimeout)[0]
+    let statements = [try Self.statement(query)]
+    let rows =
+      Self.isShort(query)
+      ? try await pool.read(statements, weight: 1 + Self.rowLimit(query) / 100)[0]
+      : try await pool.read(statements, within: SessionSettings.readTimeout)[0]
     let page = Array(rows.rows.prefix(max(0, query.limit)))
     let (jobs, positions) = (page.map(JobColumns.record), page.map { JobColumns.cursor($0) })
     let found = rows.first.map { Int($0.int(JobColumns.count)!) } ?? 0
     return JobPage(jobs: jobs, positions: positions, isLast: jobs.count == found && found < Self.rowLimit(query))
+  }
+
+  /// Whether a listing reads one range of an index, skips no row and loads no large field.
+  private static func isShort(_ query: JobQuery) -> Bool {
+    query.status != nil && query.parts.isEmpty && query.minimumAttempts == nil && query.callerID == nil
+      && query.runners == nil && (query.contextID == nil) != (query.runner == nil)
   }
 
   /// The number of rows to fetch. One extra row reveals whether another page follows.
@@ -175,11 +186,16 @@ extension PostgresJobStore {
   public func backlog(
     _ queries: [RunnerName: BacklogQuery], limit: Int
   ) async throws(JobStoreError) -> [RunnerName: BacklogPage] {
-    var pages: [RunnerName: BacklogPage] = [:]
-    for (runner, query) in queries {
-      pages[runner] = try await BacklogPages(runner, pool: pool).page(query, limit: limit)
+    let queries = Array(queries)
+    let pages = try await queries.concurrentMapUntilFailure(atOnce: 64) { (entry) async throws(JobStoreError) in
+      try await self.page(of: entry.key, entry.value, limit: limit)
     }
-    return pages
+    return Dictionary(uniqueKeysWithValues: zip(queries.map(\.key), pages))
+  }
+
+  private func page(of runner: RunnerName, _ query: BacklogQuery, limit: Int) async throws(JobStoreError) -> BacklogPage
+  {
+    try await BacklogPages(runner, pool: pool).page(query, limit: limit)
   }
 
   public func blockedJobs(

@@ -3,22 +3,7 @@ import JobStoreSupport
 
 extension PostgresJobStore {
   public func keep(_ pieces: [OutputPiece], of id: JobID, attempt: Int) async throws(JobStoreError) {
-    _ = try await committer.write(
-      pieces.map { piece in
-        Statement(
-          name: "keep",
-          sql: """
-            INSERT INTO hero_pieces (job, attempt, number, stdout, stderr, stdout_dropped, stderr_dropped)
-            SELECT id, attempt, $4, $5, $6, $7, $8 FROM hero_jobs WHERE id = $1 AND attempt = $2 AND session = $3
-            ON CONFLICT (job, attempt, number) DO UPDATE SET stdout = excluded.stdout, stderr = excluded.stderr,
-              stdout_dropped = excluded.stdout_dropped, stderr_dropped = excluded.stderr_dropped
-            """,
-          parameters: [
-            .text(id.rawValue), .int(Int64(attempt)), .int(session), .int(Int64(piece.number)),
-            .data(piece.output.stdout), .data(piece.output.stderr), .int(piece.output.storedGaps.stdout),
-            .int(piece.output.storedGaps.stderr),
-          ])
-      })
+    try await sharedWrites.keep(pieces, of: id, attempt: attempt)
   }
 
   public func create(_ record: JobRecord, output: JobOutput?) async throws(JobStoreError) -> JobCreation {
@@ -45,13 +30,14 @@ extension PostgresJobStore {
   public func transition(
     _ id: JobID, _ step: JobTransition, accepted: (@Sendable () -> Void)?
   ) async throws(JobStoreError) -> JobRecord {
-    try await committer.submit(id, .transition(step), accepted: accepted).get()
+    try await transition(id, step, ending: nil, accepted: accepted)
   }
 
   package func transition(
     _ id: JobID, _ step: JobTransition, ending: EndDetails?, accepted: (@Sendable () -> Void)?
   ) async throws(JobStoreError) -> JobRecord {
-    try await committer.submit(id, .transition(step), ending: ending, accepted: accepted).get()
+    if step.isEssential { await sharedWrites.waitForOutput(of: id) }
+    return try await committer.submit(id, .transition(step), ending: ending, accepted: accepted).get()
   }
 
   public func delete(_ id: JobID) async throws(JobStoreError) {

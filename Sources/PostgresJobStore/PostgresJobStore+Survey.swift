@@ -63,6 +63,7 @@ extension PostgresJobStore: JobSurveyStore {
           ORDER BY j.id DESC LIMIT \(limit)
         ) AS x
         """, parameters: [.texts(prefixes), .text(times.first), .text(times.last)])
-    return try await pool.read([query], within: .seconds(2))[0].rows.map { JobSummary(JobColumns.record($0)) }
+    let results = prefixes.count == 1 ? try await pool.read([query]) : try await pool.read([query], within: .seconds(2))
+    return results[0].rows.map { JobSummary(JobColumns.record($0)) }
   }
 }

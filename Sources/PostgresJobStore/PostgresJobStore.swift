@@ -7,7 +7,7 @@ import Logging
 ///
 /// It caches no jobs: the database validates each step through the WHERE clauses of the statements (`Batch`) and serves
 /// each read. Steps accumulate while a transaction is in flight, so callers share one round trip and one fsync (group
-/// commit). Reads are batched in the same way.
+/// commit). Reads and other writes are batched in the same way (`Gatherer`).
 ///
 /// The actor wires its parts, each of which owns its state. A part calls the parts that it was given, with
 /// `ConnectionPool` at the bottom, and reports upwards through handlers.
@@ -94,11 +94,13 @@ public actor PostgresJobStore: SharedJobStore {
   public nonisolated let session: Int64
   public nonisolated let time = StoreTime()
   public nonisolated let logSignal: ChangeSignal
+  package nonisolated let outlineCache = OutlineCache()
 
   private let context: StoreContext
   let pool: ConnectionPool
   private let stalls: StallDetector
   let committer: Committer
+  let sharedWrites: SharedWrites
   let lease: LeaseKeeper
   let peers: PeerLeaseMonitor
   let renewalRecorder: RenewalRecorder
@@ -124,6 +126,7 @@ public actor PostgresJobStore: SharedJobStore {
     pool = ConnectionPool(context, schema: schema)
     stalls = StallDetector(context, pool: pool)
     committer = Committer(context, pool: pool, stalls: stalls, logSignal: logSignal)
+    sharedWrites = SharedWrites(context, committer: committer)
     lease = LeaseKeeper(context, pool: pool, time: time)
     peers = PeerLeaseMonitor(context, pool: pool)
     renewalRecorder = RenewalRecorder(context, committer: committer, peers: peers)
@@ -132,7 +135,7 @@ public actor PostgresJobStore: SharedJobStore {
     ends = EndWatcher(context, pool: pool, records: records)
     backlogs = BacklogReader(context, pool: pool)
     arrivals = ArrivalReader(context, pool: pool, backlogs: backlogs)
-    endedCounter = EndedJobCounter(pool: pool)
+    endedCounter = EndedJobCounter(context, pool: pool)
     waitingCounter = WaitingJobCounter(context, pool: pool)
     retention = RetentionSweeper(context, pool: pool)
     reserve = VacuumReserve(context, pool: pool)
@@ -294,5 +297,6 @@ public actor PostgresJobStore: SharedJobStore {
     committer.close()
     ends.close()
     await records.waitUntilIdle()
+    await sharedWrites.waitUntilIdle()
   }
 }

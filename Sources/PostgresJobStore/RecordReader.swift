@@ -1,71 +1,35 @@
-import EventLoop
 import JobModel
 import JobStoreSupport
 
-/// Looks up jobs by ID. Lookups accumulate while a read is in flight, then share one statement.
+/// Looks up jobs by ID. Concurrent lookups share one statement.
 final class RecordReader {
-  private typealias Lookup = CheckedContinuation<Result<JobRecord?, JobStoreError>, Never>
-
-  private let context: StoreContext
   private let pool: ConnectionPool
-  private var pendingLookups: [JobID: [Lookup]] = [:]
-  private var activeTasks = 0
-  private let taskEnded: Waiters
+  private var lookups: Gatherer<JobID, JobID, JobRecord?>!
   /// The number of records looked up.
   private(set) var count = 0
 
   init(_ context: StoreContext, pool: ConnectionPool) {
-    self.context = context
     self.pool = pool
-    taskEnded = Waiters(on: context.loop)
+    lookups = Gatherer(context, maximumBatches: pool.readers.count, capacity: ConnectionPool.readsPerRequest) {
+      [unowned self] (ids) async throws(BatchFailure) in try await read(ids)
+    }
   }
 
-  func waitUntilIdle() async { await taskEnded.wait(while: { activeTasks > 0 }) }
+  func waitUntilIdle() async { await lookups.waitUntilIdle() }
 
   /// The record as it is committed, `nil` when there is none.
   func find(_ id: JobID) async throws(JobStoreError) -> JobRecord? {
-    try await withCheckedContinuation { (continuation: Lookup) in
-      if pool.isClosed { return continuation.resume(returning: .failure(.closed)) }
-      pendingLookups[id, default: []].append(continuation)
-      readSoon()
-    }.get()
+    guard !pool.isClosed else { throw .closed }
+    return try await lookups.submit(id, key: id)
   }
 
-  private func readSoon() {
-    guard activeTasks < pool.readers.count, !pendingLookups.isEmpty else { return }
-    activeTasks += 1
-    context.spawn { await self.readAll() }
-  }
-
-  private static let batchSize = 256
-
-  private func readAll() async {
-    while !pendingLookups.isEmpty {
-      // Limit the batch, because the records include their payloads.
-      let ids = Array(pendingLookups.keys.prefix(Self.batchSize))
-      var lookupsInFlight: [JobID: [Lookup]] = [:]
-      for id in ids { lookupsInFlight[id] = pendingLookups.removeValue(forKey: id) }
-      let query = Statement(
-        name: "record", sql: "SELECT \(JobColumns.all) FROM hero_jobs AS j WHERE j.id = ANY($1)",
-        parameters: [.names(ids)])
-      let answer: Result<[JobID: JobRecord], JobStoreError>
-      do throws(JobStoreError) {
-        let rows = try await pool.read([query])[0].rows
-        answer = .success(Dictionary(rows.map(JobColumns.record).map { ($0.job.id, $0) }, uniquingKeysWith: { $1 }))
-      } catch {
-        answer = .failure(error)
-        // Fail the queued lookups too, which have also been waiting, unless another connection is responsive.
-        if !pool.readers.contains(where: { $0.isAnswering(within: ConnectionPool.timeout / 2) }) {
-          for waiters in pendingLookups.values { for waiter in waiters { waiter.resume(returning: .failure(error)) } }
-          pendingLookups = [:]
-        }
-      }
-      count += ids.count
-      for (id, waiters) in lookupsInFlight {
-        for waiter in waiters { waiter.resume(returning: answer.map { $0[id] }) }
-      }
-    }
-    activeTasks -= 1
-    taskEnded.resumeAll()
+  private func read(_ ids: [JobID]) async throws(BatchFailure) -> [JobRecord?] {
+    defer { count += ids.count }
+    let query = Statement(
+      name: "record", sql: "SELECT \(JobColumns.all) FROM hero_jobs AS j WHERE j.id = ANY($1)",
+      parameters: [.names(ids)])
+    let records = try await pool.request([query])[0].rows.map(JobColumns.record)
+    let found = Dictionary(records.map { ($0.job.id, $0) }, uniquingKeysWith: { $1 })
+    return ids.map { found[$0] }
   }
 }

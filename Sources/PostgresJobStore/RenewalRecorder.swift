@@ -20,16 +20,16 @@ final class RenewalRecorder {
   private let context: StoreContext
   private let committer: Committer
   private let peers: PeerLeaseMonitor
-  private(set) var renewals: GatheredWrite<WorkLease, Bool>!
-  private(set) var revocations: GatheredWrite<Revocation, RecordedRenewals?>!
+  private(set) var renewals: Gatherer<Never, WorkLease, Bool>!
+  private(set) var revocations: Gatherer<Never, Revocation, RecordedRenewals?>!
 
   init(_ context: StoreContext, committer: Committer, peers: PeerLeaseMonitor) {
     (self.context, self.committer, self.peers) = (context, committer, peers)
-    renewals = GatheredWrite(context, pause: .seconds(1)) { [unowned self] (leases) async throws(JobStoreError) in
-      try await renew(leases)
+    renewals = Gatherer(context, pause: .seconds(1)) { [unowned self] (leases) async throws(BatchFailure) in
+      do throws(JobStoreError) { return try await renew(leases) } catch { throw BatchFailure(error: error) }
     }
-    revocations = GatheredWrite(context, pause: .milliseconds(10)) {
-      [unowned self] (requests) async throws(JobStoreError) in try await revoke(requests)
+    revocations = Gatherer(context, pause: .milliseconds(10)) { [unowned self] (requests) async throws(BatchFailure) in
+      do throws(JobStoreError) { return try await revoke(requests) } catch { throw BatchFailure(error: error) }
     }
   }
 

@@ -21,6 +21,8 @@ final class RetentionSweeper {
   }
 
   private static var batchSize: Int { 500 }
+  /// How many events, or pieces of output, one statement deletes.
+  static var rowsPerStatement: Int { 5000 }
   /// How many jobs share one call of `needed`.
   private static var roundSize: Int { 10_000 }
 
@@ -54,7 +56,11 @@ final class RetentionSweeper {
         context.logger.warning("cannot delete old jobs", metadata: ["reason": "\(error)"])
       }
     }
-    await truncateLog()
+    do throws(JobStoreError) { try await truncateLogs() } catch {
+      if !Task.isCancelled, !pool.isClosed {
+        context.logger.warning("cannot delete old events", metadata: ["reason": "\(error)"])
+      }
+    }
     let count = expiredJobs - before
     if count > 0 {
       onDeletion()
@@ -83,10 +89,11 @@ final class RetentionSweeper {
       let kept = Set(try await needed(ids))
       let (unneeded, before) = (kept.isEmpty ? ids : ids.filter { !kept.contains($0) }, expiredJobs)
       for first in stride(from: 0, to: unneeded.count, by: Self.batchSize) {
-        let batch = Parameter.texts(unneeded[first...].prefix(Self.batchSize).map(\.rawValue))
-        guard !Task.isCancelled, let connection = pool.writer.connection else { return }
-        let results = try await connection.run([Statement(sql: deletion, parameters: [parameter, batch])]).get()
-        expiredJobs += results[0].affected
+        for batch in try await divide(Array(unneeded[first...].prefix(Self.batchSize))) {
+          guard !Task.isCancelled, let connection = pool.writer.connection else { return }
+          let statement = Statement(sql: deletion, parameters: [parameter, .names(batch)])
+          expiredJobs += try await connection.run([statement]).get()[0].affected
+        }
       }
       spared += kept.count
       // If nothing was deleted, another node is at work on the same jobs.
@@ -94,10 +101,33 @@ final class RetentionSweeper {
     }
   }
 
+  /// Divides jobs by the pieces of output that their deletion takes along. A job with a long log is deleted alone.
+  private func divide(_ ids: [JobID]) async throws(JobStoreError) -> [[JobID]] {
+    let query = Statement(
+      sql: """
+        SELECT x.id, (SELECT count(*) FROM (SELECT 1 FROM hero_pieces WHERE job = x.id LIMIT $2) AS p)
+        FROM unnest($1::text[]) AS x(id)
+        """, parameters: [.names(ids), .int(Int64(Self.rowsPerStatement))])
+    var (batches, pieces) = ([[JobID]](), Self.rowsPerStatement)
+    for row in try await pool.read([query], within: SessionSettings.readTimeout)[0].rows {
+      if pieces >= Self.rowsPerStatement {
+        batches.append([])
+        pieces = 0
+      }
+      batches[batches.count - 1].append(row.name(0))
+      pieces += Int(row.int(1)!)
+    }
+    return batches
+  }
+
   /// Like `deleteFinished`, and counts the jobs as expired.
   func expire(_ ids: [JobID]) async throws(JobStoreError) -> Int {
-    let count = try await deleteFinished(ids)
-    expiredJobs += count
+    var count = 0
+    for batch in try await divide(ids) {
+      let deleted = try await deleteFinished(batch)
+      expiredJobs += deleted
+      count += deleted
+    }
     return count
   }
 
@@ -112,44 +142,60 @@ final class RetentionSweeper {
 
   /// Runs a statement even while other writes are stalled, and returns the number of deleted rows.
   func run(deletion: Statement) async throws(JobStoreError) -> Int {
+    let count = try await runOnWriter(deletion).affected
+    if count > 0 { onDeletion() }
+    return count
+  }
+
+  private func runOnWriter(_ statement: Statement) async throws(JobStoreError) -> QueryResult {
     guard pool.schema.isWritable else { throw pool.schemaMismatch }
     guard let connection = pool.writer.connection else { throw .database(pool.writer.outage) }
-    switch await connection.run([deletion]) {
-    case .success(let results):
-      if results[0].affected > 0 { onDeletion() }
-      return results[0].affected
-    case .failure(let error): throw .database(error)
-    }
+    return try await connection.run([statement]).mapError { JobStoreError.database($0) }.get()[0]
   }
 
   /// Deletes this node's events beyond the count limit, and other nodes' events beyond the age limit.
-  private func truncateLog() async {
-    guard let connection = pool.writer.connection else { return }
-    let (node, retention) = (Parameter.text(context.options.node.rawValue), context.options.retention)
-    _ = await connection.run([
-      Self.deleteEvents(
-        where: "node = $1 AND seq <= (SELECT seq FROM hero_log WHERE node = $1 ORDER BY seq DESC LIMIT 1 OFFSET $2)",
-        [node, .int(Int64(clamping: retention.events))]),
-      Self.deleteEvents(
-        where: "node <> $1 AND $2 > 0 AND at < now() - $2 * INTERVAL '1 second'",
-        [node, .double(retention.days * 86_400)]),
-      // The webhook checkpoints of former nodes go with their logs.
-      Statement(
-        sql: """
-          DELETE FROM hero_webhooks AS w WHERE NOT EXISTS (SELECT 1 FROM hero_log WHERE node = w.node)
-            AND NOT EXISTS (SELECT 1 FROM hero_nodes WHERE name = w.node)
-          """),
-    ])
+  private func truncateLogs() async throws(JobStoreError) {
+    guard pool.writer.connection != nil else { return }
+    let retention = context.options.retention
+    let surplus = Statement(
+      sql: """
+        (SELECT node, seq FROM hero_log WHERE node = $1 ORDER BY seq DESC LIMIT 1 OFFSET $2)
+        UNION ALL
+        SELECT node, max(seq) FROM hero_log WHERE node <> $1 AND $3 > 0 AND at < now() - $3 * INTERVAL '1 second'
+        GROUP BY node
+        """,
+      parameters: [
+        .text(context.options.node.rawValue), .int(Int64(clamping: retention.events)), .double(retention.days * 86_400),
+      ])
+    for row in try await pool.read([surplus], within: .seconds(120))[0].rows {
+      try await deleteEvents(of: .text(row.text(0)), upTo: row.int(1)!)
+    }
+    // The webhook checkpoints of former nodes go with their logs.
+    let checkpoints = """
+      DELETE FROM hero_webhooks AS w WHERE NOT EXISTS (SELECT 1 FROM hero_log WHERE node = w.node)
+        AND NOT EXISTS (SELECT 1 FROM hero_nodes WHERE name = w.node)
+      """
+    _ = try await runOnWriter(Statement(sql: checkpoints))
   }
 
-  /// Returns a statement that deletes events and records how far each log is pruned. All logs draw positions from one
-  /// sequence, so a gap alone does not show that events were deleted.
-  private static func deleteEvents(where condition: String, _ parameters: [Parameter]) -> Statement {
-    Statement(
-      sql: """
-        WITH deleted AS (DELETE FROM hero_log WHERE \(condition) RETURNING node, seq)
-        INSERT INTO hero_log_pruned SELECT node, max(seq) FROM deleted GROUP BY node ORDER BY node
-        ON CONFLICT (node) DO UPDATE SET seq = GREATEST(hero_log_pruned.seq, excluded.seq)
-        """, parameters: parameters)
+  /// Deletes the beginning of a node's log in batches, and records how far it is pruned. All logs draw positions from
+  /// one sequence, so a gap alone does not show that events were deleted.
+  private func deleteEvents(of node: Parameter, upTo last: Int64) async throws(JobStoreError) {
+    let range = "node = $1 AND seq > $2 AND seq <= $3"
+    let batchEnd = """
+      SELECT max(seq) FROM (SELECT seq FROM hero_log WHERE \(range) ORDER BY seq LIMIT \(Self.rowsPerStatement)) AS batch
+      """
+    let deletion = """
+      WITH deleted AS (DELETE FROM hero_log WHERE \(range) RETURNING node, seq)
+      INSERT INTO hero_log_pruned SELECT node, max(seq) FROM deleted GROUP BY node
+      ON CONFLICT (node) DO UPDATE SET seq = GREATEST(hero_log_pruned.seq, excluded.seq)
+      """
+    var done = Int64.min
+    while done < last, !Task.isCancelled {
+      let query = Statement(sql: batchEnd, parameters: [node, .int(done), .int(last)])
+      guard let end = try await pool.read([query], within: SessionSettings.readTimeout)[0].first?.int(0) else { return }
+      _ = try await runOnWriter(Statement(sql: deletion, parameters: [node, .int(done), .int(end)]))
+      done = end
+    }
   }
 }

@@ -52,7 +52,8 @@ final class StallDetector {
   private func checkTimeout() {
     isArmed = false
     guard !isIdle() else { return }
-    let waited = lastAnswer.duration(to: .now)
+    // Steps may wait behind other requests to a server that responds.
+    let waited = max(lastAnswer, pool.writer.connection?.lastProgress ?? lastAnswer).duration(to: .now)
     guard waited >= ConnectionPool.timeout else { return checkTimeout(after: ConnectionPool.timeout - waited) }
     onTimeout()
     if pool.writer.connection != nil { stalled(because: "no response for \(ConnectionPool.timeout)") }

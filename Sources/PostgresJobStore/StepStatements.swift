@@ -430,8 +430,9 @@ struct StepStatements {
   /// Logs the events of applied steps, identified by their tokens. Skips a resent step that is already in the log.
   private var log: Statement {
     let logged = self.logged
-    // No index serves this search, so it stays out of the usual statement, whose plan its cost would distort.
-    let isUnlogged = "NOT EXISTS (SELECT 1 FROM hero_log l WHERE l.job = j.id AND l.at = j.updated_at)"
+    // No index serves this search, so it stays out of the usual statement, whose plan its cost would distort. The
+    // subquery does not refer to `j`, so it scans this node's log once for all steps.
+    let isUnlogged = "(j.id, j.updated_at) NOT IN (SELECT job, at FROM hero_log WHERE node = $1 AND job = ANY($2))"
     let hasDoubts = logged.contains(where: \.isInDoubt)
     return Statement(
       name: hasDoubts ? nil : "log",

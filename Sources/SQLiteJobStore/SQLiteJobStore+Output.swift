@@ -2,13 +2,15 @@ import JobModel
 import JobStoreSupport
 
 extension SQLiteJobStore: OutputStagingStore {
-  package func storedOutput(of record: JobRecord, attempt: Int) async throws(JobStoreError) -> StoredOutput {
+  package func storedOutput(of record: JobRecord, attempt: Int, from first: Int) async throws(JobStoreError)
+    -> StoredOutput
+  {
     let stored = try await connections.reading { database -> StoredOutput? in
       if let output = try JobRow.wholeOutput(of: record, attempt: attempt, in: database) { return .whole(output) }
       let rows = PieceRows(of: record.job.id)
       if try rows.incompleteAttempts(in: database) >= attempt { return nil }
-      let outlines = try rows.outlines(attempt: attempt, in: database)
-      if !outlines.isEmpty { return .pieces(outlines) }
+      let outlines = try rows.outlines(attempt: attempt, from: first, in: database)
+      if !outlines.isEmpty || first > 0 { return .pieces(outlines) }
       // The job may have ended since its record was read, which replaces the pieces of a small output.
       let current = try database.fetch(JobRow.select, [.text(record.job.id.rawValue)], JobRow.record).first ?? record
       return .whole(try JobRow.output(of: current, attempt: attempt, in: database))
@@ -77,9 +79,9 @@ struct PieceRows {
     }
   }
 
-  func outlines(attempt: Int, in database: Database) throws -> [PieceOutline] {
-    let sql = "SELECT \(PieceOutline.columns) FROM \(source) AND attempt = ? ORDER BY number"
-    return try database.fetch(sql, [owner, .integer(Int64(attempt))]) { PieceOutline(row: $0) }
+  func outlines(attempt: Int, from first: Int, in database: Database) throws -> [PieceOutline] {
+    let sql = "SELECT \(PieceOutline.columns) FROM \(source) AND attempt = ? AND number >= ? ORDER BY number"
+    return try database.fetch(sql, [owner, .integer(Int64(attempt)), .integer(Int64(first))]) { PieceOutline(row: $0) }
   }
 
   func page(from place: PiecePlace, bytes: Int, in database: Database) throws -> OutputPage {

@@ -37,6 +37,7 @@ public actor SQLiteJobStore: JobStore {
 
   public nonisolated let time = StoreTime()
   public nonisolated let logSignal: ChangeSignal
+  package nonisolated let outlineCache = OutlineCache()
 
   let options: Options
   nonisolated let connections: Connections

@@ -26,6 +26,42 @@ extension StoreCheck {
       _ = try await store.transition(id, .finish(.failed, .error("lost"), nil, at: .at(5)))
       #expect(try await store.output(id) == kept)
     },
+    StoreCheck("a long output reads the same while it grows, and lists only its last pieces singly") { under in
+      let id = JobID(trusted: "job")
+      let store: StoreAbilities =
+        try (under.store as? any ClusterStore).map { .shared($0) }
+        ?? .embedded(#require(under.store as? any FullEmbeddedStore))
+      try await under.store.make(.sample("job"), .running)
+      let record = try await under.store.record(id)
+      var (whole, count) = (JobOutput(), 0)
+      for added in [10, 1500, 1, 40, 700] {
+        let pieces = (count..<count + added).map { number in
+          let line = Array("line \(number)\n".utf8)
+          return OutputPiece(
+            number: 2 * number, output: number % 7 == 0 ? JobOutput(stderr: line) : JobOutput(stdout: line))
+        }
+        try await under.store.keep(pieces, of: id, attempt: 1)
+        count += added
+        whole.stdout += pieces.flatMap(\.output.stdout)
+        whole.stderr += pieces.flatMap(\.output.stderr)
+        for (offset, tail) in [(0, nil), (whole.stdout.count / 2, nil), (whole.stdout.count - 5, nil), (0, 1200)] {
+          var request = OutputRequest(stdout: offset, stderr: 0, limit: 1 << 18)
+          request.tail = tail
+          let part = try await store.read(request, of: record, attempt: 1, isFinal: false)
+          let wanted = request.part(of: whole, attempt: 1, isFinal: false)
+          #expect(part.stdout.bytes == wanted.stdout.bytes && part.stderr.bytes == wanted.stderr.bytes)
+        }
+      }
+      // A worker may overwrite any piece.
+      try await under.store.keep([OutputPiece(number: 2, output: JobOutput(stdout: [65]))], of: id, attempt: 1)
+      let part = try await store.read(OutputRequest(stdout: 0, limit: 7), of: record, attempt: 1, isFinal: false)
+      #expect(part.stdout.bytes == Array("Aline 2".utf8))
+      guard case .pieces(let outlines)? = try await store.full?.storedOutput(of: record, attempt: 1) else {
+        Issue.record("the output is not in pieces")
+        return
+      }
+      #expect(outlines.count < 50)
+    },
     StoreCheck("the end of a job replaces the pieces of its last attempt") { under in
       let (store, id) = (under.store, JobID(trusted: "job"))
       try await store.make(.sample("job"), .running)

@@ -2,6 +2,8 @@ import Wire
 
 /// Counts of finished jobs by final status.
 public struct EndedJobs: Hashable, Sendable {
+  /// Whether the store stopped at a limit, and is still counting the rest.
+  package var isLowerBound = false
   /// The number of jobs that succeeded.
   public private(set) var completed = 0
   /// The number of jobs that failed, excluding timeouts.

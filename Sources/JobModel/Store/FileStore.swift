@@ -1,3 +1,4 @@
+import EventLoop
 import ExactText
 import JSON
 import JobFiles
@@ -69,6 +70,8 @@ package protocol FileStore: Sendable {
   func fileSet(_ id: String) async throws(JobStoreError) -> FileSet?
   /// Restarts the time for which a set is kept without a job, and returns whether the runner has it.
   func retain(_ id: String, of runner: RunnerName) async throws(JobStoreError) -> Bool
+  /// Like `retain`, and returns the set.
+  func retainedSet(_ id: String, of runner: RunnerName) async throws(JobStoreError) -> FileSet?
   /// Returns `nil` unless all chunks belong to the set and fit into one call.
   func chunks(_ names: [String], ofSet id: String) async throws(JobStoreError) -> [[UInt8]]?
   /// Does nothing unless `attempt` is the job's latest.
@@ -85,13 +88,28 @@ extension FileStore {
   /// Fills in `WholeJob.artifacts`.
   package func addingArtifacts(to jobs: [WholeJob]) async throws(JobStoreError) -> [WholeJob] {
     var jobs = jobs
-    for index in jobs.indices { jobs[index].artifacts = try await artifacts(of: jobs[index].record) }
+    for (index, id) in try await artifacts(of: jobs.map(\.record)).enumerated() { jobs[index].artifacts = id }
     return jobs
   }
 
   /// The id of the set with a job's artifacts, once it has ended.
   package func artifacts(of record: JobRecord) async throws(JobStoreError) -> String? {
-    guard record.status.isFinal, record.job.features.contains(.files) else { return nil }
+    guard record.mayHaveArtifacts else { return nil }
     return try await artifacts(of: record.job.id, attempt: record.attempt)
   }
+
+  /// Looks up those of many jobs together.
+  func artifacts(of records: [JobRecord]) async throws(JobStoreError) -> [String?] {
+    var ids = [String?](repeating: nil, count: records.count)
+    let wanted = records.indices.filter { records[$0].mayHaveArtifacts }
+    let found = try await wanted.concurrentMapUntilFailure(atOnce: 256) { (index) async throws(JobStoreError) in
+      try await self.artifacts(of: records[index])
+    }
+    for (index, id) in zip(wanted, found) { ids[index] = id }
+    return ids
+  }
+}
+
+extension JobRecord {
+  fileprivate var mayHaveArtifacts: Bool { status.isFinal && job.features.contains(.files) }
 }

@@ -26,6 +26,7 @@ extension StoreAbilities {
       {
         return OutputPart(attempt: attempt, isFinal: isFinal, stdout: stdout, stderr: stderr)
       }
+      store.outlineCache.forget(record.job.id)
       record = try await store.record(record.job.id)
     }
     throw .unavailable("the job's output keeps being replaced")
@@ -74,27 +75,33 @@ private struct OutputReader {
   /// - Parameter ahead: how many bytes from this piece on will be needed; `nil` when reading backwards.
   private mutating func bytes(at index: Int, _ isStderr: Bool, ahead: Int?) async throws(JobStoreError) -> [UInt8]? {
     let outline = outlines[index]
-    func fitting(_ output: JobOutput?) -> [UInt8]? {
-      let bytes = isStderr ? output?.stderr : output?.stdout
-      return bytes?.count == outline.size(isStderr) ? bytes : nil
+    func fitting(_ outputs: [JobOutput]) -> [UInt8]? {
+      var bytes: [UInt8] = []
+      for output in outputs { bytes += isStderr ? output.stderr : output.stdout }
+      return bytes.count == outline.size(isStderr) ? bytes : nil
     }
-    if let bytes = fitting(outline.piece.output) ?? fitting(page[outline.piece.number]) { return bytes }
-    var (first, size) = (index, outline.bothSizes)
-    while ahead == nil, first > 0, size < OutputPage.bytes, index - first + 1 < OutputPage.maximumPieces {
+    func inPage() -> [UInt8]? { fitting((outline.piece.number...outline.lastNumber).compactMap { page[$0] }) }
+    if let bytes = fitting([outline.piece.output]) ?? inPage() { return bytes }
+    var (first, size, count) = (index, outline.bothSizes, outline.numbers)
+    while ahead == nil, first > 0, size < OutputPage.bytes,
+      count + outlines[first - 1].numbers <= OutputPage.maximumPieces
+    {
       first -= 1
       size += outlines[first].bothSizes
+      count += outlines[first].numbers
     }
     page = [:]
     let place = PiecePlace(attempt: attempt, number: outlines[first].piece.number)
-    for found in try await store.outputPage(of: id, from: place, bytes: ahead ?? size).pieces
+    for found in try await store.outputPage(of: id, from: place, bytes: max(ahead ?? 0, size)).pieces
     where found.attempt == attempt {
       page[found.piece.number] = found.piece.output
     }
-    return fitting(page[outline.piece.number])
+    return inPage()
   }
 }
 
 extension PieceOutline {
   fileprivate func size(_ isStderr: Bool) -> Int { isStderr ? stderrBytes : stdoutBytes }
-  fileprivate var bothSizes: Int { stdoutBytes + stderrBytes }
+  /// An upper bound on the pieces that it covers.
+  fileprivate var numbers: Int { lastNumber - piece.number + 1 }
 }

@@ -2,8 +2,10 @@ import Wire
 
 /// A store that reads and writes a job's output a few pieces at a time (docs/internals/output.md).
 package protocol PagedOutputStore: JobStore {
-  /// Returns an attempt's output if it is stored in one row, and otherwise the sizes of its pieces.
-  func storedOutput(of record: JobRecord, attempt: Int) async throws(JobStoreError) -> StoredOutput
+  /// Returns an attempt's output if it is stored in one row, and otherwise the sizes of its pieces from number `first` on.
+  func storedOutput(of record: JobRecord, attempt: Int, from first: Int) async throws(JobStoreError) -> StoredOutput
+
+  nonisolated var outlineCache: OutlineCache { get }
 
   /// Returns the pieces of all attempts from `place` on, in order, up to the one that reaches `bytes`.
   func outputPage(of id: JobID, from place: PiecePlace, bytes: Int) async throws(JobStoreError) -> OutputPage
@@ -27,16 +29,21 @@ package enum StoredOutput: Sendable {
   case pieces([PieceOutline])
 }
 
-/// A piece's sizes. Its bytes may not have been read.
+/// The sizes of a piece, or of consecutive pieces that begin with it. Its bytes may not have been read.
 package struct PieceOutline: Sendable {
   package var piece: OutputPiece
-  package let stdoutBytes, stderrBytes: Int
+  package var stdoutBytes, stderrBytes: Int
+  /// The number of the last piece that it covers.
+  var lastNumber: Int
 
   package init(_ piece: OutputPiece, stdoutBytes: Int? = nil, stderrBytes: Int? = nil) {
     self.piece = piece
     self.stdoutBytes = stdoutBytes ?? piece.output.stdout.count
     self.stderrBytes = stderrBytes ?? piece.output.stderr.count
+    lastNumber = piece.number
   }
+
+  var bothSizes: Int { stdoutBytes + stderrBytes }
 }
 
 /// A position among a job's pieces.

@@ -1,3 +1,5 @@
+import EventLoop
+
 /// A store whose jobs can be copied to and from another one without loss, while it is in use.
 package protocol WholeJobStore: PagedOutputStore, FileStore {
   /// Reads the jobs after `position`, in the order of `ExportPart`. A page exceeds `maximumBytes` by at most one job.
@@ -65,17 +67,10 @@ extension WholeJobStore {
     while !pending.isEmpty {
       let tried = pending
       pending = []
-      for ((index, newcomer), present) in zip(tried, try await insert(tried.map(\.newcomer))) {
+      let presents = try await insert(tried.map(\.newcomer))
+      let sets = try await completeArtifacts(of: tried.map(\.newcomer.job), storedAs: presents)
+      for (((index, newcomer), present), stored) in zip(zip(tried, presents), sets) {
         let (record, set) = (newcomer.job.record, newcomer.job.artifacts)
-        let holder = present ?? record
-        var stored = try await artifacts(of: holder)
-        // An interrupted adoption may have stored the job without its artifacts.
-        if let set, stored == nil, holder.attempt == record.attempt, holder.job == record.job,
-          holder.result == record.result
-        {
-          try await attach(artifacts: set, to: record.job.id, attempt: record.attempt)
-          stored = set
-        }
         guard let present else { continue }
         if DuplicateRule.isRedundant(record, beside: present, artifacts: (set, stored)) {
           if newcomer.renaming == nil { outcomes[index] = .present }
@@ -88,5 +83,25 @@ extension WholeJobStore {
       }
     }
     return outcomes
+  }
+
+  /// Attaches the artifacts that stored jobs lack, also after an interrupted adoption, and returns each job's set.
+  /// - Parameter presents: the job that already had each id.
+  private func completeArtifacts(of jobs: [WholeJob], storedAs presents: [JobRecord?])
+    async throws(JobStoreError) -> [String?]
+  {
+    let holders = zip(jobs, presents).map { $1 ?? $0.record }
+    var sets = try await artifacts(of: holders)
+    let lacking = jobs.indices.filter { index in
+      let (record, holder) = (jobs[index].record, holders[index])
+      return jobs[index].artifacts != nil && sets[index] == nil && holder.attempt == record.attempt
+        && holder.job == record.job && holder.result == record.result
+    }
+    _ = try await lacking.concurrentMapUntilFailure(atOnce: 256) { (index) async throws(JobStoreError) in
+      let record = jobs[index].record
+      try await self.attach(artifacts: jobs[index].artifacts!, to: record.job.id, attempt: record.attempt)
+    }
+    for index in lacking { sets[index] = jobs[index].artifacts }
+    return sets
   }
 }

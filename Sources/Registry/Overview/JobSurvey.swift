@@ -23,8 +23,6 @@ extension QueueWait: WireValue {
 /// Supplies this node's part of counts, waits and schedule outcomes.
 package actor JobSurvey: NodeActor {
   package nonisolated let services: NodeServices
-  /// Large totals of a shared store, which takes linear time to count them. It caches only those of single runners.
-  private var endedTotals: [[RunnerName]: (jobs: EndedJobs, expiry: ContinuousClock.Instant)] = [:]
 
   init(_ services: NodeServices) { self.services = services }
 
@@ -56,19 +54,11 @@ package actor JobSurvey: NodeActor {
   private func totals(of runners: [RunnerName]) async -> [JobStatus: Int] {
     var totals: [JobStatus: Int] = [:]
     totals[.queued] = try? await services.store.countWaiting(of: runners)
-    guard let ended = try? await endedJobs(of: runners) else { return totals }
+    guard let counts = try? await services.store.endedJobs(of: runners).values, !counts.contains(where: \.isLowerBound)
+    else { return totals }
+    let ended = counts.reduce(EndedJobs(), +)
     (totals[.completed], totals[.failed], totals[.timeout]) = (ended.completed, ended.failed, ended.timeout)
     return totals
-  }
-
-  private func endedJobs(of runners: [RunnerName]) async throws(JobStoreError) -> EndedJobs {
-    endedTotals = endedTotals.filter { $0.value.expiry > .now }
-    if let known = endedTotals[runners] { return known.jobs }
-    let ended = try await services.store.endedJobs(of: runners).values.reduce(EndedJobs(), +)
-    if case .shared = services.store.kind, runners.count > 1, ended.total >= 10_000 {
-      endedTotals[runners] = (ended, .now + .microseconds(10 * ended.total))
-    }
-    return ended
   }
 
   /// - Parameter runners: `nil` for all local runners.

@@ -10,7 +10,8 @@ extension ScriptedStore: ClusterStore {
   ) async throws(JobStoreError) -> JobRecord {
     try await transition(id, step, accepted: accepted)
   }
-  func storedOutput(of record: JobRecord, attempt: Int) -> StoredOutput { .pieces([]) }
+  func storedOutput(of record: JobRecord, attempt: Int, from first: Int) -> StoredOutput { .pieces([]) }
+  nonisolated var outlineCache: OutlineCache { OutlineCache() }
   func keep(_ starts: [RatedStart], refunding refunded: [RatedStart.ID]) {}
   func ratedStarts(of queues: [QueueName], after last: RatedStart.ID?) -> [RatedStart] { [] }
   func deleteUnusedFiles(olderThan time: Duration) {}
@@ -47,6 +48,7 @@ extension ScriptedStore: ClusterStore {
   func put(_ chunks: [[UInt8]], for runner: RunnerName) throws(JobStoreError) { throw unscripted() }
   func commit(_ set: FileSet) throws(JobStoreError) -> [String] { throw unscripted() }
   func fileSet(_ id: String) throws(JobStoreError) -> FileSet? { throw unscripted() }
+  func retainedSet(_ id: String, of runner: RunnerName) throws(JobStoreError) -> FileSet? { throw unscripted() }
   func retain(_ id: String, of runner: RunnerName) throws(JobStoreError) -> Bool { throw unscripted() }
   func chunks(_ names: [String], ofSet id: String) throws(JobStoreError) -> [[UInt8]]? { throw unscripted() }
   func attach(artifacts id: String, to job: JobID, attempt: Int) throws(JobStoreError) { throw unscripted() }
