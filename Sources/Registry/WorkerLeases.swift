@@ -18,6 +18,9 @@ package actor WorkerLeases: NodeActor {
   /// The bytes that this node keeps of each of a job's output streams.
   package nonisolated var maxOutputBytes: Int { local.execution.settings.maxOutputBytes }
 
+  /// The most bytes of output, in both streams, that a worker may send with its result.
+  package nonisolated var maxInlineOutputBytes: Int { min(maxOutputBytes, 1 << 16) }
+
   /// Leases jobs of a runner to a worker and records them as started. Returns an empty array on timeout.
   package func fetch(_ request: WorkRequest) async throws(SupervisorError) -> [LeasedJob] {
     try services.lifecycle.requireOpen()
@@ -72,7 +75,9 @@ package actor WorkerLeases: NodeActor {
       let first = await group.next()
       group.cancelAll()
       if case let result?? = first { return result }
-      if case .success(let jobs)?? = await group.next() { for job in jobs { try? await giveBack(job.lease) } }
+      if case .success(let jobs)?? = await group.next() {
+        _ = await jobs.concurrentMap { try? await self.giveBack($0.lease) }
+      }
       return .success([])
     }
   }
@@ -91,7 +96,9 @@ package actor WorkerLeases: NodeActor {
   /// - Returns: `false` if the piece would exceed the node's output limit.
   /// - Throws: `leaseOver` if the worker no longer holds the job.
   package func keep(_ piece: OutputPiece, of lease: WorkLease) async throws(SupervisorError) -> Bool {
-    try await askHolder(of: lease) { try await $0.call(Calls.keep, (piece, of: lease)) }
+    try await askHolder(of: lease, isRepeatable: piece.number != OutputPiece.unnumbered) {
+      try await $0.call(Calls.keep, (piece, of: lease))
+    }
   }
 
   /// Records the outcome that a worker reports, and returns once it is on disk. Idempotent.
@@ -101,28 +108,36 @@ package actor WorkerLeases: NodeActor {
   }
 
   /// Like `finish`, with what the attempt consumed.
-  package func finish(_ lease: WorkLease, _ outcome: WorkOutcome, usage: ResourceUsage?) async throws(SupervisorError) {
-    guard usage != nil else { return try await finish(lease, outcome) }
-    let report = AttemptReport(.finished(outcome), usage: usage)
+  /// - Parameter output: the attempt's complete output, if the worker has not uploaded it.
+  package func finish(_ lease: WorkLease, _ outcome: WorkOutcome, usage: ResourceUsage?, output: JobOutput? = nil)
+    async throws(SupervisorError)
+  {
+    guard usage != nil || output != nil else { return try await finish(lease, outcome) }
+    let report = Self.report(outcome, usage, output)
     _ = try await askHolder(of: lease) { [view] in try await $0.report(report, of: lease, in: view) }
+  }
+
+  private static func report(_ outcome: WorkOutcome, _ usage: ResourceUsage?, _ output: JobOutput?) -> AttemptReport {
+    var report = AttemptReport(.finished(outcome), output: output, usage: usage)
+    if let output { report.unstored = [OutputPiece(number: 0, output: output)] }
+    return report
   }
 
   /// Like `finish`, but also leases the jobs that are ready. A fetch that fails returns none.
   package func finish(
-    _ lease: WorkLease, _ outcome: WorkOutcome, usage: ResourceUsage? = nil, fetching request: WorkRequest
+    _ lease: WorkLease, _ outcome: WorkOutcome, usage: ResourceUsage? = nil, output: JobOutput? = nil,
+    fetching request: WorkRequest
   )
     async throws(SupervisorError) -> [LeasedJob]
   {
     let next: @Sendable () async -> [LeasedJob] = { (try? await self.fetch(request)) ?? [] }
     guard await local.held.contains(lease.job) else {
-      try await finish(lease, outcome, usage: usage)
+      try await finish(lease, outcome, usage: usage, output: output)
       return await next()
     }
     do {
-      return try await localJobs.finish(lease, AttemptReport(.finished(outcome), usage: usage), fetching: next)
-    } catch .store(
-      .notFound)
-    {
+      return try await localJobs.finish(lease, Self.report(outcome, usage, output), fetching: next)
+    } catch .store(.notFound) {
       throw .leaseOver(lease.job)
     }
   }
@@ -175,8 +190,18 @@ package actor WorkerLeases: NodeActor {
 
   /// Calls the node that holds a leased job. The lease of a job that no longer exists is over.
   private func askHolder<Value: Sendable>(
-    of lease: WorkLease, _ body: @Sendable (Peer) async throws -> Value
+    of lease: WorkLease, isRepeatable: Bool = true, _ body: @Sendable (Peer) async throws -> Value
   ) async throws(SupervisorError) -> Value {
+    // A shared store knows the holder, but asking it costs a round trip. A node that lacks the lease changes nothing.
+    if routing.storeHasAllJobs, await local.held.contains(lease.job) {
+      do throws(SupervisorError) { return try await router.ask(node, "job \(lease.job)", body) } catch {
+        guard error.awaitsHolder || error == .leaseOver(lease.job) else { throw error }
+      }
+    } else if routing.storeHasAllJobs, isRepeatable, let owner = view.claim(of: lease.runner)?.ownerName, owner != node,
+      view.isPresent(owner.member), let value = try? await router.ask(owner, "job \(lease.job)", body)
+    {
+      return value
+    }
     do { return try await routing.askHolder(of: lease.job, body) } catch .store(.notFound) {
       throw .leaseOver(lease.job)
     }

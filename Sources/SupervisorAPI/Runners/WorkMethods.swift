@@ -24,7 +24,7 @@ extension SupervisorAPI {
         }
         // The key may have been revoked or have expired during the long poll. If so, return the jobs to their queue.
         do throws(JSONRPCError) { try authenticator.recheck(params, call) } catch {
-          for job in jobs { try? await registry.giveBack(job.lease) }
+          await giveBack(jobs)
           throw error
         }
         await deliver(jobs, into: &bytes)
@@ -56,10 +56,11 @@ extension SupervisorAPI {
           params, call,
           fields: [
             "secret", "lease", "success", "error", "exit_status", "cause", "next", "cpu_seconds", "peak_memory_bytes",
-            "masked", "not_started", "retry", "retry_after_seconds", "decline_seconds", "output_times",
+            "masked", "not_started", "retry", "retry_after_seconds", "decline_seconds", "output_times", "output",
           ])
         let lease = try Self.lease(try params.required("lease", "a lease"), params.field("lease"), grant)
         let (outcome, usage) = (try params.workOutcome(), try params.resourceUsage())
+        let output = try params.inlineOutput(atMost: registry.leases.maxInlineOutputBytes)
         if let advice = try params.failureAdvice() {
           try await mapErrors { () async throws(SupervisorError) in
             try await registry.leases.finish(lease, outcome, usage: usage, advice: advice)
@@ -81,12 +82,12 @@ extension SupervisorAPI {
           let request = try next.workRequest()
           try grant.require(request.runner)
           let jobs = try await mapErrors { () async throws(SupervisorError) in
-            try await registry.leases.finish(lease, outcome, usage: usage, fetching: request)
+            try await registry.leases.finish(lease, outcome, usage: usage, output: output, fetching: request)
           }
           return await deliver(jobs, into: &bytes)
         }
         try await mapErrors { () async throws(SupervisorError) in
-          try await registry.leases.finish(lease, outcome, usage: usage)
+          try await registry.leases.finish(lease, outcome, usage: usage, output: output)
         }
         JSON.null.write(into: &bytes)
       },
@@ -103,6 +104,11 @@ extension SupervisorAPI {
         return .null
       },
     ]
+  }
+
+  /// Returns jobs to their queue in one commit. If that fails, their leases expire.
+  private func giveBack(_ jobs: [LeasedJob]) async {
+    _ = await jobs.concurrentMap(on: registry.loop) { try? await registry.giveBack($0.lease) }
   }
 
   /// Encodes leased jobs for their worker, and requeues those that the response has no room for. A job fails if its
@@ -127,7 +133,7 @@ extension SupervisorAPI {
       let size = bytes.count - itemStart
       bytes.removeSubrange(previousEnd...)
       guard size > capacity else {
-        for job in jobs[index...] { try? await registry.giveBack(job.lease) }
+        await giveBack(Array(jobs[index...]))
         break
       }
       let limit = "api.max_response_bytes (\(maximumResponseBytes))"
@@ -141,6 +147,7 @@ extension SupervisorAPI {
       "job": .leased(job.record), "attempt": .int(Int64(job.record.attempt)), "lease": .string(job.lease.text),
       "lease_seconds": .int(Int64(job.seconds)), "max_output_bytes": .int(Int64(registry.leases.maxOutputBytes)),
       "max_result_bytes": .int(Int64(maximumResponseBytes)),
+      "max_inline_output_bytes": .int(Int64(registry.leases.maxInlineOutputBytes)),
     ]
     if let last = job.record.job.options?.retry.maxAttempts { item["max_attempts"] = .int(Int64(last)) }
     if job.record.job.features.contains(.secrets) {
@@ -209,6 +216,18 @@ extension Params {
     if output.stderrDropped > 0 { output.stderrTailBytes = output.stderr.count }
     return OutputPiece(
       number: try optionalInt("number", in: 0...OutputPiece.tailNumber) ?? OutputPiece.unnumbered, output: output)
+  }
+
+  fileprivate func inlineOutput(atMost limit: Int) throws(JSONRPCError) -> JobOutput? {
+    guard optional("output") != nil else { return nil }
+    guard optional("success") != nil else { throw invalid("output", expected: "to come with success") }
+    let fields = try params("output")
+    try fields.refuseOthers(than: ["stdout", "stderr", "encoding"])
+    let output = try fields.outputPiece().output
+    guard output.stdout.count + output.stderr.count <= limit else {
+      throw invalid("output", expected: "at most \(limit) bytes; send more with work.output")
+    }
+    return output
   }
 
   fileprivate func resourceUsage() throws(JSONRPCError) -> ResourceUsage? {

@@ -51,6 +51,28 @@ struct WorkMethodTests {
     }
   }
 
+  @Test func `a short output may come with the result`() async throws {
+    try await TestNode.run(Self.options()) { node async throws in
+      try await node.start(job("j"))
+      let work = try #require(try await node.fetch().first)
+      #expect(work["max_inline_output_bytes"] == 65536)
+      let large = JSON.string(String(repeating: "x", count: 65537))
+      let refused: [JSONObject] = [
+        ["error": "no", "output": ["stdout": "a"]], ["success": "", "output": ["stdout": large]],
+        ["success": "", "output": ["stdout": "a", "number": 1]],
+      ]
+      for fields in refused {
+        #expect(try await node.error("work.finish", node.lease(of: work, fields)).code == -32602)
+      }
+      _ = try await node.finish(
+        work, ["success": "42", "output": ["stdout": "b3V0", "stderr": "ZXJy", "encoding": "base64"]])
+      #expect(try await node.call("job.result", ["j"]) == ["success": "42"])
+      for (stream, text) in [("stdout", "out"), ("stderr", "err")] as [(JSON, JSON)] {
+        #expect(try await node.call("job.logs", ["job_id": "j", "stream": stream])["data"] == text)
+      }
+    }
+  }
+
   @Test func `the owner enforces the timeout, and keeps the slot until the worker confirms`() async throws {
     try await TestNode.run(Self.options(concurrency: 1)) { node async throws in
       try await node.start(job("slow", timeout: 0.1))
