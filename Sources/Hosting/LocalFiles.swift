@@ -46,20 +46,32 @@ package struct LocalFiles: NodeComponent {
     -> Bool
   {
     if try await using({ try await $0.retain(id, of: runner) }) { return true }
-    guard case .embedded = services.store.kind else { return false }
+    return try await fetch(id, of: runner, from: giver) != nil
+  }
+
+  /// Like `gather`, and returns the set.
+  package func gatheredSet(_ id: String, of runner: RunnerName) async throws(SupervisorError) -> FileSet? {
+    if let set = try await using({ try await $0.retainedSet(id, of: runner) }) { return set }
+    return try await fetch(id, of: runner, from: nil)
+  }
+
+  private func fetch(_ id: String, of runner: RunnerName, from giver: NodeName?) async throws(SupervisorError)
+    -> FileSet?
+  {
+    guard case .embedded = services.store.kind else { return nil }
     var failure: SupervisorError?
     for peer in giver.map({ [$0] }) ?? view.ownership.peers {
       do throws(SupervisorError) {
         let set = try await peers.ask(peer, "files of runner \(runner)") { try await $0.call(Calls.fileSet, id) }
         guard let set, set.runner == runner else { continue }
         try await copy(set, from: peer)
-        return true
+        return set
       } catch {
         failure = error
       }
     }
     if let failure { throw failure }
-    return false
+    return nil
   }
 
   private func copy(_ set: FileSet, from peer: NodeName) async throws(SupervisorError) {

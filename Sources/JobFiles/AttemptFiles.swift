@@ -4,6 +4,8 @@ import JSON
 package struct InputGroup: Sendable {
   /// The `source` whose one file is the job's standard input.
   package static let stdin = "stdin"
+  /// How many sources are resolved or fetched at a time, so that their lookups share requests to the store.
+  package static let concurrentSources = 32
 
   package let source: String
   package let tree: FileTree

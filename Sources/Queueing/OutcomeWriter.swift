@@ -41,7 +41,8 @@ actor OutcomeWriter {
   func isPending(_ id: JobID) -> Bool { live.backlog.waiting.dependent(id).map(outcomes.isPending) ?? false }
 
   /// How many outcomes are written at a time. Each write holds its job in memory, with a payload of up to 10 MiB.
-  private static var outcomesPerBatch: Int { 16 }
+  /// A shared store may be far away, where each batch costs a round trip.
+  private var outcomesPerBatch: Int { if case .embedded = store.kind { 16 } else { 64 } }
 
   /// Takes the outcome of a job's dependencies, and has it stored.
   func handle(_ outcome: JobDependencies.Outcome) {
@@ -77,10 +78,16 @@ actor OutcomeWriter {
   /// Stores what became of dependencies, and then admits the jobs that wait for none any more.
   private func storeOutcomes() async {
     while !outcomes.isEmpty, !live.isClosed {
-      var batch = outcomes.take(Self.outcomesPerBatch)
-      for (index, (place, outcome)) in batch.enumerated() {
-        guard case .met = outcome, dependent(at: place)?.timing.value?.runsLast == true else { continue }
-        batch[index].outcome = await confirmMet(at: place)
+      var batch = outcomes.take(outcomesPerBatch)
+      let last = batch.indices.filter { index in
+        guard case .met = batch[index].outcome else { return false }
+        return dependent(at: batch[index].place)?.timing.value?.runsLast == true
+      }
+      if !last.isEmpty {
+        let confirmed = await last.map { batch[$0].place }.concurrentMap(on: live.loop) {
+          await self.confirmMet(at: $0)
+        }
+        for (index, outcome) in zip(last, confirmed) { batch[index].outcome = outcome }
       }
       let isAlone = batch.count == 1
       let stored = await batch.concurrentMap(on: live.loop) {
@@ -134,9 +141,7 @@ actor OutcomeWriter {
       if unmet.isEmpty { return false }
     case .narrowed(_, let rest): unmet = rest
     case .met:
-      if isAlone, case .embedded = store.kind {
-        accepted = { [self] in assumeIsolated { $0.admitIfItStarts(at: place) } }
-      }
+      if isAlone { accepted = { [self] in assumeIsolated { $0.admitIfItStarts(at: place) } } }
     }
     while live.backlog.has(ticket.runner), dependent(at: place) != nil, !live.isClosed {
       do throws(JobStoreError) {

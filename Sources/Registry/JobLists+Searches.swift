@@ -20,11 +20,14 @@ extension JobLists {
       for case (let id, let site?) in zip(ids, answer) { sites[id] = site }
     }
     // The rest are on older nodes, or were moved or deleted meanwhile.
-    for id in ids where sites[id] == nil {
-      do throws(SupervisorError) { sites[id] = try await routing.details(id, of: .all).history.executionSite } catch {
+    let rest = ids.filter { sites[$0] == nil }
+    let found = try await rest.concurrentMapUntilFailure(atOnce: 64) { (id) async throws(SupervisorError) -> String? in
+      do throws(SupervisorError) { return try await self.routing.details(id, of: .all).history.executionSite } catch {
         guard case .store(.notFound) = error else { throw error }
+        return nil
       }
     }
+    for (id, site) in zip(rest, found) { sites[id] = site }
     return Set(ids.filter { sites[$0]?.isExactly(name) == true })
   }
 

@@ -37,10 +37,7 @@ extension RunnerRegistry: CatalogHost {
   }
 
   /// Whether a runner's owner responds and reports it as stopped.
-  package func isStopped(runner name: RunnerName) async -> Bool {
-    let found: RunnerStatus? = try? await status(name)
-    return found?.state == .stopped
-  }
+  package func isStopped(runner name: RunnerName) async -> Bool { view.claim(of: name)?.state == .stopped }
 
   /// Says that a runner has, or may have, unfinished jobs; `nil` if it has none.
   package func unfinishedJobs(of name: RunnerName) async throws(SupervisorError) -> String? {

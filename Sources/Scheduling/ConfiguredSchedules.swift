@@ -18,7 +18,7 @@ package struct ConfiguredSchedules {
   /// Stores the configured schedules, marks those that are no longer configured, and logs all warnings.
   package func apply(_ configured: [Schedule]) async {
     let names = Set(configured.map(\.name))
-    for schedule in configured {
+    _ = await configured.concurrentMap(atOnce: 256, on: registry.loop) { schedule in
       await save(schedule.name) { try await writer.save([schedule], from: .configuration) }
     }
     for schedule in registry.schedules.all.map(\.schedule) {

@@ -43,20 +43,23 @@ actor LateRuns {
           names.insert(name)
         }
       }
-      for name in names.union(busy) where !Task.isCancelled {
-        if let entry = registry.schedules[name], registry.isOwner(of: entry.schedule.job.runner) {
-          if entry.last?.isDone != false { await check(entry) }
-        } else {
-          watches[name] = nil
-          report(nil, of: name)
-        }
-        if watches[name]?.isIdle == false { busy.insert(name) } else { busy.remove(name) }
-      }
+      _ = await Array(names.union(busy)).concurrentMap(atOnce: 32, on: registry.loop) { await self.review($0) }
       while watches.isEmpty, registry.schedules.definitions.isEmpty {
         guard await registry.view.change(within: .seconds(3600)) else { return }
       }
       pause = .milliseconds(1000 + 5 * busy.count)
     }
+  }
+
+  private func review(_ name: ScheduleName) async {
+    if Task.isCancelled { return }
+    if let entry = registry.schedules[name], registry.isOwner(of: entry.schedule.job.runner) {
+      if entry.last?.isDone != false { await check(entry) }
+    } else {
+      watches[name] = nil
+      report(nil, of: name)
+    }
+    if watches[name]?.isIdle == false { busy.insert(name) } else { busy.remove(name) }
   }
 
   private func check(_ entry: ScheduleDirectory.Entry) async {

@@ -59,14 +59,18 @@ struct ScheduleHistory: Sendable {
       }
       let jobs = await registry.latestJobs(of: due, limit: ScheduleRun.maximumKept).jobs
       let found = registry.runs(of: due, with: jobs, limit: ScheduleRun.maximumKept)
-      for schedule in due where !Task.isCancelled {
+      let checks = await due.concurrentMap(atOnce: 64, on: registry.loop) { [watches] schedule -> (RunWatch, Bool) in
         let (name, runs) = (schedule.name, found[schedule.name] ?? [])
-        let isRecorded = await record(runs.filter { $0.hasJob && $0.isFinal }, of: name)
         var watch = watches[name] ?? RunWatch(registry, records)
+        if Task.isCancelled { return (watch, false) }
+        let isRecorded = await record(runs.filter { $0.hasJob && $0.isFinal }, of: name)
         let isQuiet = await watch.check(schedule, latest: (jobs[name] ?? []).sorted { $0.id > $1.id })
+        return (watch, isRecorded && isQuiet && runs.allSatisfy(\.isFinal))
+      }
+      for (name, (watch, isOver)) in zip(due.map(\.name), checks) {
         watches[name] = watch
         // A trigger is noted before its job exists, so new times are read in two rounds.
-        guard isRecorded, isQuiet, runs.allSatisfy(\.isFinal), previous[name] == times[name] else { continue }
+        guard isOver, previous[name] == times[name] else { continue }
         settled[name] = times.removeValue(forKey: name)
       }
       previous = times

@@ -80,12 +80,12 @@ struct StoredRuns: Sendable {
     async throws(SupervisorError) -> [JobID: ContinuousClock.Instant]
   {
     var orphans: [JobID: ContinuousClock.Instant] = [:]
-    for run in runs where !registry.overrides.isHeld {
-      do throws(SupervisorError) {
-        guard try await registry.summary(run).status.isFinal else { continue }
-      } catch {
-        guard error == .store(.notFound(run)) else { continue }
+    let over = await Array(runs).concurrentMap(atOnce: 64) { [registry] run -> JobID? in
+      do throws(SupervisorError) { return try await registry.summary(run).status.isFinal ? run : nil } catch {
+        return error == .store(.notFound(run)) ? run : nil
       }
+    }
+    for case let run? in over where !registry.overrides.isHeld {
       let since = known[run] ?? .now
       guard .now - since > Self.orphanTime else {
         orphans[run] = since

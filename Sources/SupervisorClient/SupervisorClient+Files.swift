@@ -36,7 +36,7 @@ extension SupervisorClient {
     var ids: [String] = []
     while ids.count < paths.count {
       // The first goes alone, with the shared files. The others overlap, so that the store commits them together.
-      let batch = Array(paths[ids.count...].prefix(ids.isEmpty ? 1 : 16))
+      let batch = Array(paths[ids.count...].prefix(ids.isEmpty ? 1 : 32))
       let results = await batch.concurrentMap(on: loop) { [common, loop] path -> Result<String, any Error> in
         do {
           let own = try await loop.blocking {

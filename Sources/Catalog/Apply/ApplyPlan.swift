@@ -148,10 +148,16 @@ package struct ApplyPlan: Sendable {
 
   private mutating func planDeletions<Writer: DefinitionWriter>(_ kind: DefinitionKind, _ writer: Writer) async throws {
     var changes: [Change] = []
-    for case let value as Writer.Value in leftovers[kind.noun] ?? [] {
-      for runner in value.runners { try access.require(runner) }
+    let values = (leftovers[kind.noun] ?? []).compactMap { $0 as? Writer.Value }
+    // A runner's check reads the store.
+    let checks = try await values.concurrentMapUntilFailure(atOnce: 100) {
+      [plan = self] value -> (Writer.Value?, [String]) in
+      for runner in value.runners { try plan.access.require(runner) }
       let rest = try await writer.remainder(of: value)
-      let secrets = rest == nil ? try await writer.checkDeletion(of: value, in: self) : []
+      let secrets = rest == nil ? try await writer.checkDeletion(of: value, in: plan) : []
+      return (rest, secrets)
+    }
+    for (value, (rest, secrets)) in zip(values, checks) {
       if rest != nil {
         warnings.append("\(kind.noun) \(value.key.rawValue) remains, as the nodes' configuration defines it")
       } else if let warning = writer.warning(onDeleting: value) {

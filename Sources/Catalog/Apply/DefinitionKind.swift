@@ -31,10 +31,10 @@ package struct DefinitionKind: Sendable {
   package static let runnerDefaults = DefinitionKind(
     noun: "runner_defaults", fields: RunnerDefaults.fields, ownerRecord: .runnerDefaultsOwner, scopes: ["admin"],
     feature: .runnerDefaults, isConfidential: false, isSingle: true, writer: { $0.runnerDefaults })
-  /// Each registration is a call to the runner's owner, and its settings must follow immediately.
+  /// Each registration is a call to the runner's owner. Those of a batch run concurrently.
   package static let runner = DefinitionKind(
     noun: "runner", fields: ["queue", "node"] + RunnerOverrides.fields, ownerRecord: .runnerOwner, scopes: ["register"],
-    feature: .apply, isConfidential: false, isKnownToAllClients: true, batchSize: 1, writer: { $0.runners })
+    feature: .apply, isConfidential: false, isKnownToAllClients: true, batchSize: 100, writer: { $0.runners })
   package static let template = DefinitionKind(
     noun: "template", fields: Template.fields, ownerRecord: .templateOwner, scopes: ["user"], feature: .templates,
     limit: TemplateWriter.maximumTemplates, writer: { $0.templates })

@@ -1,3 +1,4 @@
+import EventLoop
 import ExactText
 import JSONRPC
 import JobModel
@@ -79,27 +80,44 @@ extension RunnerWriter: DefinitionWriter {
   }
 
   func apply(_ values: [RunnerDefinition], _ access: any CatalogAccess) async throws {
+    let limit = await limit(for: access)
+    var queues: Set<QueueName> = []
+    var (firsts, others): ([RunnerDefinition], [RunnerDefinition]) = ([], [])
     for value in values {
-      try await create(value.runner, queue: value.queue, placedFor: value.overrides, access)
-      try await change(value.runner, within: limit(for: access)) { value.overrides.paused($0.isPaused) }
+      // The first runner of a queue decides its node.
+      if queues.insert(value.queue).inserted { firsts.append(value) } else { others.append(value) }
     }
+    // A runner with a size goes where earlier ones have left room, so those cannot be placed concurrently.
+    func isSized(_ value: RunnerDefinition) -> Bool { value.overrides.resources?.isEmpty == false }
+    for part in firsts.filter(isSized).map({ [$0] }) + [firsts.filter { !isSized($0) }, others] {
+      try await forEach(part) { value in
+        try await create(value.runner, queue: value.queue, placedFor: value.overrides, access)
+        try await change(value.runner, within: limit) { value.overrides.paused($0.isPaused) }
+      }
+    }
+  }
+
+  /// Works on runners concurrently, so that they share the store's requests.
+  private func forEach(
+    _ values: [RunnerDefinition], _ body: @escaping @Sendable (RunnerDefinition) async throws -> Void
+  )
+    async throws
+  {
+    _ = try await values.concurrentMapUntilFailure(atOnce: values.count, body)
   }
 
   func warning(onDeleting value: RunnerDefinition) -> String? { warning(onRemoving: value.runner) }
 
   func prune(_ values: [RunnerDefinition], _ access: any CatalogAccess) async throws {
-    for value in values {
-      guard let rest = try await remainder(of: value) else {
-        try await delete([value])
-        continue
-      }
+    try await forEach(values) { value in
+      guard let rest = try await remainder(of: value) else { return try await delete([value]) }
       try await change(value.runner, within: limit(for: access)) { rest.overrides.paused($0.isPaused) }
       try await records.remove([.runnerOwner], each: [value.key])
     }
   }
 
   func delete(_ values: [RunnerDefinition]) async throws {
-    for value in values {
+    try await forEach(values) { value in
       // One of its schedules may have fired since the plan was made.
       try await requireIdle(value.runner)
       try await remove(value.runner)

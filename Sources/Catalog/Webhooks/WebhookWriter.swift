@@ -108,7 +108,9 @@ extension WebhookWriter: DefinitionWriter {
   }
 
   func apply(_ values: [StoredWebhook], _ access: any CatalogAccess) async throws {
-    for hook in values { try await save(hook.name) { (_) throws(JSONRPCError) in hook } }
+    _ = try await values.concurrentMapUntilFailure(atOnce: values.count) { hook in
+      try await save(hook.name) { (_) throws(JSONRPCError) in hook }
+    }
     await host.waitForWebhooks()
   }
 

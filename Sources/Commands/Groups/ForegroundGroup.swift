@@ -72,12 +72,9 @@ final class ForegroundGroup: Sendable {
           if output.isNotRun { notRunCount += 1 }
           if !report(member, output) { incomplete.insert(member.id) }
           guard member.template["artifacts"]?.elements.isEmpty == false, output.status != "deleted" else { continue }
-          if destination?.flatten == true {
-            unsaved.append(member)
-          } else if await !saveArtifacts(of: member) {
-            incomplete.insert(member.id)
-          }
+          unsaved.append(member)
         }
+        if destination?.flatten != true { incomplete.formUnion(await saveArtifacts(of: exchange(&unsaved, with: []))) }
       }
       let reason = await waiting.check(watch.queuedJob, on: group.node)
       let state = "\(watch.counts), \(ProgressLine.elapsed(start.duration(to: .now)))"
@@ -88,7 +85,7 @@ final class ForegroundGroup: Sendable {
       _ = try? await group.node.call("job.result", ["job_id": .string(group.run.prefix)], timeout: .seconds(10))
     }
     try await destination?.refuseClashes(among: unsaved.map(\.id), on: group.node)
-    for member in unsaved where await !saveArtifacts(of: member) { incomplete.insert(member.id) }
+    incomplete.formUnion(await saveArtifacts(of: unsaved))
     let total = counted(group.members.count, "job")
     if watch.failedCount > 0 {
       var hints = ["retry them with \(command("retry"))"]
@@ -135,6 +132,14 @@ final class ForegroundGroup: Sendable {
     }
     if let problem = output.problem { console.notice(problem.rendered) }
     return output.problem == nil
+  }
+
+  /// - Returns: the ids of the members whose artifacts are incomplete.
+  private func saveArtifacts(of members: [JobGraph.Member]) async -> [String] {
+    let saved = await members.concurrentMap(atOnce: destination?.concurrentJobs ?? 1) {
+      await self.saveArtifacts(of: $0)
+    }
+    return zip(members, saved).filter { !$1 }.map(\.0.id)
   }
 
   /// - Returns: whether all of the member's artifacts were saved.

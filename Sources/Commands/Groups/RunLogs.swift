@@ -1,4 +1,5 @@
 import JSONRPC
+import Supervisor
 import Terminal
 
 /// The output of a run or an array, which is that of its jobs, one after another.
@@ -19,18 +20,38 @@ struct RunLogs {
     StandardStreams.error("job \(job[cell: "id"]): \(JobShow.status(of: job))\(site)\n")
   }
 
+  private typealias Prefetched = (job: JSON, chunks: [String: JSON])
+  /// How many steps are read ahead together, so that their lookups share the store's requests.
+  private static let concurrentSteps = 32
+
+  /// Returns `nil` after a failure, and for a step that is to be followed. It is then read in its turn.
+  private static func prefetch(_ id: String, by copy: JobLogCopy, tail: Int?) async -> Prefetched? {
+    guard let job = try? await copy.node.details(ofJob: id),
+      !copy.follows || JobStatus(rawValue: job[cell: "status"])?.isFinal == true
+    else { return nil }
+    let chunks = job["attempt"] == .int(0) ? [:] : await copy.prefetch(id, tail: tail)
+    return (job, chunks)
+  }
+
   /// Prints all steps, and then throws if one was deleted or truncated.
   func print(by copy: JobLogCopy, tail: Int? = nil) async throws {
     var failures: [CommandFailure] = []
-    for id in steps {
+    var ahead: [Prefetched?] = []
+    for (index, id) in steps.enumerated() {
+      if index.isMultiple(of: Self.concurrentSteps) {
+        ahead = await Array(steps[index...].prefix(Self.concurrentSteps)).concurrentMap {
+          await Self.prefetch($0, by: copy, tail: tail)
+        }
+      }
       do {
-        let step = try await copy.node.details(ofJob: id)
+        let known = ahead[index % Self.concurrentSteps]
+        let step = if let known { known.job } else { try await copy.node.details(ofJob: id) }
         Self.announce(step)
         if let reason = step["allowed_failure"]?.stringValue {
           StandardStreams.error("  allowed failure: \(reason.printable())\n")
         }
         guard copy.follows || step["attempt"] != .int(0) else { continue }
-        let missing = try await copy.run(id, tail: tail).missing
+        let missing = try await copy.run(id, tail: tail, prefetched: known?.chunks ?? [:]).missing
         if missing > 0 { failures.append(.truncated(id, missing: missing)) }
       } catch let failure as CommandFailure where failure.code == ErrorCode.notFound {
         failures.append(.failed("step \(id) was deleted, and its output with it"))

@@ -28,12 +28,17 @@ struct DownloadOptions: ParsableArguments {
       of: id, declared: declared, to: output, inside: flatten ? nil : name, force: force, console: console)
   }
 
+  /// How many jobs are saved at a time. With `--flatten` they may share paths, so they take turns.
+  var concurrentJobs: Int { flatten ? 1 : 16 }
+
   /// With `--flatten`, throws if one of these jobs would overwrite another's artifact.
   func refuseClashes(among ids: [String], on node: NodeConnection) async throws(CommandFailure) {
     guard flatten else { return }
     var directory = SharedDirectory()
-    for id in ids {
-      let listing = try await node.artifacts(of: id)
+    let listings = try await ids.concurrentMapUntilFailure(atOnce: 32) { (id) async throws(CommandFailure) in
+      try await node.artifacts(of: id)
+    }
+    for (id, listing) in zip(ids, listings) {
       do throws(FileError) { try directory.add(listing, of: id) } catch {
         throw .failed(
           "--flatten: the artifacts clash, so none was saved: \(error)",

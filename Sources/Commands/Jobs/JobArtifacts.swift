@@ -29,12 +29,22 @@ struct JobArtifacts: AsyncParsableCommand {
     let selected = try await jobs(node)
     if !list { try await download.refuseClashes(among: selected.map(\.id), on: node) }
     var failures = 0
-    for (id, name) in selected {
-      do throws(CommandFailure) { rows += try await files(of: id, inside: name, node) } catch {
-        // Without any node, each further job would wait for the same timeout.
-        if selected.count == 1 || error.status == .unreachable && error.code == nil { throw error }
-        StandardStreams.error(error.rendered)
-        failures += 1
+    let width = list ? 32 : download.concurrentJobs
+    for start in stride(from: 0, to: selected.count, by: width) {
+      let outcomes = await Array(selected[start...].prefix(width)).concurrentMap { job in
+        await Result.of { () async throws(CommandFailure) in try await files(of: job.id, inside: job.name, node) }
+      }
+      for outcome in outcomes {
+        do throws(CommandFailure) {
+          let found = try outcome.get()
+          if !list, !client.json { for row in found { StandardStreams.out(name: row["path"]?.stringValue ?? "") } }
+          rows += found
+        } catch {
+          // Without any node, each further job would wait for the same timeout.
+          if selected.count == 1 || error.status == .unreachable && error.code == nil { throw error }
+          StandardStreams.error(error.rendered)
+          failures += 1
+        }
       }
     }
     if failures < selected.count { show(rows) }
@@ -53,7 +63,6 @@ struct JobArtifacts: AsyncParsableCommand {
     }
     let paths = try await download.save(id, declared: nil, inside: name, from: node)
       .map { download.output == "." ? $0 : "\(download.output)/\($0)" }
-    if !client.json { for path in paths { StandardStreams.out(name: path) } }
     return paths.map { ["job_id": .string(id), "path": .string($0)] }
   }
 

@@ -13,7 +13,7 @@ struct JobCalls {
   var listsJobs = true
 
   /// The limit on concurrent calls: enough for a store's group commit, without overloading a node.
-  private static let maxConcurrent = 16
+  private static let maxConcurrent = 64
 
   /// Returns all matching jobs, grouped by state.
   func matching(

@@ -15,6 +15,16 @@ struct JobLogCopy: Sendable {
   let printsJSON: Bool
   private let output = LogOutput()
 
+  /// Fetches the first chunk of each stream for `run`, which reports any failure.
+  func prefetch(_ job: String, tail: Int?) async -> [String: JSON] {
+    let answers = await streams.concurrentMap { name -> JSON? in
+      var stream = JobLogStream(job: job, name: name, tail: tail)
+      stream.wantsTimes = showsTimes
+      return try? await stream.fetchChunk(from: node)
+    }
+    return Dictionary(uniqueKeysWithValues: zip(streams, answers)).compactMapValues(\.self)
+  }
+
   /// Prints the selected streams of one job, concurrently.
   /// - Parameters:
   ///   - label: the prefix of each line when several jobs are followed.
@@ -22,7 +32,7 @@ struct JobLogCopy: Sendable {
   ///   - attempt: prints the output of this attempt only.
   /// - Returns: the last attempt whose output was printed, and how many of the requested bytes were dropped.
   func run(
-    _ job: String, label: String? = nil, tail: Int? = nil, attempt: Int64? = nil
+    _ job: String, label: String? = nil, tail: Int? = nil, attempt: Int64? = nil, prefetched: [String: JSON] = [:]
   ) async throws -> (attempt: Int64, missing: Int64) {
     let attempts = Attempts()
     let missing = try await withThrowingTaskGroup(of: Int64.self) { group -> Int64 in
@@ -30,7 +40,9 @@ struct JobLogCopy: Sendable {
         group.addTask {
           let printer = LogPrinter(
             job: job, stream: name, label: label, showsTimes: showsTimes, printsJSON: printsJSON, output: output)
-          return try await copy(JobLogStream(job: job, name: name, tail: tail, wanted: attempt), by: printer, attempts)
+          var stream = JobLogStream(job: job, name: name, tail: tail, wanted: attempt)
+          stream.prefetched = prefetched[name]
+          return try await copy(stream, by: printer, attempts)
         }
       }
       var missing: Int64 = 0
@@ -140,6 +152,8 @@ struct JobLogStream {
   /// At the end: how often a secret was replaced in the stream.
   private(set) var masked: Int64 = 0
   var wantsTimes = false
+  /// The response to the first request, if the caller has it.
+  var prefetched: JSON?
   /// When the stretches of the latest chunk were written; empty if that is unknown.
   private(set) var times: [(index: Int, at: Timestamp)] = []
   /// The number of trailing lines to start with.
@@ -166,7 +180,7 @@ struct JobLogStream {
   /// A new attempt is read from its beginning.
   /// - Parameter waits: whether to wait up to 10 s for new output.
   mutating func next(from node: NodeConnection, waits: Bool = false) async throws(CommandFailure) -> [UInt8] {
-    var answer = try await fetchChunk(from: node, waits: waits)
+    var answer = if let known = prefetched.take() { known } else { try await fetchChunk(from: node, waits: waits) }
     if let reported = answer["attempt"]?.intValue, reported != attempt {
       attempt = reported
       if offset > 0 {
@@ -197,7 +211,7 @@ struct JobLogStream {
     return bytes
   }
 
-  private func fetchChunk(from node: NodeConnection, waits: Bool = false) async throws(CommandFailure) -> JSON {
+  fileprivate func fetchChunk(from node: NodeConnection, waits: Bool = false) async throws(CommandFailure) -> JSON {
     var request: JSONObject = [
       "job_id": .string(job), "stream": .string(name), "offset": .int(offset), "limit": .int(Int64(Self.chunkBytes)),
     ]

@@ -49,28 +49,37 @@ struct WorkspaceFiles: Sendable {
     stdin = kept.input.map { OpenFile(adopting: $0.take(), label: "standard input") }
   }
 
+  /// Returns the job's standard input. The groups have distinct paths, so they are written concurrently.
   private func download(_ groups: [InputGroup]) async throws -> OpenFile? {
-    let writer = FileWriter(in: root, owner: account.map { ($0.uid, $0.gid) })
+    // The job's own inputs go first, since they may contain the directory of a source.
+    let own = groups.prefix { $0.source == InputGroup.stdin || $0.source == "inputs" }
     var stdin: OpenFile?
-    for group in groups {
-      if group.isUnreadable {
-        try await SideThreads.files.run { for file in group.tree.files { try writer.makeUnreadable(file.path) } }
-        continue
-      }
-      func fetch(_ names: [String]) async throws -> [[UInt8]] {
-        try await insisting { try await service.chunks(names, from: group.source) }
-      }
-      guard group.source == InputGroup.stdin else {
-        try await writer.write(group.tree, fetch: fetch)
-        continue
-      }
-      let file = try await SideThreads.files.run { try root.makeTemporary() }
-      for place in group.tree.files.places {
-        for data in try await fetch([place.name]) { try await SideThreads.files.run { try file.append(data[...]) } }
-      }
-      stdin = file
+    for group in own {
+      if group.source == InputGroup.stdin { stdin = try await downloadStdin(group) } else { try await write(group) }
     }
+    _ = try await Array(groups.dropFirst(own.count))
+      .concurrentMapUntilFailure(atOnce: InputGroup.concurrentSources, on: loop) { try await write($0) }
     return stdin
+  }
+
+  private func write(_ group: InputGroup) async throws {
+    let writer = FileWriter(in: root, owner: account.map { ($0.uid, $0.gid) })
+    guard group.isUnreadable else { return try await writer.write(group.tree) { try await fetch($0, of: group) } }
+    try await SideThreads.files.run { for file in group.tree.files { try writer.makeUnreadable(file.path) } }
+  }
+
+  private func downloadStdin(_ group: InputGroup) async throws -> OpenFile {
+    let file = try await SideThreads.files.run { try root.makeTemporary() }
+    for place in group.tree.files.places {
+      for data in try await fetch([place.name], of: group) {
+        try await SideThreads.files.run { try file.append(data[...]) }
+      }
+    }
+    return file
+  }
+
+  private func fetch(_ names: [String], of group: InputGroup) async throws -> [[UInt8]] {
+    try await insisting { try await service.chunks(names, from: group.source) }
   }
 
   /// Uploads the artifacts that exist. A problem with one fails a job that succeeded; any other job keeps its error.

@@ -7,7 +7,7 @@ extension Backlog.Ticket {
     _ ids: [JobID], lookUp: @escaping @Sendable (JobID) async throws(SupervisorError) -> JobRecord
   ) async throws(SupervisorError) -> [Self] {
     guard !ids.isEmpty else { return [] }
-    let results = await ids.concurrentMap(atOnce: 16) { id in
+    let results = await ids.concurrentMap(atOnce: 64) { id in
       await Result.of { () async throws(SupervisorError) in Self(started: try await lookUp(id)) }
     }
     var tickets: [Self] = []

@@ -29,8 +29,13 @@ struct RoutedAttemptFiles: AttemptFiles {
     for case (let source, let id?) in [(InputGroup.stdin, own.attachments.stdin), ("inputs", own.attachments.inputs)] {
       try add(InputGroup(source: source, tree: await files.tree(ofSet: id, own)))
     }
-    for name in own.attachments.inputFrom.keys.sorted() {
-      for group in try await results(name, of: own) { try add(group) }
+    let names = own.attachments.inputFrom.keys.sorted()
+    // The limits are checked after each part, so that the listings in memory stay bounded.
+    for start in stride(from: 0, to: names.count, by: InputGroup.concurrentSources) {
+      let part = Array(names[start...].prefix(InputGroup.concurrentSources))
+      for found in try await part.concurrentMapUntilFailure(atOnce: part.count, { try await results($0, of: own) }) {
+        for group in found { try add(group) }
+      }
     }
     let entries = groups.filter { $0.source != InputGroup.stdin }.flatMap(\.tree.files)
     try await SideThreads.files.run { try entries.checkDistinct() }

@@ -82,7 +82,9 @@ extension LocalJobs {
       try await finish(lease, report, meanwhile: { _ = leased.resolve(await next()) })
       if Task.isCancelled { throw .store(.cancelled) }
     } catch {
-      for job in leased.current ?? [] { try? await finish(job.lease, AttemptReport(.released)) }
+      _ = await (leased.current ?? []).concurrentMap(on: services.loop) {
+        try? await self.finish($0.lease, AttemptReport(.released))
+      }
       throw error
     }
     return leased.current ?? []

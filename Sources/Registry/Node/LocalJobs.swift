@@ -26,7 +26,8 @@ package actor LocalJobs: NodeActor {
   /// Queues jobs that were created, in this order.
   /// - Returns: each job's error, or `nil` if it was accepted.
   func start(_ jobs: [Job]) async -> [SupervisorError?] {
-    await BatchTurn.failures(of: jobs, on: services.loop) { (job) async throws(SupervisorError) in
+    await BatchTurn.failures(of: jobs, on: services.loop, yieldingEvery: Self.batchJobs) {
+      (job) async throws(SupervisorError) in
       try await self.start(job)
     }
   }

@@ -14,6 +14,6 @@ extension LocalJobs {
   /// Returns each job's site, or `nil` if this node's store cannot provide it.
   func executionSites(of ids: [JobID]) async -> [String?] {
     let store = services.store
-    return await ids.concurrentMap(atOnce: 32) { (id) async -> String? in try? await store.history(id).executionSite }
+    return await ids.concurrentMap(atOnce: 256) { (id) async -> String? in try? await store.history(id).executionSite }
   }
 }

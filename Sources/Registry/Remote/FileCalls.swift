@@ -25,7 +25,7 @@ extension LocalJobs {
     }
     calls.serve(Calls.fileSet) { id in try await jobs.files.using { try await $0.fileSet(id) } }
     calls.serve(Calls.gatherFiles) { id, runner in
-      try await jobs.files.gather(id, of: runner) ? jobs.files.using { try await $0.fileSet(id) } : nil
+      try await jobs.files.gatheredSet(id, of: runner)
     }
     calls.serve(Calls.chunks) { names, id in try await jobs.files.chunks(names, ofSet: id) }
     calls.serve(Calls.fileState) { id, scope in

@@ -226,6 +226,12 @@ extension RunControl: RunStores {
     }
   }
 
+  package func records(_ ids: [JobID]) async throws(SupervisorError) -> [JobRecord?] {
+    try await ids.concurrentMapUntilFailure(atOnce: 64) { (id) async throws(SupervisorError) in
+      try await self.record(id)
+    }
+  }
+
   package func check(_ jobs: [Job]) async -> [SupervisorError?] { await submissions.check(jobs) }
   package func submitTogether(_ jobs: [Job]) async -> [SupervisorError?] {
     await submissions.submitTogether(jobs, starts: true)

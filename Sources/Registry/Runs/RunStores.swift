@@ -3,6 +3,8 @@
 package protocol RunStores: Sendable {
   func hasOneStore(for jobs: [Job]) -> Bool
   func record(_ id: JobID) async throws(SupervisorError) -> JobRecord?
+  /// Like `record`, for many jobs at once.
+  func records(_ ids: [JobID]) async throws(SupervisorError) -> [JobRecord?]
   func snapshot(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> RunControl.Snapshot
   func check(_ jobs: [Job]) async -> [SupervisorError?]
   func submitTogether(_ jobs: [Job]) async -> [SupervisorError?]

@@ -41,9 +41,9 @@ struct RunSubmission: Sendable {
     for step in earlier.steps where step.status == .running { throw .store(.wrongState(step.job.id, .running)) }
     try Self.throwFirst(await stores.check(run.jobs))
     let wanted = Dictionary(run.steps.map { ($0.id, $0) }) { $1 }
-    for step in earlier.steps {
-      guard let job = wanted[step.job.id] else { continue }
-      guard try await stores.record(job.id)?.job == job else { throw .store(.conflict(job.id)) }
+    let kept = earlier.steps.compactMap { wanted[$0.job.id] }
+    for (job, stored) in zip(kept, try await stores.records(kept.map(\.id))) where stored?.job != job {
+      throw .store(.conflict(job.id))
     }
     try await stores.change(present.job, .delete)
   }

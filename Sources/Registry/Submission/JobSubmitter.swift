@@ -141,8 +141,8 @@ package actor JobSubmitter: NodeActor {
   ) async -> [(Int, SupervisorError?)] {
     var answers: [(Int, SupervisorError?)] = []
     var rest = indices[...]
-    // An owner that checks ids with its peers gets several batches in a call, so that they share the round trip.
-    let batches = operation != .start && checksMembers ? 4 : 1
+    // The batches of a call share the round trips to a shared store, or to the peers with which the owner checks ids.
+    let batches = routing.storeHasAllJobs ? 8 : operation == .start ? 1 : 4
     while !rest.isEmpty {
       var bytes = 0
       let part = rest.prefix(batches * Self.batchJobs).prefix { index in

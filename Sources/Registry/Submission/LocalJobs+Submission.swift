@@ -1,5 +1,6 @@
 import EventLoop
 import JobModel
+import Synchronization
 
 // New jobs for this node's runners. In a cluster of per-node stores, `admission` first asks the other members.
 
@@ -61,27 +62,29 @@ extension LocalJobs {
   static var batchJobs: Int { 64 }
 
   private func write(_ jobs: [Job], starts: Bool, _ verdicts: [ClusterAdmission.Verdict]?) async -> [SupervisorError?] {
-    var errors: [SupervisorError?] = []
     // The caller retries the jobs of a runner that is not here, and later ones must not overtake them if it arrives.
-    var absent: [RunnerName: SupervisorError] = [:]
+    let absent = Mutex<[RunnerName: SupervisorError]>([:])
+    let write: @Sendable (Int) async throws(SupervisorError) -> Void = { (index) async throws(SupervisorError) in
+      let job = jobs[index]
+      if let error = absent.withLock({ $0[job.runner] }) { throw error }
+      do throws(SupervisorError) { _ = try await self.write(job, starts: starts, verdicts?[index] ?? .local) } catch {
+        if error.awaitsOwner(of: job.runner) { absent.withLock { $0[job.runner] = error } }
+        throw error
+      }
+    }
+    // A shared store may be far away, so the next batch does not wait for the commit of the last.
+    if jobs.count > Self.batchJobs, services.abilities.shared != nil {
+      return await BatchTurn.failures(of: Array(jobs.indices), on: services.loop, yieldingEvery: Self.batchJobs, write)
+    }
+    var errors: [SupervisorError?] = []
     while errors.count < jobs.count {
       if !errors.isEmpty { await services.loop.yieldToIO() }
       let batch = Array(jobs.indices.dropFirst(errors.count).prefix(Self.batchJobs))
-      let write: @Sendable (Int) async throws(SupervisorError) -> Void = {
-        [absent] (index) async throws(SupervisorError) in
-        if let error = absent[jobs[index].runner] { throw error }
-        _ = try await self.write(jobs[index], starts: starts, verdicts?[index] ?? .local)
-      }
       // Only the lookup of a unique key lets later jobs overtake.
       if batch.contains(where: { jobs[$0].options?.unique != nil }) {
         errors += await BatchTurn.failures(of: batch, on: services.loop, write)
       } else {
         errors += await failures(of: batch, on: services.loop, write)
-      }
-      for index in batch {
-        if let error = errors[index], error.awaitsOwner(of: jobs[index].runner) {
-          absent[jobs[index].runner] = error
-        }
       }
     }
     return errors

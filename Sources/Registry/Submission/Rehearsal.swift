@@ -53,9 +53,12 @@ extension LocalJobs {
   {
     let (store, gone) = (services.store, Set(deleted))
     var errors = [SupervisorError?](repeating: nil, count: jobs.count)
-    for (index, job) in jobs.enumerated() {
-      guard let key = job.options?.unique else { continue }
-      let holder = try await mappingStoreErrors(await store.holder(of: key, runner: job.runner, besides: job.id))
+    let keyed = jobs.enumerated().compactMap { index, job in (job.options?.unique).map { (index: index, key: $0) } }
+    let holders = try await keyed.concurrentMapUntilFailure(atOnce: 256) { (entry) async throws(SupervisorError) in
+      let job = jobs[entry.index]
+      return try await mappingStoreErrors(await store.holder(of: entry.key, runner: job.runner, besides: job.id))
+    }
+    for ((index, _), holder) in zip(keyed, holders) {
       if let holder, !gone.contains(holder) { errors[index] = .duplicate(of: holder) }
     }
     let excess = try await local.callers.excess(of: jobs.filter { runners.contains($0.runner) }, without: gone)

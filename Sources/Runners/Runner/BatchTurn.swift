@@ -27,11 +27,12 @@ package struct BatchTurn: Sendable {
   /// Runs `body` for all elements, each with its turn as `current`.
   /// - Returns: each element's error, or `nil` on success.
   package static func failures<Element: Sendable>(
-    of elements: [Element], atOnce maximum: Int = .max, on loop: EventLoop,
+    of elements: [Element], atOnce maximum: Int = .max, on loop: EventLoop, yieldingEvery interval: Int = .max,
     _ body: @escaping @Sendable (Element) async throws(SupervisorError) -> Void
   ) async -> [SupervisorError?] {
     let promises = elements.map { _ in Point.allCases.map { _ in Promise<Void>(on: loop) } }
-    return await Array(elements.indices).concurrentMap(atOnce: maximum, on: loop) { index -> SupervisorError? in
+    return await Array(elements.indices).concurrentMap(atOnce: maximum, on: loop, yieldingEvery: interval) {
+      index -> SupervisorError? in
       let turn = BatchTurn(previous: index > 0 ? promises[index - 1] : nil, own: promises[index])
       let failure = await $current.withValue(turn) { () async -> SupervisorError? in
         do throws(SupervisorError) { try await body(elements[index]) } catch { return error }

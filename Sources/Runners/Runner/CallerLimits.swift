@@ -50,12 +50,15 @@ package final class CallerLimits: Sendable {
       let (caller, load) = (ExactText(job.callerID), CallerLoad(jobs: 1, bytes: job.payload.utf8.count))
       changes[caller] = changes[caller].map { $0 + load } ?? load
     }
-    for id in deleted {
+    let freed = await Array(deleted).concurrentMap(atOnce: 64) { [store] id -> (caller: ExactText, bytes: Int)? in
       guard let record = try? await store.record(id), record.status == .created || record.status == .queued else {
-        continue
+        return nil
       }
-      changes[ExactText(record.job.callerID)]?.jobs -= 1
-      changes[ExactText(record.job.callerID)]?.bytes -= record.job.payload.utf8.count
+      return (ExactText(record.job.callerID), record.job.payload.utf8.count)
+    }
+    for case let job? in freed {
+      changes[job.caller]?.jobs -= 1
+      changes[job.caller]?.bytes -= job.bytes
     }
     let most = settings.maxWaitingPerCaller.map { $0 + deleted.count } ?? Int.max
     var errors: [ExactText: SupervisorError] = [:]

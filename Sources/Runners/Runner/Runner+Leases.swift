@@ -32,7 +32,7 @@ extension Runner {
     let leased = granted.compactMap(\.self)
     guard Task.isCancelled || hasWaited && hangUp?.hasHappened == true else { return leased }
     // The caller may never receive the response, so release the jobs.
-    for job in leased { _ = await running[job.lease.job]?.lease?.close(job.lease, by: .released) }
+    _ = await leased.concurrentMap(on: loop) { await self.running[$0.lease.job]?.lease?.close($0.lease, by: .released) }
     if Task.isCancelled { throw .store(.cancelled) }
     return []
   }

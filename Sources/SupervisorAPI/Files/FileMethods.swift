@@ -1,4 +1,5 @@
 import EventLoop
+import Gossip
 import JSONRPC
 import JobFiles
 import Supervisor
@@ -79,6 +80,38 @@ extension SupervisorAPI {
       for feature in job.clusterFeatures { try await registry.require(feature) }
       if !job.features.isEmpty { try await registry.files.checkUploads(of: job) }
     }
+  }
+
+  /// Checks many jobs concurrently, and returns the errors by index. The members of an array share their checks.
+  func checkSupport(for jobs: [Job]) async -> [Int: JSONRPCError] {
+    struct Needs: Hashable {
+      let features: [ClusterFeature]
+      let uploads: [String?]
+    }
+    var (groups, places): ([[Int]], [Needs: Int]) = ([], [:])
+    var pacer = Pacer(on: registry.loop)
+    for (index, job) in jobs.enumerated() {
+      await pacer.pace()
+      let features = job.clusterFeatures
+      if features.isEmpty { continue }
+      let needs = Needs(
+        features: features, uploads: [job.runner.rawValue, job.attachments.stdin, job.attachments.inputs])
+      if let place = places[needs] {
+        groups[place].append(index)
+      } else {
+        places[needs] = groups.count
+        groups.append([index])
+      }
+    }
+    // With a store for each node, a check may copy files from a peer.
+    let atOnce = registry.submissions.checksMembers ? 1 : 256
+    let errors = await groups.concurrentMap(atOnce: atOnce, on: registry.loop) { group -> JSONRPCError? in
+      do throws(JSONRPCError) { try await checkSupport(for: jobs[group[0]]) } catch { return error }
+      return nil
+    }
+    var refusals: [Int: JSONRPCError] = [:]
+    for case (let group, let error?) in zip(groups, errors) { for index in group { refusals[index] = error } }
+    return refusals
   }
 
   func endedJob(_ params: Params, _ call: APICall, fields: [String]) async throws(JSONRPCError) -> JobFileState {

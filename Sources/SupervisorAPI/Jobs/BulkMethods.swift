@@ -26,8 +26,8 @@ extension SupervisorAPI {
         var invalid: [Int: JSON] = [:]
         var jobs: [Job] = []
         jobs.reserveCapacity(elements.count)
-        // The members of an array share their uploads.
-        var checked: [[String?]: [ClusterFeature]] = [:]
+        // The index and the fields of each of `jobs`.
+        var origins: [(index: Int, fields: Params)] = []
         var pacer = Pacer(on: registry.loop)
         for (index, element) in elements.enumerated() {
           await pacer.pace()
@@ -39,18 +39,22 @@ extension SupervisorAPI {
               object.withJobDefaults(caller: grant.caller?.rawValue), path: params.field("jobs[\(index)]"))
             let job = try fields.asJob().traced(by: call.trace).reading(from: grant.runners)
             try authorize(job, grant)
-            let features = job.clusterFeatures
-            if !features.isEmpty {
-              let uploads = [job.runner.rawValue, job.attachments.stdin, job.attachments.inputs]
-              if checked[uploads] != features { try await checkSupport(for: job) }
-              checked[uploads] = features
-            }
-            reportIgnoredFields(ofJob: fields, call)
             jobs.append(job)
+            origins.append((index, fields))
           } catch {
             invalid[index] = ["id": element["id"] ?? .null, "error": error.json]
           }
         }
+        let refusals = await checkSupport(for: jobs)
+        for (place, (index, fields)) in origins.enumerated() {
+          await pacer.pace()
+          if let error = refusals[place] {
+            invalid[index] = ["id": elements[index]["id"] ?? .null, "error": error.json]
+          } else {
+            reportIgnoredFields(ofJob: fields, call)
+          }
+        }
+        if !refusals.isEmpty { jobs = jobs.indices.filter { refusals[$0] == nil }.map { jobs[$0] } }
         if invalid.values.contains(where: { $0["error"]?["code"] == .int(Int64(ErrorCode.unauthorized)) }) {
           audit?.refusedInPart("jobs.submit", params, call, authenticator)
         }
@@ -116,8 +120,8 @@ extension SupervisorAPI {
     var errors = [JSONRPCError?](repeating: nil, count: ids.count)
     if grant.caller != nil {
       // The key is bound to one `caller_id`, so check that each job has it. A check loads the job with its payload, so
-      // only a few run at a time.
-      errors = await ids.concurrentMap(atOnce: 8) { id -> JSONRPCError? in
+      // only some run at a time.
+      errors = await ids.concurrentMap(atOnce: 64) { id -> JSONRPCError? in
         do throws(JSONRPCError) { try await requireCaller(of: id, grant) } catch { return error }
         return nil
       }

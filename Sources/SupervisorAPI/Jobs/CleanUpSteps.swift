@@ -1,3 +1,4 @@
+import EventLoop
 import JSONRPC
 import Supervisor
 
@@ -15,10 +16,14 @@ extension SupervisorAPI {
 
   /// Adds the completed `always` steps that follow the jobs of a retry, whatever its filter.
   func addCleanUps(to selection: inout JobSelection, _ grant: Grant) async throws(SupervisorError) {
-    for context in selection.pipelines {
+    let found = try await Array(selection.pipelines).concurrentMapUntilFailure(atOnce: 64) {
+      [selection] (context) async throws(SupervisorError) -> [JobRecord] in
       let steps = selection.dependents(among: try await registry.runControl.cleanUps(of: context, in: .completed))
       // While another one is running, the jobs are refused.
-      guard !steps.isEmpty, try await registry.runControl.cleanUps(of: context, in: .running).isEmpty else { continue }
+      guard !steps.isEmpty, try await registry.runControl.cleanUps(of: context, in: .running).isEmpty else { return [] }
+      return steps
+    }
+    for steps in found {
       selection.add(
         steps.filter { step in
           (try? grant.jobs.check(step.job)) != nil && (try? grant.require(callerID: step.job.callerID)) != nil

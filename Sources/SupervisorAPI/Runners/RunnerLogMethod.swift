@@ -28,24 +28,42 @@ extension SupervisorAPI {
     call.add(unreachable: page.unreachable)
     var lines: [JSON] = []
     var bytesRead = 0
-    for job in page.jobs where job.attempt > 0 && lines.count < count && bytesRead < Self.maximumLogBytes {
-      var written: [JSON] = []
-      for level in LogLine.Level.allCases {
-        do throws(SupervisorError) {
-          let (last, bytes) = try await lastLines(count - lines.count, of: job, level, grant.jobs)
-          written += last.map { $0.json(of: job, level) }
-          bytesRead += bytes
-        } catch {
-          switch error {
-          // The job was deleted after the query, and its id may now belong to a job that the key may not see.
-          case .store(.notFound), .outOfScope: break
-          default: throw JSONRPCError(error)
-          }
-        }
+    var rest = page.jobs.filter { $0.attempt > 0 }[...]
+    // The newest job often has enough lines. If not, more and more jobs are read at a time.
+    var width = 1
+    while !rest.isEmpty, lines.count < count, bytesRead < Self.maximumLogBytes {
+      let (jobs, wanted) = (Array(rest.prefix(width)), count - lines.count)
+      let logs = await jobs.concurrentMap(on: registry.loop) { job in
+        await Result.of { () async throws(JSONRPCError) in try await lastLines(wanted, of: job, grant.jobs) }
       }
-      lines = written.suffix(count - lines.count) + lines
+      for log in logs where lines.count < count && bytesRead < Self.maximumLogBytes {
+        let (written, bytes) = try log.get()
+        lines = written.suffix(count - lines.count) + lines
+        bytesRead += bytes
+      }
+      (rest, width) = (rest.dropFirst(width), min(width * 4, 16))
     }
     return .array(lines)
+  }
+
+  /// The last lines of each of a job's streams, and how many bytes were read for them.
+  private func lastLines(_ count: Int, of job: JobRecord, _ scope: JobScope) async throws(JSONRPCError) -> ([JSON], Int)
+  {
+    var (written, bytesRead) = ([JSON](), 0)
+    for level in LogLine.Level.allCases {
+      do throws(SupervisorError) {
+        let (last, bytes) = try await lastLines(count, of: job, level, scope)
+        written += last.map { $0.json(of: job, level) }
+        bytesRead += bytes
+      } catch {
+        switch error {
+        // The job was deleted after the query, and its id may now belong to a job that the key may not see.
+        case .store(.notFound), .outOfScope: break
+        default: throw JSONRPCError(error)
+        }
+      }
+    }
+    return (written, bytesRead)
   }
 
   /// The last lines that a job wrote to one stream in its last attempt, and how many bytes were read for them.

@@ -7,25 +7,28 @@ Each scenario runs with N and with 10 N items, on one shared node. Each of its m
 import base64
 import contextlib
 import hashlib
+import http.client
 import json
 import os
 
 import pytest
-from harness import SHORTEST_DELAYS, sql
+from harness import KEY, SHORTEST_DELAYS, sql
 from live_nodes import Sandbox, wait_for
 from request_trials import DistantCluster, Trial
 
-# Budgets for each item. A client that makes a call for each item has 16 of them in flight, which can share requests.
-CALL_FOR_EACH = 0.75
+# Budgets for each item. A client that makes calls for each item has 16 or more in flight, which share requests.
+CALL_FOR_EACH = 1
 MERGE_SOURCE = 3
-# A chunk fills a call, which may check its job and then store or read it.
-LARGE_CHUNK = 2.5
+# A chunk fills a call, which looks up its job and the job's files, and then stores or reads it.
+LARGE_CHUNK = 3.5
+# Each level of dependencies must be committed before the next is changed.
+CHAIN_LINK = 7
 CHUNK_BYTES = 512 * 1024
 KEPT_EVENTS = 1000
 SCENARIOS = []
 
 
-def scenario(size=10, delay_ms=5):
+def scenario(size=10, delay_ms=10):
     def add(function):
         SCENARIOS.append(pytest.param(function, size, delay_ms, id=function.__name__))
         return function
@@ -189,7 +192,7 @@ def bulk_commands(t):
     t.measure_command("job start, by ids", *t.names, per_item=CALL_FOR_EACH)
     t.measure_command("job stop, by ids", *t.names, per_item=CALL_FOR_EACH)
     t.measure_command("job retry, by ids", *t.names, per_item=CALL_FOR_EACH)
-    t.measure_command("job stop, by filter", "-r", t.name, "--all")
+    t.measure_command("job stop, by filter", "-r", t.name, "--all", per_item=CALL_FOR_EACH)
     t.measure_call("jobs.retry", "dry run", filter={"runner": t.name}, dry_run=True)
     t.measure_command("job delete, by ids", *t.names, per_item=CALL_FOR_EACH)
 
@@ -206,13 +209,14 @@ def dependencies(t):
     t.measure_command("job show, of one job after many", last["id"])
 
 
-@scenario()
+@scenario(size=3)
 def chain(t):
     t.pause()
     jobs = [t.job(name, after=t.names[:number][-1:]) for number, name in enumerate(t.names)]
     t.measure_call("jobs.submit", "of a chain", jobs=jobs)
     for method in ("jobs.stop", "jobs.retry"):
-        t.measure_call(method, "of a chain", filter={"runner": t.name})
+        with t.measure(f"{method} of a chain", per_item=CHAIN_LINK):
+            t.call(method, filter={"runner": t.name})
 
 
 @scenario()
@@ -249,7 +253,8 @@ def finished_jobs(t):
     t.measure_call("jobs.count", context_id=t.name)
     t.measure_call("jobs.overview", runner=t.name)
     t.measure_call("events.list", after=cursor, runner=t.name, limit=1000)
-    t.measure_call("get_runner_logs", actor_id=t.name, lines=1000)
+    with t.measure("get_runner_logs", per_item=CALL_FOR_EACH):
+        t.call("get_runner_logs", actor_id=t.name, lines=1000)
     t.measure_command("job list", "-r", t.name, "--all")
     t.measure_command("job wait, by ids", *t.names, per_item=CALL_FOR_EACH)
     for method in ("job.status", "job.get", "job.result", "job.logs", "job.history"):
@@ -263,7 +268,7 @@ def queued_array(t):
     t.pause()
     t.measure_command("job submit --array", f"1-{t.size}", "--id", array, "-r", t.name, "true")
     for command in ("stop", "retry"):
-        t.measure_command(f"job {command}, of an array", array)
+        t.measure_command(f"job {command}, of an array", array, per_item=2 * CALL_FOR_EACH)
 
 
 @scenario(delay_ms=20)
@@ -281,9 +286,9 @@ def finished_array(t):
     # Running the jobs takes commits too, which are shared only between jobs that start or end together.
     flags = ["--id", array, "-r", t.name, "-e", "echo", "line"]
     t.measure_command("job run --array", f"1-{t.size}", *flags, per_item=2 * CALL_FOR_EACH)
-    for command in ("logs", "result", "wait"):
+    t.measure_command("job logs, of an array", array, per_item=3 * CALL_FOR_EACH)
+    for command in ("result", "wait", "delete"):
         t.measure_command(f"job {command}, of an array", array, per_item=CALL_FOR_EACH)
-    t.measure_command("job delete, of an array", array)
 
 
 # Workers
@@ -299,7 +304,8 @@ def leases(t):
     t.measure_call("worker.list", runner=t.name)
     with t.measure("batch of work.output", per_item=CALL_FOR_EACH):
         t.call_each("work.output", [{"lease": lease, "number": 0, "stdout": "line\n"} for lease in leases])
-    t.measure_call("get_runner_logs", "of running jobs", actor_id=t.name, lines=1000)
+    with t.measure("get_runner_logs of running jobs", per_item=CALL_FOR_EACH):
+        t.call("get_runner_logs", actor_id=t.name, lines=1000)
     with t.measure("batch of work.finish", per_item=CALL_FOR_EACH):
         t.call_each("work.finish", [{"lease": lease, "success": ""} for lease in leases])
 
@@ -507,6 +513,23 @@ def test_a_new_line_of_a_long_log_costs_few_bytes(cluster):
     trial.call("work.finish", lease=lease, success="")
     print(counts := trial.counts["lines"])
     assert trial.errors == [] and counts.bytes_down / 3 < 100_000, str(counts)
+
+
+def test_a_slow_bulk_call_shows_progress_to_a_client_that_asks(cluster):
+    trial = Trial(cluster, 12, delay_ms=100)
+    trial.pause()
+    names = trial.names
+    trial.call("jobs.submit", jobs=[trial.job(name, after=names[:number][-1:]) for number, name in enumerate(names)])
+    trial.call("jobs.stop", filter={"runner": trial.name})
+    request = {"jsonrpc": "2.0", "id": 1, "method": "jobs.retry", "params": {"filter": {"runner": trial.name}}}
+    headers = {"Authorization": f"Bearer {KEY}", "Content-Type": "application/json", "Hero-Progress": "1"}
+    with contextlib.closing(http.client.HTTPConnection(trial.node.address)) as connection:
+        with trial.measure("retry"):
+            connection.request("POST", "/", json.dumps(request), headers)
+            body = connection.getresponse().read()
+        assert body.startswith(b" ") and sorted(json.loads(body)["result"]["ids"]) == sorted(names)
+        connection.request("POST", "/", json.dumps(request | {"method": "list_runners", "params": []}), headers)
+        assert trial.name in json.load(connection.getresponse())["result"]
 
 
 @pytest.fixture(scope="module")

@@ -131,6 +131,11 @@ struct ModelStores: RunStores {
   func hasOneStore(for jobs: [Job]) -> Bool { isAtomic }
   func check(_ jobs: [Job]) async -> [SupervisorError?] { jobs.map { _ in nil } }
   func record(_ id: JobID) async throws(SupervisorError) -> JobRecord? { try await step { $0.record(id) } }
+  func records(_ ids: [JobID]) async throws(SupervisorError) -> [JobRecord?] {
+    var records: [JobRecord?] = []
+    for id in ids { records.append(try await record(id)) }
+    return records
+  }
   func create(steps: [Job]) async -> [SupervisorError?] { await write(steps) { $0.create($1) } }
   func queue(steps: [Job]) async -> [SupervisorError?] { await write(steps) { $0.queue($1.id) } }
 

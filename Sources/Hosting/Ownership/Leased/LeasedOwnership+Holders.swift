@@ -70,8 +70,8 @@ extension LeasedOwnership {
       services.logger.warning("returning jobs without a process to their owners", metadata: ["jobs": "\(dead.count)"])
       try await store.disown(rows.filter { dead.contains($0.id) })
     }
-    for job in runnerless.map(\.job) {
-      _ = await local.ends.fail(job.id, "its runner \(job.runner) was removed", .runnerRemoved)
+    _ = await runnerless.map(\.job).concurrentMap(atOnce: 64) { [local] job in
+      await local.ends.fail(job.id, "its runner \(job.runner) was removed", .runnerRemoved)
     }
   }
 }

@@ -113,9 +113,9 @@ actor SharedBacklogs: NodeActor {
       (found, hasRecovered) = try await readAfterRecovery(runners.map(\.settings))
       (waiting, truncated) = try await readWaiting(of: runners.map(\.name), firstPage: found.waiting)
       running = Dictionary(grouping: found.running, by: \.runner)
-      for reading in readings {
-        startedByQueue.append(
-          try await tickets(of: reading.runners.flatMap { running[$0] ?? [] }, newTo: reading.queue))
+      let busy = readings.map { (queue: $0.queue, jobs: $0.runners.flatMap { running[$0] ?? [] }) }
+      startedByQueue = try await busy.concurrentMapUntilFailure(atOnce: 64, on: services.loop) {
+        (entry) async throws(SupervisorError) in try await self.tickets(of: entry.jobs, newTo: entry.queue)
       }
     } catch {
       for reading in readings { await reading.queue.cancelReading(reading.number) }
