@@ -212,6 +212,9 @@ def test_a_full_postgres_volume_can_be_shrunk(sandbox, new_store):
         assert error_code(node, "job.delete", job_id=f"j{number}") is None
     kept = node.call("job.result", job_id="j0")
     assert "error" not in settled(node, "jobs.submit", jobs=[bulky("reused")])[0]
+    # If it came before the vacuum, it took the reserve and ends the table. Then there is no room for a copy.
+    settled(node, "job.result", job_id="reused")
+    settled(node, "job.delete", job_id="reused")
     node.cli("store", "compact")
     assert volume.free_bytes > 7 * MIB
     volume.filler.write_bytes(bytes(volume.free_bytes - MIB // 4))
