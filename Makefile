@@ -104,7 +104,7 @@ bench-all: deps  ## Run all benchmarks and save results in .build/benchmarks (ab
 	Benchmarks/run --record $(BENCH) calls crash lag profile || failed="$$failed run"; \
 	Benchmarks/cluster --record $(BENCH) || failed="$$failed cluster"; \
 	Benchmarks/store --record $(BENCH) || failed="$$failed store"; \
-	for name in services alerts records database-outage scale; do Benchmarks/$$name || failed="$$failed $$name"; done; \
+	for name in services alerts records database-outage database-distance scale; do Benchmarks/$$name || failed="$$failed $$name"; done; \
 	[ -z "$$failed" ] || { echo "failed benchmarks:$$failed" >&2; exit 1; }
 
 python:  ## Build the Python client's wheel in .build/python
