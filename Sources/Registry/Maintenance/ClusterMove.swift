@@ -54,10 +54,12 @@ package actor ClusterMove: NodeActor {
   }
 
   /// Makes a node hold connections to the database.
-  /// - Returns: `nil` if it does not respond, like a node of 0.4.0. One that is down fails the next step.
-  package func hold(_ count: Int, connectionsTo url: String, at node: NodeName) async -> MoveTrial? {
-    try? await router.ask(node, within: .seconds(30), "its connections") {
-      try await $0.call(Calls.tryMove, (url, count))
+  /// - Returns: `nil` if it does not know the call, like a node of 0.4.0.
+  package func hold(_ count: Int, connectionsTo url: String, at node: NodeName) async throws(SupervisorError)
+    -> MoveTrial?
+  {
+    try await router.ask(node, within: .seconds(30), "its connections") { peer -> MoveTrial? in
+      do { return try await peer.call(Calls.tryMove, (url, count)) } catch ClusterError.callFailed { return nil }
     }
   }
 

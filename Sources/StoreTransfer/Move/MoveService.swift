@@ -180,10 +180,13 @@ package actor MoveService: StoreMover {
   private func tryConnections(to url: String, at nodes: [NodeName]) async throws(SupervisorError) -> [MoveTrial?] {
     // The command follows the move with one of its own.
     let (each, me) = (StoreCopy.connections, configuration.nodeName)
-    let trials = await nodes.concurrentMap(on: loop) { [cluster] in
-      await cluster.hold($0 == me ? each + 1 : each, connectionsTo: url, at: $0)
+    let results = await nodes.concurrentMap(on: loop) { [cluster] node in
+      await Result.of { () async throws(SupervisorError) in
+        try await cluster.hold(node == me ? each + 1 : each, connectionsTo: url, at: node)
+      }
     }
-    _ = await nodes.concurrentMap(on: loop) { [cluster] in await cluster.hold(0, connectionsTo: "", at: $0) }
+    _ = await nodes.concurrentMap(on: loop) { [cluster] in try? await cluster.hold(0, connectionsTo: "", at: $0) }
+    let trials = try results.map { (result) throws(SupervisorError) in try result.get() }
     guard let shortage = trials.compactMap({ $0?.shortage }).first else { return trials }
     throw .nodeUnavailable(
       nil,
