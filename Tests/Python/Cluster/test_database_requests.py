@@ -515,6 +515,18 @@ def test_a_new_line_of_a_long_log_costs_few_bytes(cluster):
     assert trial.errors == [] and counts.bytes_down / 3 < 100_000, str(counts)
 
 
+def test_a_step_of_a_chain_costs_two_commits(cluster):
+    trial = Trial(cluster, 20, delay_ms=0)
+    trial.pause()
+    names = trial.names
+    trial.call("jobs.submit", jobs=[trial.job(name, after=names[:number][-1:]) for number, name in enumerate(names)])
+    with trial.measure("chain"):
+        trial.call("runner.resume", name=trial.name)
+        trial.wait_for_jobs("completed", trial.size)
+    commits = trial.counts["chain"].only("^fence")
+    assert trial.errors == [] and commits.requests <= 2.25 * trial.size, str(commits)
+
+
 def test_a_slow_bulk_call_shows_progress_to_a_client_that_asks(cluster):
     trial = Trial(cluster, 12, delay_ms=100)
     trial.pause()
