@@ -1,5 +1,6 @@
 """Stores on small volumes: the reserve, retention by size, and compaction."""
 
+import contextlib
 import json
 import re
 import secrets
@@ -217,7 +218,9 @@ def test_a_full_postgres_volume_can_be_shrunk(sandbox, new_store):
     settled(node, "job.delete", job_id="reused")
     node.cli("store", "compact")
     assert volume.free_bytes > 7 * MIB
-    volume.filler.write_bytes(bytes(volume.free_bytes - MIB // 4))
+    # The server may take some of the space meanwhile.
+    with contextlib.suppress(OSError):
+        volume.filler.write_bytes(bytes(volume.free_bytes - MIB // 4))
     refused = node.cli("store", "compact", check=False)
     assert refused.returncode == 1 and "of free space on the server" in refused.stderr, refused.stderr
     assert node.call("job.result", job_id="j0") == kept
