@@ -40,11 +40,11 @@ def silent_endpoint(client):
     transport = {"blocking": Transport, "asyncio": AsyncTransport}[client]
     exchange, waits = transport._exchange, []
 
-    def hurried(self, endpoint, body, timeout, *others):
+    def hurried(self, endpoint, body, timeout, deadline):
         if endpoint.port == port:
             waits.append(timeout)
             timeout = 0.01
-        return exchange(self, endpoint, body, timeout, *others)
+        return exchange(self, endpoint, body, timeout, deadline)
 
     with socket.create_server(("127.0.0.1", 0)) as server, mock.patch.object(transport, "_exchange", hurried):
         port = server.getsockname()[1]

@@ -24,6 +24,12 @@ class Ended(Exception):
 
 
 @dataclass
+class Request:
+    body: bytes
+    wants_progress: bool
+
+
+@dataclass
 class Answer:
     status: int
     body: bytes

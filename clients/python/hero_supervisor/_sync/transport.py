@@ -153,21 +153,21 @@ class Transport:
         is_bulk = call.method in _methods.BULK
         if call.is_batch:
             body = _rpc.batch_request(call.method, call.params)
-            answer = self._exchange(endpoint, body, idle_timeout, call.deadline, is_bulk)
+            answer = self._exchange(endpoint, _http.Request(body, is_bulk), idle_timeout, call.deadline)
             return Result(_rpc.batch_results(answer, str(endpoint)), answer.unreachable)
         number, body = _rpc.request(call.method, call.params)
-        answer = self._exchange(endpoint, body, idle_timeout, call.deadline, is_bulk)
+        answer = self._exchange(endpoint, _http.Request(body, is_bulk), idle_timeout, call.deadline)
         return Result(_rpc.result(answer, number, str(endpoint)), answer.unreachable)
 
     def _exchange(
-        self, endpoint: Endpoint, body: bytes, idle_timeout: Optional[float], deadline: Optional[float], is_bulk: bool
+        self, endpoint: Endpoint, request: _http.Request, idle_timeout: Optional[float], deadline: Optional[float]
     ) -> _http.Answer:
         """Sends a request and reads the response. `idle_timeout` limits each read and write, `deadline` the total."""
-        stream = self._connection(endpoint, deadline)
+        stream, body = self._connection(endpoint, deadline), request.body
         parser = _http.AnswerParser()
         answer, is_sent = None, False
         try:
-            head = _http.request_head(endpoint, self._key, len(body), wants_progress=is_bulk)
+            head = _http.request_head(endpoint, self._key, len(body), request.wants_progress)
             if _http.expects_continue(len(body)):
                 _send_all(stream, head, idle_timeout, deadline)
                 answer = _refusal(stream, parser, deadline)
