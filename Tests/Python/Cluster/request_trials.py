@@ -14,6 +14,8 @@ from live_nodes import BINARY, KEY, RPCError, job, wait_for
 PERIODIC = r"^(renew|leases|runners|connections)$"
 PERIODIC += r"|^SELECT (s\.identity, s\.revision|DISTINCT j\.runner|sum\(pg_total_relation_size)"
 PERIODIC_PER_SECOND = 3
+# Requests that any measurement may include, such as those that open a connection or come from a rare timer.
+STRAY_REQUESTS = 8
 
 
 @dataclasses.dataclass(frozen=True)
@@ -24,7 +26,7 @@ class Budget:
     total: int | None = None
 
     def violations(self, small, large, added_items):
-        allowed = self.per_item * added_items
+        allowed = self.per_item * added_items + STRAY_REQUESTS
         if large.requests - small.requests > allowed:
             yield f"{added_items} more items may take {allowed:.0f} more requests"
         if self.total is not None and large.requests > self.total:

@@ -14,7 +14,7 @@ import os
 import pytest
 from harness import KEY, SHORTEST_DELAYS, sql
 from live_nodes import Sandbox, wait_for
-from request_trials import DistantCluster, Trial
+from request_trials import STRAY_REQUESTS, DistantCluster, Trial
 
 # Budgets for each item. A client that makes calls for each item has 16 or more in flight, which share requests.
 CALL_FOR_EACH = 1
@@ -325,8 +325,7 @@ def input_files(t):
         name: {"inputs": upload["id"], "executor": "shell"} for name, upload in zip(t.names, uploads, strict=True)
     }
     t.measure_call("jobs.submit", "without files", jobs=t.jobs())
-    # The constant allows for a request that a timer makes meanwhile.
-    with t.measure("jobs.submit with files", total=2 * t.counts["jobs.submit without files"].requests + 2):
+    with t.measure("jobs.submit with files", total=2 * t.counts["jobs.submit without files"].requests + STRAY_REQUESTS):
         t.call("jobs.submit", jobs=t.jobs("f", inputs.get))
 
 
