@@ -14,7 +14,7 @@ struct WriterIdentity: Sendable {
   let keepsTimes: Bool
 }
 
-/// One transaction for the steps of many jobs, with at most one step per job, but see `Committer.batchCount`.
+/// One transaction for the steps of many jobs. `Committer.batchCount` decides which steps may share it.
 ///
 /// It runs a fence (a check that aborts the transaction if this connection may no longer write), then one statement per
 /// kind of step, which `StepStatements` builds. Each statement returns the rows that it changed. A step without a

@@ -36,7 +36,7 @@ extension RunnerRegistry: CatalogHost {
     local.configured[name]?.queue == queue
   }
 
-  /// Whether a runner's owner responds and reports it as stopped.
+  /// Whether a runner's gossiped claim says that it is stopped. The owner is not asked.
   package func isStopped(runner name: RunnerName) async -> Bool { view.claim(of: name)?.state == .stopped }
 
   /// Says that a runner has, or may have, unfinished jobs; `nil` if it has none.
