@@ -29,6 +29,8 @@ package struct Allocator: Sendable {
   /// The part of `declared` that services hold.
   private var lasting = ResourceAmounts()
   private var heldItems: [String: Set<String>] = [:]
+  /// The slots that were assigned, by their ascending `Slot.assignment`.
+  private var assigned: [UInt64: (name: String, claim: SlotClaim)] = [:]
   /// The jobs that count against `total`.
   private var slotsInUse = 0
   /// Those of them that declare no CPUs, and count as one each.
@@ -113,14 +115,49 @@ package struct Allocator: Sendable {
   private func unreserved(for claim: SlotClaim) -> (free: ResourceAmounts, reserver: SlotClaim?) {
     var free = capacity.amounts.subtracting(declared)
     if overdue.isEmpty { return (free, nil) }
-    for waiter in overdue.prefix(while: { $0 != claim }) where couldFit(waiter) {
-      if reserved[waiter]?.passing.contains(claim) == true { continue }
+    for waiter in reservers(before: claim) {
       guard let size = waiter.size?.without(ResourceAmounts.cpus) else { continue }
       if size.fits(in: free) { return (free.subtracting(size), waiter) }
-      let named = size.without(ResourceAmounts.memory)
-      free = free.subtracting(named.fits(in: free) ? size : named)
+      free = free.subtracting(size.named.fits(in: free) ? size : size.named)
     }
     return (free, nil)
+  }
+
+  /// The waiters whose reservations bind a claim.
+  private func reservers(before claim: SlotClaim) -> [SlotClaim] {
+    overdue.prefix { $0 != claim }.filter { couldFit($0) && reserved[$0]?.passing.contains(claim) != true }
+  }
+
+  /// Tells what keeps a claim from starting now. The result is empty if it has room.
+  package func shortfall(of claim: SlotClaim) -> Shortfall {
+    var found = Shortfall()
+    if hasRoom(for: claim) { return found }
+    let size = claim.size ?? ResourceAmounts()
+    let rest = capacity.amounts.subtracting(declared)
+    found.amounts = size.named.subtracting(rest)
+    if found.amounts.isEmpty {
+      found.lacksSlot = needsSlot(claim) && slotsInUse >= total
+      found.amounts = size.without(ResourceAmounts.cpus).subtracting(rest)
+      if !hasCPUs(for: claim, reserved: 0), claim.milliCPUs > 0 || !found.lacksSlot {
+        let freeCPUs = max(rest.milliCPUs - impliedCPUs * ResourceAmounts.oneCPU, 0)
+        found.amounts[ResourceAmounts.cpus] = weight(of: claim) - freeCPUs
+      }
+    }
+    let (names, lacksCPUs, lacksSlot) = (found.amounts.names, found.amounts.milliCPUs > 0, found.lacksSlot)
+    let holders = assigned.filter { _, held in
+      lacksSlot && needsSlot(held.claim) || lacksCPUs && weight(of: held.claim) > 0
+        || names.contains { held.claim.size?[$0] ?? 0 > 0 }
+    }
+    found.holderCount = holders.count
+    found.holders = holders.sorted { $0.key < $1.key }.prefix(Shortfall.maximumNamed).map { _, held in
+      SlotHolder(name: held.name, runner: held.claim.runner, isService: held.claim.copy != nil)
+    }
+    found.reservation = reservers(before: claim).first { waiter in
+      guard waiter.runner != claim.runner || waiter.copy != nil else { return false }
+      let named = waiter.size?.named ?? ResourceAmounts()
+      return named.fits(in: rest) || named.names.contains { size[$0] > 0 }
+    }
+    return found
   }
 
   // MARK: Holders
@@ -150,7 +187,17 @@ package struct Allocator: Sendable {
     for (name, items) in share.items { heldItems[name, default: []].formUnion(items) }
   }
 
+  mutating func assign(_ slot: Slot, to name: String) -> Slot {
+    guard caps(slot.claim) else { return slot }
+    var slot = slot
+    lastNumber += 1
+    if let former = exchange(&slot.assignment, with: lastNumber) { assigned[former] = nil }
+    assigned[lastNumber] = (name, slot.claim)
+    return slot
+  }
+
   mutating func release(_ slot: Slot) {
+    if let number = slot.assignment { assigned[number] = nil }
     count(slot.claim, by: -1)
     guard let share = slot.resources else { return }
     declared = declared.subtracting(share.amounts)

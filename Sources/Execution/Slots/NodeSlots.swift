@@ -103,6 +103,9 @@ package final class NodeSlots: @unchecked Sendable {
     return allocator.take(claim)
   }
 
+  /// Names the job or service that holds a slot, for `Allocator.shortfall`. Release the result instead of `slot`.
+  package func assign(_ slot: Slot, to name: String) -> Slot { allocator.assign(slot, to: name) }
+
   package func restore(_ slot: Slot) { allocator.restore(slot) }
 
   package func release(_ slot: Slot) { release(all: CollectionOfOne(slot)) }

@@ -1,4 +1,5 @@
 import JobModel
+import Wire
 
 /// A runner, or a copy of a service, that uses or wants a part of a node.
 package struct SlotClaim: Hashable, Sendable {
@@ -34,9 +35,16 @@ package struct SlotClaim: Hashable, Sendable {
   }
 }
 
+extension SlotClaim: WireValue {
+  package func encode(into writer: inout WireWriter) { writer.add(each: runner, owner, size, copy) }
+  package init(from reader: inout WireReader) throws(MalformedWire) { (runner, owner, size, copy) = try reader.values() }
+}
+
 /// What one job or copy holds until it is released.
 package struct Slot: Sendable {
   package let claim: SlotClaim
   /// `nil` if the claim has no size.
   package let resources: NodeResources?
+  /// Identifies the slot once it has a named holder. A restart in place does not keep it.
+  var assignment: UInt64?
 }

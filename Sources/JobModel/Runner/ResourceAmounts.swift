@@ -46,6 +46,9 @@ package struct ResourceAmounts: Hashable, Sendable {
     return rest
   }
 
+  /// All but `cpus` and `memory`.
+  package var named: Self { without(Self.cpus).without(Self.memory) }
+
   package func times(_ count: Int) -> Self { combined(with: self) { amount, _ in amount * count } }
   package func adding(_ other: Self) -> Self { combined(with: other, by: +) }
   /// The larger amount of each.

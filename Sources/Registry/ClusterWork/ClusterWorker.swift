@@ -230,6 +230,7 @@ actor ClusterWorker {
   /// - Parameter leased: `nil` if the call failed.
   func begin(_ leased: [LeasedJob]?, in held: [Slot], from owner: NodeName, requestedAt: ContinuousClock.Instant) {
     for (job, slot) in zip(leased ?? [], held) {
+      let slot = slots.assign(slot, to: job.lease.job.rawValue)
       jobs[job.lease] = .executing(slot)
       Task(executorPreference: loop) { await self.execute(job, in: slot, from: owner, requestedAt: requestedAt) }
     }

@@ -47,7 +47,7 @@ extension Runner {
 
   func hold(_ ticket: Backlog.Ticket, _ attempt: Attempt, in slot: Slot?) {
     var held = HeldAttempt()
-    held.slot = slot
+    held.slot = slot.map { execution.slots.assign($0, to: ticket.id.rawValue) }
     held.site = .local(attempt, Task(executorPreference: loop) { await self.execute(ticket, attempt) })
     take(ticket, held)
   }

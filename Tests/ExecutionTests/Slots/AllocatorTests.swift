@@ -135,6 +135,32 @@ import Testing
     #expect(!allocator.hasRoom(for: small))
   }
 
+  @Test func `a shortfall names the holders of what is lacking, and a reservation of another runner`() {
+    var allocator = Allocator(limit: nil, capacity: node)
+    func hold(_ name: String, _ size: [String: Int], copy: UInt64? = nil) -> Slot {
+      let slot = allocator.take(claim(name, size, copy: copy))
+      return allocator.assign(slot, to: name)
+    }
+    func explain(_ size: [String: Int]) -> String {
+      let found = allocator.shortfall(of: claim("r", size))
+      return "\(found.amounts.stored): \(found.holderList() ?? "nobody")"
+    }
+    let slots = [hold("db", ["memory": 8], copy: 1), hold("train", ["gpus": 2]), hold("a", [:]), hold("b", [:])]
+    #expect(explain(["cpus": 5000]) == ": nobody")
+    #expect(explain(["memory": 9]) == "memory=1: service db")
+    #expect(explain(["gpus": 1, "cpus": 8000]) == "gpus=1: job train")
+    #expect(explain(["cpus": 6000, "memory": 9]) == "cpus=1000,memory=1: service db, job train, job a and 1 more")
+    allocator.release(allocator.assign(slots[2], to: "next"))
+    #expect(explain(["cpus": 8000]) == "cpus=2000: job train, job b")
+    let whole = allocator.shortfall(of: claim("r", ["cpus": 8000]))
+    #expect(whole.holderList { $0.rawValue == "b" } == "job b and 1 more")
+    #expect(whole.holderList { _ in false } == "2 other jobs or services")
+
+    let large = claim("large", ["cpus": 8000])
+    allocator.reserve(SizeOffer([large.size!], reserved: large.size), for: claim("large", [:]))
+    #expect(allocator.shortfall(of: claim("r", [:])) == Shortfall(reservation: large))
+  }
+
   @Test func `a job that cannot fit beside a service reserves nothing`() {
     var allocator = Allocator(limit: nil, capacity: node)
     _ = allocator.take(claim("web", ["cpus": 1000], copy: 1))
