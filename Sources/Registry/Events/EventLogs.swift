@@ -138,6 +138,17 @@ package actor EventLogs: NodeActor {
   /// The timeout of one long poll for a node's events.
   private static let pollTimeout = Duration.seconds(30)
 
+  /// Long-polls one node. A failed call is repeated, because a node can restart without a change of membership.
+  /// - Returns: `nil` after `pollTimeout`, and no earlier: the first poll that returns ends those of all other nodes.
+  private func poll(_ request: LogRequest) async -> LogPage? {
+    let (deadline, limit) = (ContinuousClock.now + Self.pollTimeout, Self.pollTimeout + ClusterSystem.defaultLimit)
+    repeat {
+      let page = try? await router.ask(request.node, within: limit, "events") { try await $0.call(Calls.log, request) }
+      if let page { return page }
+    } while (try? await services.loop.sleep(for: .seconds(1))) != nil && ContinuousClock.now < deadline
+    return nil
+  }
+
   /// Long-polls all nodes for events after `start`, and returns the first response.
   /// - Returns: `nil` if membership changed or a log was truncated; the caller must then read all logs again.
   private func pollAllLogs(_ request: LogRequest, _ start: ClusterCursor) async -> EventWatches.Update? {
@@ -153,13 +164,7 @@ package actor EventLogs: NodeActor {
         part.place = place(of: node, start, isFirstPage: false)
         let asked = part
         group.addTask {
-          let limit = Self.pollTimeout + ClusterSystem.defaultLimit
-          guard
-            let page = try? await self.router.ask(
-              node, within: limit, "events", { try await $0.call(Calls.log, asked) })
-          else {
-            // Do not return at once: the first task that returns ends the polls of all other nodes.
-            try? await self.services.loop.sleep(for: Self.pollTimeout)
+          guard let page = await self.poll(asked) else {
             return EventWatches.Update(node: node, events: [], positions: start)
           }
           if page.oldest != nil { return nil }

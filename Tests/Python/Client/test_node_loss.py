@@ -63,6 +63,9 @@ class NodeLossTests(unittest.TestCase):
         self.assertEqual(len(again), 1)
         self.assertEqual(runs, Counter({name: 2 if name in again else 1 for name in names}))
 
+        # The logs of different nodes are not in order, so wait for all ends first.
+        for heard in events.values():
+            eventually(lambda heard=heard: names <= {event.job for event in heard}, "all ends are heard")
         # An event that comes twice comes before this one.
         client.run(Job("of-n1", "last", executor="echo", id="last"))
         for name, heard in events.items():

@@ -1,4 +1,4 @@
-"""A stop that another node has forwarded outlasts a restart in place of the job's owner."""
+"""A stop or a wait that another node has forwarded outlasts a restart in place of the job's owner."""
 
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -66,3 +66,15 @@ def test_a_node_that_joins_during_a_restart_is_told_of_it(sandbox, new_store):
     s.cluster.start()
     assert n3.call("get_runner_status", actor_id="own")["node"] == "n1"
     assert "member failed" not in (sandbox.path / "n3.log").read_text()
+
+
+def test_a_waiting_reader_gets_the_events_after_the_restart(sandbox, new_store):
+    s, pool = Scene(sandbox, new_store("sqlite")), ThreadPoolExecutor(1)
+    cursor = s.other.call("events.list")["cursor"]
+    # The wait is shorter than one poll of a peer, which the restart cuts off.
+    page = pool.submit(s.other.call, "events.list", after=cursor, kinds=["job.completed"], wait_seconds=29)
+    pool.shutdown(wait=False)
+    s.begin("later")
+    s.restart()
+    s.gates.open("later")
+    assert [event["job"] for event in page.result()["events"]] == ["later"]
