@@ -86,10 +86,12 @@ extension PostgresJobStore {
     return JobPage(jobs: jobs, positions: positions, isLast: jobs.count == found && found < Self.rowLimit(query))
   }
 
-  /// Whether a listing reads one range of an index, skips no row and loads no large field.
+  /// Whether a listing reads one range of an index or a few short ones, skips no row and loads no large field.
   private static func isShort(_ query: JobQuery) -> Bool {
-    query.status != nil && query.parts.isEmpty && query.minimumAttempts == nil && query.callerID == nil
-      && query.runners == nil && (query.contextID == nil) != (query.runner == nil)
+    guard query.parts.isEmpty, query.minimumAttempts == nil, !query.needsOnlyDependents, query.callerID == nil,
+      query.runners == nil, (query.contextID == nil) != (query.runner == nil)
+    else { return false }
+    return query.status != nil || (query.contextID != nil && query.limit <= 100)
   }
 
   /// The number of rows to fetch. One extra row reveals whether another page follows.
@@ -123,6 +125,7 @@ extension PostgresJobStore {
     }
     // `+ 0` opts in to the status index when no more selective one applies.
     let status = conditions.isEmpty && runners == [nil] ? "(j.status + 0)" : "j.status"
+    if query.needsOnlyDependents { conditions.append(Schema.hasDependencies) }
     add({ "j.attempt >= \($0)" }, query.minimumAttempts.map { .int(Int64($0)) })
     add({ "j.created_at >= \($0)" }, query.createdFrom.map { .time($0.milliseconds) })
     add({ "j.created_at < \($0)" }, query.createdBefore.map { .time($0.milliseconds) })

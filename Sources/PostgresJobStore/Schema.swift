@@ -321,7 +321,7 @@ enum Schema {
   static let priority = "COALESCE(CAST(substring(options FROM '(?:^| )priority=(-?[0-9]+)') AS BIGINT), 0)"
   /// When a job's delay ends; before all times if it has none.
   static let dueAt = "COALESCE(not_before, '-infinity')"
-  private static let hasDependencies = "options ~ '(^| )after='"
+  static let hasDependencies = "options ~ '(^| )after='"
   /// SQL for `JobTiming.isBlocked`, as a condition and as 1 or 0.
   static let isBlocked = "\(hasDependencies) AND unmet IS DISTINCT FROM ''"
   static let blockedFlag = "CASE WHEN \(isBlocked) THEN 1 ELSE 0 END"

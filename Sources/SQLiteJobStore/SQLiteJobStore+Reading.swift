@@ -91,6 +91,7 @@ extension SQLiteJobStore {
     add("\(indexSuppressor)context_id = \(JobRow.text)", query.contextID.map(BoundValue.bytes))
     // Each status gets a subquery.
     let statuses = query.status.map { [$0] } ?? JobStatus.allCases
+    if query.needsOnlyDependents { conditions.append(Schema.hasDependencies) }
     add("attempt >= ?", query.minimumAttempts.map { .integer(Int64($0)) })
     add("created_at >= ?", query.createdFrom.map { .integer($0.milliseconds) })
     add("created_at < ?", query.createdBefore.map { .integer($0.milliseconds) })

@@ -21,7 +21,7 @@ enum Schema {
     CASE WHEN instr(' ' || options, ' priority=') > 0
     THEN CAST(substr(options, instr(' ' || options, ' priority=') + 9) AS INTEGER) ELSE 0 END
     """
-  private static let hasDependencies = "instr(' ' || options, ' after=') > 0"
+  static let hasDependencies = "instr(' ' || options, ' after=') > 0"
   /// SQL for `JobTiming.isBlocked`, and for its opposite.
   static let isBlocked = "\(hasDependencies) AND unmet IS NOT ''"
   static let isNotBlocked = "(\(isBlocked)) IS NOT 1"

@@ -214,6 +214,8 @@ public struct JobQuery: Hashable, Sendable {
   public var contextID: String?
   /// Matches jobs with at least this many attempts.
   public var minimumAttempts: Int?
+  /// Lets the store leave out jobs without dependencies. A 0.4.0 node returns them too.
+  package var needsOnlyDependents = false
   /// Created at or after this instant.
   public var createdFrom: Timestamp?
   /// Created before this instant.

@@ -223,11 +223,15 @@ extension JobQuery: WireValue {
     writer.add(limit)
     writer.add(maximumBytes)
     // Older members do not know `minimumAttempts`. A flag announces it, so queries without it keep their old encoding.
-    writer.addInteger(parts.rawValue | (minimumAttempts == nil ? 0 : Self.hasMinimumAttempts))
+    let flags =
+      (minimumAttempts == nil ? 0 : Self.hasMinimumAttempts) | (needsOnlyDependents ? Self.onlyDependents : 0)
+    writer.addInteger(parts.rawValue | flags)
     if let minimumAttempts { writer.add(minimumAttempts) }
   }
   /// A flag that shares the byte of `parts`.
   private static var hasMinimumAttempts: UInt8 { 0x80 }
+  /// Another, which older members take for an unknown part, and ignore.
+  private static var onlyDependents: UInt8 { 0x10 }
 
   public init(from reader: inout WireReader) throws(MalformedWire) {
     self.init()
@@ -242,7 +246,8 @@ extension JobQuery: WireValue {
     limit = try reader.value()
     maximumBytes = try reader.value()
     let flags = try reader.integer(UInt8.self)
-    parts = JobParts(rawValue: flags & ~Self.hasMinimumAttempts)
+    parts = JobParts(rawValue: flags & ~(Self.hasMinimumAttempts | Self.onlyDependents))
+    needsOnlyDependents = flags & Self.onlyDependents != 0
     if flags & Self.hasMinimumAttempts != 0 { minimumAttempts = try reader.value(Int.self) }
     guard limit > 0, runners?.isEmpty != true else { throw MalformedWire("an invalid limit or runner filter") }
   }
