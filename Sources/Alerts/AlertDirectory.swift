@@ -17,6 +17,11 @@ package final class AlertDirectory: Sendable {
   /// Events come first.
   var all: [StoredAlert] { Array(events.all.values) + notices.all.values }
 
+  /// The subjects of the problems of one kind that webhooks know as open.
+  package func subjects(ofOpen kind: Problem.Kind) -> Set<String> {
+    Set(notices.all.values.compactMap(\.notice).filter { $0.kind == kind && !$0.isResolved }.map(\.subject))
+  }
+
   /// Returns, once, the open notices that another opening of the same problem has overwritten.
   func takeDisplaced() -> [StoredAlert] {
     displaced.withLock { list in

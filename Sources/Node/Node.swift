@@ -262,7 +262,9 @@ package actor Node {
       let runnerStops = Task(executorPreference: loop) { await api.completeRunnerStops() }
       let checking = Task(executorPreference: loop) {
         await self.loop.repeating(every: .seconds(1)) {
-          await registry.problemChecks.checkProblems(besides: await self.findProblems(store, registry, records))
+          await registry.problemChecks.checkProblems(
+            besides: await self.findProblems(store, registry, records),
+            failingServices: records.alerts.subjects(ofOpen: .serviceFailing))
         }
       }
       await stopWaiters.wait(while: { stopRequests == 0 && failure == nil && !restartsForMove && !restartsInPlace })

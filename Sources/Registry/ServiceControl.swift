@@ -30,18 +30,21 @@ package actor ServiceControl: NodeActor {
     if services.isEmpty { return [] }
     let names = services.map(\.name)
     let ownership = view.ownership
-    let answers = await router.askAll(ownership.present(with: .services), within: .seconds(2)) {
-      try await NodeCopies.fetch(of: names, measuring: true, from: $0, ownership)
+    let answers = await router.askAll(ownership.present(with: .services), within: .seconds(2)) { peer in
+      let found = try await NodeCopies.fetch(of: names, measuring: true, from: peer, ownership)
+      return (found: found, hints: found.copies.isEmpty ? nil : try? await peer.call(Calls.serviceHints, names))
     }
-    let copies = Dictionary(grouping: answers.values.flatMap(\.copies), by: { $0.service })
-    let delays = Dictionary(grouping: answers.values.flatMap(\.delays), by: { $0.service })
+    let copies = Dictionary(grouping: answers.values.flatMap(\.found.copies), by: { $0.service })
+    let delays = Dictionary(grouping: answers.values.flatMap(\.found.delays), by: { $0.service })
+    let hints = Dictionary(grouping: answers.values.flatMap { $0.hints ?? [] }, by: { $0.service })
     let unreachable = (answers.unreachable + ownership.failedMembers).sorted()
     let isDatabaseDown = await local.abilities.shared != nil ? self.services.store.unavailability() != nil : false
     var statuses: [ServiceStatus] = []
     for service in services {
       statuses.append(
         await serviceKeeper.status(
-          of: service, copies: copies[service.name] ?? [], delay: delays[service.name]?.first, unreachable: unreachable,
+          of: service, copies: copies[service.name] ?? [], delay: delays[service.name]?.first,
+          hints: hints[service.name] ?? [], unreachable: unreachable,
           isDatabaseDown: isDatabaseDown))
     }
     return statuses

@@ -62,6 +62,11 @@ package struct Problem: Hashable, Sendable {
     (self.kind, self.subject, self.runner, self.cause, self.remedy) = (kind, subject, runner, cause, remedy)
   }
 
+  package static let remedyForUnplacedService = "check its runner and nodes, or stop the service"
+
+  /// The remedy for a key that is limited to some runners, which must not learn of other runners' jobs.
+  package var limitedRemedy: String { kind == .serviceUnplaced ? Self.remedyForUnplacedService : remedy }
+
   /// Stays the same while the cause changes.
   var id: [UInt8] { Array("\(kind.rawValue)\n\(subject)".utf8) }
 }

@@ -31,6 +31,7 @@ package struct CopyFactory: Sendable {
     }
     program.allowedExecutors = { [allowedExecutors, runner = service.runner] in allowedExecutors(runner) }
     program.isExclusive = isExclusive
+    program.healthyAfter = service.healthyAfter
     if definition.isWorker { program.workerAccess = workerAccess }
     program.workerRunners = definition.workerRunners
     return ServiceCopy(program, execution: execution, logs: logs, logName: service.logName, logger: logger)

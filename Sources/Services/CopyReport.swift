@@ -12,7 +12,7 @@ package struct CopyReport: Hashable, Sendable {
   package var uptimeSeconds: Double?
   package var restarts = 0
   package var memoryBytes: Int?
-  /// Whether it is in a crash loop, or has failed without ever being healthy.
+  /// Whether it is in a crash loop, or has failed without ever being healthy and lasting for `healthy_after`.
   package var isFailing = false
   package var lastError: String?
 
@@ -29,6 +29,26 @@ package struct CopyReport: Hashable, Sendable {
   var isRecycling = false
 
   var isUp: Bool { state == .healthy || isRecycling }
+
+  /// Whether it has failed lately, but is too new for its own count to show a crash loop.
+  var mayContinueCrashLoop: Bool { (1..<3).contains(failures) && healthySeconds < 300 }
+
+  /// After this many runs that are shorter than `healthy_after`, a copy that must last is failing.
+  private static let mostShortRuns = 3
+
+  /// - Parameter mustLast: whether the copy works only once a single process has run for `healthyAfter`.
+  mutating func setHealth(from status: CopyStatus, healthyAfter: Duration, mustLast: Bool) {
+    let hasLasted = status.longestRun >= healthyAfter
+    (restarts, failures, lastError) = (status.restarts, status.totalFailures, status.lastError)
+    healthySeconds = (status.healthySince?.duration(to: .now) ?? .zero) / Duration.seconds(1)
+    isRecycling = status.state == .starting && status.healthySince != nil
+    isFailing = status.isCrashLooping || (status.failures > 0 && !(status.wasHealthy && hasLasted))
+    guard mustLast, !hasLasted else { return }
+    healthySeconds = min(healthySeconds, (status.uptime ?? .zero) / Duration.seconds(1))
+    guard restarts >= Self.mostShortRuns, !isFailing else { return }
+    isFailing = true
+    lastError = "it keeps exiting before healthy_after, unlike the previous version: \(lastError ?? "exit status 0")"
+  }
 
   static func isOrdered(_ a: CopyReport, _ b: CopyReport) -> Bool {
     a.node != b.node ? a.node < b.node : a.replica < b.replica

@@ -4,48 +4,57 @@ import Synchronization
 
 /// The copies of one service on this node.
 actor LocalService {
-  private struct Replica {
+  struct Replica {
     let copy: ServiceCopy
     let revision: ServiceRevision
     /// Whether the copy ends with the node's lease.
     var isExclusive: Bool
-    /// Its place among the copies that wait for resources. A successor inherits it, so a restart loses none.
-    var rank: UInt64?
-    /// The resources that the copy waits for.
-    var claim: SlotClaim?
-    /// Those that it holds, also between its restarts.
-    var slot: Slot?
+    /// It holds them also between its restarts.
+    var resources: CopyResources?
+    /// Whether it replaces a long-running program, and so works only once one process has lasted for `healthy_after`.
+    var mustLast = false
     var isStopping = false
     var isKilled = false
     /// What a rolling change starts once the copy has stopped.
-    var successor: ServiceRevision?
+    var successor: Successor?
+  }
+
+  struct Successor {
+    let revision: ServiceRevision
+    var mustLast = false
+    /// What it needs beyond the resources of the copy that it replaces.
+    var extra: CopyResources?
   }
 
   /// This node's right to run a `one` service. A node counts as an occupant from before it queries the others, so at
   /// least one of two that try together sees the other.
   private enum Permit { case absent, requested, granted }
 
-  private nonisolated let loop: EventLoop
+  nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
-  private let node: NodeName
-  private let factory: CopyFactory
-  private let slots: NodeSlots
-  private let records: RolloutRecords
-  private let peers: ServicePeers
+  let node: NodeName
+  let factory: CopyFactory
+  let slots: NodeSlots
+  let records: RolloutRecords
+  let peers: ServicePeers
   private let tasks: BackgroundTasks
-  private let logger: Logger
+  let logger: Logger
   private let stops: Waiters
-  private var service: Service
+  private(set) var service: Service
   /// How many copies should run here.
-  private var count = 0
-  private var replicas: [Int: Replica] = [:]
+  private(set) var count = 0
+  private(set) var replicas: [Int: Replica] = [:]
   private var permit = Permit.absent
   private var isSeekingPermit = false
-  private var isRolling = false
+  var isRolling = false
+  /// The next step of a rolling change, while the old copy still runs.
+  var replacement: Replacement?
+  /// The revision whose change has halted here before a launch, and continues once the obstacle is gone.
+  var obstructedRevision: Int?
   /// Whether new copies wait, because they could take what an older service is about to claim.
   private var isDeferred = false
   /// Why the permit is overdue.
-  private(set) var delay: NodeCopies.Delay?
+  private(set) var permitDelay: NodeCopies.Delay?
   /// For the log of the next copy that starts.
   private var notice: String?
 
@@ -98,36 +107,6 @@ actor LocalService {
     return outcomes
   }
 
-  func reports(measuresMemory: Bool = false) async -> [CopyReport] {
-    var reports: [CopyReport] = []
-    for (number, replica) in replicas {
-      let status = await replica.copy.status
-      let revision = replica.successor ?? replica.revision
-      var report = CopyReport(service: service.name, node: node, replica: number, revisionID: revision.id)
-      report.revisionNumber = revision.number
-      report.state = replica.isStopping ? .stopping : status.state
-      report.uptimeSeconds = status.uptime.map { $0 / Duration.seconds(1) }
-      if !replica.isStopping {
-        report.restarts = status.restarts
-        report.failures = status.totalFailures
-        report.healthySeconds = (status.healthySince?.duration(to: .now) ?? .zero) / Duration.seconds(1)
-        report.isRecycling = status.state == .starting && status.healthySince != nil
-        report.isFailing = status.isCrashLooping || (!status.wasHealthy && status.failures > 0)
-        report.lastError = status.lastError
-        if let claim = replica.claim {
-          report.isFailing = !slots.allocator.couldFit(claim)
-          report.lastError = reason(forWaiting: claim)
-        }
-      }
-      if measuresMemory {
-        report.memoryBytes = await replica.copy.memoryBytes()
-        if let main = await replica.copy.mainProcess() { (report.pid, report.isShell) = (Int(main.pid), main.isShell) }
-      }
-      reports.append(report)
-    }
-    return reports.sorted(by: CopyReport.isOrdered)
-  }
-
   // MARK: Starting and stopping
 
   /// Begins to start and stop copies until `count` of them run.
@@ -138,6 +117,7 @@ actor LocalService {
     let free = slots.allocator.capacity.amounts.subtracting(slots.allocator.declared)
     isDeferred = unclaimed.exceeding(free.subtracting(promised)).names.contains { promised[$0] > 0 }
     if count == 0 || service.nodes == .all { permit = .absent }
+    for replica in replicas.values { await replica.copy.setHealthyAfter(service.healthyAfter) }
     for (number, replica) in replicas where replica.isExclusive && service.pin.node == node {
       replicas[number]?.isExclusive = false
       await replica.copy.releaseFromLease()
@@ -174,32 +154,43 @@ actor LocalService {
       return
     }
     if isDeferred { return }
-    for number in 0..<count { await start(number, records.provenRevision(of: service)) }
+    for number in 0..<count { await start(number, Successor(revision: records.provenRevision(of: service))) }
     if needsRolling, !isRolling {
       isRolling = true
       tasks.start { await self.roll() }
     }
   }
 
-  private func start(_ number: Int, _ revision: ServiceRevision, rank inherited: UInt64? = nil) async {
+  /// - Parameter inherited: the resources of the copy that it replaces, and its place among the copies that wait.
+  private func start(_ number: Int, _ next: Successor, inheriting inherited: CopyResources? = nil) async {
     guard number < count, replicas[number] == nil, !needsPermit else { return }
+    let (revision, size) = (next.revision, next.revision.program.resources)
     let copy = factory.copy(number, of: service, revision.program, isExclusive: isExclusive, logger: logger)
-    replicas[number] = Replica(copy: copy, revision: revision, isExclusive: isExclusive)
+    let resources =
+      CopyResources.combining([inherited, next.extra].compactMap(\.self), into: size) ?? request(size, like: inherited)
+    replicas[number] = Replica(
+      copy: copy, revision: revision, isExclusive: isExclusive, resources: resources, mustLast: next.mustLast)
     if let text = notice.take() { await copy.note(text) }
     logger.info(
       "service copy starting",
       metadata: ["service": "\(service.name)", "replica": "\(number)", "revision": "\(revision.number)"])
-    guard !revision.program.resources.isEmpty else { return await copy.start() }
-    let rank = inherited ?? Self.lastRank.add(1, ordering: .relaxed).newValue
-    let claim = SlotClaim(service.runner, size: revision.program.resources, copy: rank)
-    replicas[number]?.rank = rank
-    replicas[number]?.claim = claim
-    admit(number, claim)
+    guard let resources, resources.isWaiting else { return await copy.start(holding: resources?.slot?.resources) }
+    resources.acquire { share in copy.assumeIsolated { $0.start(holding: share) } }
   }
 
-  private func stop(_ number: Int, kills: Bool, successor: ServiceRevision? = nil) {
+  /// Returns a claim that has not begun to wait; `nil` for an empty size.
+  /// - Parameter earlier: lends its place among the copies that wait, so that a restart loses none.
+  func request(_ size: ResourceAmounts, like earlier: CopyResources?) -> CopyResources? {
+    if size.isEmpty { return nil }
+    let rank = earlier?.claim.copy ?? Self.lastRank.add(1, ordering: .relaxed).newValue
+    return CopyResources(SlotClaim(service.runner, size: size, copy: rank), of: service.name, in: slots)
+  }
+
+  func stop(_ number: Int, kills: Bool, successor: Successor? = nil) {
+    replicas[number]?.successor?.extra?.release()
     replicas[number]?.successor = successor
     guard let replica = replicas[number], !replica.isStopping || (kills && !replica.isKilled) else { return }
+    replica.resources?.withdraw()
     replicas[number]?.isStopping = true
     replicas[number]?.isKilled = kills
     tasks.start { [copy = replica.copy] in
@@ -213,10 +204,11 @@ actor LocalService {
     replicas[number] = nil
     logger.info("service copy stopped", metadata: ["service": "\(service.name)", "replica": "\(number)"])
     stops.resumeAll()
-    if let successor = replica.successor { await start(number, successor, rank: replica.rank) }
+    if let successor = replica.successor { await start(number, successor, inheriting: replica.resources) }
     await startMissing()
-    // Only now, so that the successor is ahead of the jobs that wait.
-    if let slot = replica.slot { slots.release(slot) }
+    // Only now, so that the next copy is ahead of the jobs that wait.
+    replica.resources?.release()
+    replica.successor?.extra?.release()
   }
 
   // MARK: Restart in place
@@ -227,12 +219,12 @@ actor LocalService {
 
   /// Leaves out the copies that still wait for resources.
   func keptReplicas() -> [KeptReplica] {
-    replicas.filter { $0.value.claim == nil }.map { number, replica in
+    replicas.filter { $0.value.resources == nil || $0.value.resources?.slot != nil }.map { number, replica in
       var definition = service
       (definition.current, definition.previous) = (replica.revision, nil)
       return KeptReplica(
         service: definition, number: number, hasPermit: permit == .granted, isExclusive: replica.isExclusive,
-        isStopping: replica.isStopping, hasSuccessor: replica.successor != nil, slot: replica.slot,
+        isStopping: replica.isStopping, hasSuccessor: replica.successor != nil, slot: replica.resources?.slot,
         copy: replica.copy.assumeIsolated { $0.keep() })
     }
   }
@@ -240,14 +232,20 @@ actor LocalService {
   func resume(_ kept: KeptReplica, _ adopted: AdoptedCopy) async {
     let (revision, rank) = (kept.service.current, kept.slot?.claim.copy)
     let copy = factory.copy(kept.number, of: service, revision.program, isExclusive: kept.isExclusive, logger: logger)
+    let latest = records.directory[service.name]
+    // The handover does not say whether the copy must last. One that has halted a change must not resume it too early.
+    var halt: RolloutHalt?
+    if let latest { halt = await records.rollout(of: latest).halt }
     replicas[kept.number] = Replica(
-      copy: copy, revision: revision, isExclusive: kept.isExclusive, rank: rank, slot: kept.slot)
+      copy: copy, revision: revision, isExclusive: kept.isExclusive,
+      resources: kept.slot.map { CopyResources(holding: $0, of: service.name, in: slots) },
+      mustLast: halt?.node == node && halt?.replica == kept.number && halt?.revisionID == revision.id)
     Self.lastRank.max(rank ?? 0, ordering: .relaxed)
     count = service.count
     if kept.hasPermit { permit = .granted }
     await copy.resume(adopted, holding: kept.slot?.resources)
     guard kept.isStopping else { return }
-    stop(kept.number, kills: false, successor: kept.hasSuccessor ? records.directory[service.name]?.current : nil)
+    stop(kept.number, kills: false, successor: kept.hasSuccessor ? latest.map { Successor(revision: $0.current) } : nil)
   }
 
   // MARK: Resources
@@ -255,32 +253,6 @@ actor LocalService {
   /// What the copies need that should run here and do not exist yet.
   var unclaimed: ResourceAmounts {
     service.footprint(copies: max(0, count - replicas.count), within: slots.allocator.capacity.amounts)
-  }
-
-  /// Why a copy would not start even if all jobs ended.
-  var shortage: String? {
-    replicas.values.compactMap(\.claim).first { !slots.allocator.couldFit($0) }.map { reason(forWaiting: $0) }
-  }
-
-  private func reason(forWaiting claim: SlotClaim) -> String {
-    let (size, rest) = (claim.size ?? ResourceAmounts(), slots.allocator.attainable)
-    if size.fits(in: rest) { return "waiting for \(size)" }
-    return "it needs \(size), but node \(node) has only \(rest.text(of: size.exceeding(rest).names)) left"
-  }
-
-  private nonisolated func isWaiting(_ number: Int, _ claim: SlotClaim) -> Bool {
-    assumeIsolated { $0.replicas[number]?.claim == claim && $0.replicas[number]?.isStopping == false }
-  }
-
-  /// Starts a copy as soon as the node has its resources.
-  private func admit(_ number: Int, _ claim: SlotClaim) {
-    guard isWaiting(number, claim), let copy = replicas[number]?.copy,
-      slots.mayTake(claim, orWake: handler { $0.admit(number, claim) }, while: { self.isWaiting(number, claim) })
-    else { return }
-    let slot = slots.take(claim)
-    replicas[number]?.claim = nil
-    replicas[number]?.slot = slot
-    copy.assumeIsolated { $0.start(holding: slot.resources) }
   }
 
   // MARK: One node at a time
@@ -293,19 +265,19 @@ actor LocalService {
       permit = .requested
       var vacancy = await peers.vacancy(of: service, site: records.directory.site(of: service))
       let isOverdue = lastAnswer.duration(to: .now) > Self.patience
-      delay = nil
+      permitDelay = nil
       switch vacancy {
       case .vacant: break
       case .occupied: lastAnswer = .now
       case .unknown(let silent) where isOverdue:
         let reason = "it may still run elsewhere, since \(silent) does not respond"
-        delay = NodeCopies.Delay(service: service.name, reason: reason, isLasting: false)
+        permitDelay = NodeCopies.Delay(service: service.name, reason: reason, isLasting: false)
         if peers.shared == nil { vacancy = .vacant }
       case .unknown: break
       case .unconfirmed(let former):
         let reason =
           "it may still run on \(former), where it was pinned; start that node, or remove it with `cluster forget`"
-        delay = NodeCopies.Delay(service: service.name, reason: reason, isLasting: true)
+        permitDelay = NodeCopies.Delay(service: service.name, reason: reason, isLasting: true)
       }
       // A stop, a new pin or a lost lease may have withdrawn the request meanwhile.
       permit = permit == .requested && vacancy == .vacant ? .granted : .absent
@@ -313,7 +285,7 @@ actor LocalService {
       guard needsPermit else { break }
       guard (try? await loop.sleep(for: .milliseconds(Int.random(in: 50...250)))) != nil else { return }
     }
-    (isSeekingPermit, delay) = (false, nil)
+    (isSeekingPermit, permitDelay) = (false, nil)
     await startMissing()
   }
 
@@ -328,44 +300,5 @@ actor LocalService {
       logger.warning("\(notice ?? text)")
     }
     tasks.start { [records, service, site] in await records.replaceSite(known, of: service, with: site) }
-  }
-
-  // MARK: Rolling changes
-
-  private var needsRolling: Bool {
-    let target = service.current.id
-    let isOutdated = replicas.values.contains { $0.revision.id != target }
-    return count > 0 && (isOutdated || !records.directory.isSettled(service))
-  }
-
-  private func roll() async {
-    while needsRolling {
-      await takeStep()
-      // Every node queries every other, so the pause grows with the cluster.
-      guard (try? await loop.sleep(for: .milliseconds(100 + 20 * peers.live.count))) != nil else { return }
-    }
-    isRolling = false
-  }
-
-  private func takeStep() async {
-    let service = self.service
-    let wasHalted = await records.rollout(of: service).halt != nil
-    var others: (copies: [CopyReport], isComplete: Bool) = ([], service.nodes == .one)
-    if service.nodes == .all, !wasHalted { others = await peers.copies(of: service.name) }
-    var rollout = await records.rollout(of: service)
-    rollout.replacesBrokenFirst = peers.view.ownership.allPresentSupport(.serviceControls)
-    let own = await reports()
-    guard count > 0, records.directory[service.name]?.current.id == rollout.target else { return }
-    switch rollout.step(at: node, copies: own + others.copies, isComplete: others.isComplete) {
-    case .wait: break
-    case .replace(let number):
-      if replicas[number]?.isStopping == false { stop(number, kills: false, successor: service.current) }
-    case .halt(let halt):
-      logger.error(
-        "a service's change has halted", metadata: ["service": "\(service.name)", "reason": "\(halt.cause)"])
-      await records.setHalt(halt, of: service)
-    case .resume: await records.setHalt(nil, of: service)
-    case .settle: await records.settle(service)
-    }
   }
 }

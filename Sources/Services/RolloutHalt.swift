@@ -7,10 +7,15 @@ struct RolloutHalt: Equatable, Sendable {
   let replica: Int
   let error: String
 
-  init(at copy: CopyReport) {
-    (revisionID, node, replica) = (copy.revisionID, copy.node, copy.replica)
+  init(revisionID: Int, node: NodeName, replica: Int, error: String) {
+    (self.revisionID, self.node, self.replica) = (revisionID, node, replica)
     // Keeps the record far below its size limit.
-    error = String(decoding: (copy.lastError ?? "it keeps exiting").utf8.prefix(8192), as: UTF8.self)
+    self.error = String(decoding: error.utf8.prefix(8192), as: UTF8.self)
+  }
+
+  init(at copy: CopyReport) {
+    self.init(
+      revisionID: copy.revisionID, node: copy.node, replica: copy.replica, error: copy.lastError ?? "it keeps exiting")
   }
 
   var cause: String { "copy \(replica) on \(node): \(error)" }

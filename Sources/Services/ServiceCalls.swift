@@ -5,6 +5,8 @@ import Cluster
 extension Calls {
   package static let serviceCopies = Call<([ServiceName], Bool), [CopyReport]>("services.copies")
   static let serviceDetails = Call<([ServiceName], Bool), NodeCopies>("services.details")
+  /// 0.4.0 does not serve it.
+  package static let serviceHints = Call<[ServiceName], [ServiceHints]>("services.hints")
   /// Takes the service, its id, the signal's name and a replica.
   package static let signalService = Call<(ServiceName, Int, String, Int?), [SignalOutcome]>("services.signal")
   /// Whether this node knows the pin with this id, and has no copy of the service left.
@@ -23,6 +25,7 @@ extension ServiceKeeper {
     calls.serve(Calls.serviceDetails) { names, measuresMemory in
       await self.details(of: names, measuresMemory: measuresMemory)
     }
+    calls.serve(Calls.serviceHints) { names in await self.hints(about: names) }
     calls.serve(Calls.signalService) { name, id, signal, replica in
       await self.send(signal, to: name, id: id, replica: replica)
     }

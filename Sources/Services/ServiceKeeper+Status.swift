@@ -17,6 +17,20 @@ extension ServiceKeeper {
     return details
   }
 
+  func hints(about names: [ServiceName]) async -> [ServiceHints] {
+    var hints: [ServiceHints] = []
+    for name in names {
+      guard let copies = kept[name] else { continue }
+      let (holders, paths) = (await copies.holders, Set(await copies.statuses().flatMap(\.newPaths)).sorted())
+      if holders == nil, paths.isEmpty { continue }
+      hints.append(
+        ServiceHints(
+          service: name, node: node, holders: holders, newPaths: Array(paths.prefix(ServiceHints.mostPaths)),
+          newPathCount: paths.count))
+    }
+    return hints
+  }
+
   /// The services with confined copies here; `nil` if this node confines nothing.
   package func confinedServices() async -> [ServiceName]? {
     let confined = local.execution.executors.names(isolatedAs: .ofConfinement)
@@ -36,12 +50,13 @@ extension ServiceKeeper {
 
   /// - Parameter isDatabaseDown: whether this node cannot reach its shared store.
   package func status(
-    of service: Service, copies: [CopyReport], delay: NodeCopies.Delay?, unreachable: [NodeName], isDatabaseDown: Bool
+    of service: Service, copies: [CopyReport], delay: NodeCopies.Delay?, hints: [ServiceHints], unreachable: [NodeName],
+    isDatabaseDown: Bool
   ) async -> ServiceStatus {
     let halt = await records?.rollout(of: service).halt
     let ownership = view.ownership
     var facts = ServiceStatus.Circumstances(
-      sites: sites(of: service), isSettled: directory.isSettled(service), halt: halt, delay: delay)
+      sites: sites(of: service), isSettled: directory.isSettled(service), halt: halt, delay: delay, hints: hints)
     facts.drained = Set(copies.map(\.node).filter { !ownership.takesRunners($0.member) })
     if ownership.members.count > 1 { facts.site = directory.site(of: service) }
     if service.isFloating, lifecycle.isSuspended, copies.isEmpty {
@@ -66,14 +81,22 @@ extension ServiceKeeper {
       droppedBytes: await logs.droppedBytes(of: logName), tailStart: page.tailStart)
   }
 
-  package func problems() async -> [Problem] {
+  /// - Parameter announced: the services that webhooks know as failing, perhaps from before this node restarted.
+  package func problems(announced: Set<String>) async -> [Problem] {
     var problems: [Problem] = []
     for service in directory.all where service.shouldRun && service.count > 0 && !local.overrides.isHeld {
       var found: [(kind: Problem.Kind, cause: String, remedy: String)] = []
       let halt = await records?.rollout(of: service).halt
       if let halt { found.append((.serviceHalted, halt.cause, "correct the service, or retry with `service restart`")) }
       let copies = await reports(of: [service.name], measuresMemory: false)
-      if let bad = copies.first(where: { $0.isFailing && $0.restarts >= 2 && $0.revisionID != halt?.revisionID }) {
+      let unhalted = copies.filter { $0.revisionID != halt?.revisionID }
+      var failing = unhalted.first { $0.isFailing && $0.restarts >= 2 }
+      if failing != nil { seenFailing.insert(service.name) }
+      if copies.isEmpty { seenFailing.remove(service.name) }
+      if announced.contains(service.name.rawValue), !seenFailing.contains(service.name) {
+        failing = unhalted.first { $0.mayContinueCrashLoop }
+      }
+      if let bad = failing {
         var remedy = "see `service logs \(service.name)`"
         if service.nodes == .one, !service.isMovable, view.ownership.members.count > 1 {
           remedy +=
@@ -98,9 +121,10 @@ extension ServiceKeeper {
         found.append(
           (.serviceFailing, "its check is skipped: \(reason)", "remove the check, or allow the executor shell"))
       }
-      let (delay, shortage) = (await kept[service.name]?.delay?.reason, await kept[service.name]?.shortage)
-      if let cause = sites(of: service).obstacle ?? delay ?? shortage {
-        found.append((.serviceUnplaced, cause, "check its runner and nodes, or stop the service"))
+      let (delay, holders) = (await kept[service.name]?.lastingDelay, await kept[service.name]?.holders)
+      if let cause = sites(of: service).obstacle ?? delay {
+        let remedy = holders.map { "stop or wait for \($0), or give the service fewer resources or another node" }
+        found.append((.serviceUnplaced, cause, remedy ?? Problem.remedyForUnplacedService))
       }
       problems += found.map {
         Problem($0.kind, subject: service.name.rawValue, runner: service.runner, cause: $0.cause, remedy: $0.remedy)

@@ -15,12 +15,14 @@ package actor ServiceKeeper {
   private let peers: ServicePeers
   let lifecycle: NodeLifecycle
   private let tasks: BackgroundTasks
-  private let logger: Logger
+  let logger: Logger
   /// Both are `nil` until `start`.
   private(set) var factory: CopyFactory?
   private(set) var records: RolloutRecords?
   private(set) var kept: [ServiceName: LocalService] = [:]
   private var packing = ServicePacking()
+  /// The services whose copies here have been in a crash loop.
+  var seenFailing: Set<ServiceName> = []
   /// Whether the node has lost its lease at any time.
   private var wasFenced = false
   /// The copies from before a restart in place, until `start`.
@@ -100,6 +102,7 @@ package actor ServiceKeeper {
       await copies.stopAll(kills: false)
       guard await !copies.isOccupied, kept[name] === copies else { continue }
       kept[name] = nil
+      seenFailing.remove(name)
       await removeOrphans(from: factory.logs)
     }
   }
@@ -161,9 +164,11 @@ package actor ServiceKeeper {
     }
   }
 
-  func sites(of service: Service, heir: NodeName? = nil) -> ServiceSites {
+  /// - Parameter site: replaces the stored one.
+  func sites(of service: Service, heir: NodeName? = nil, site: ServiceSite? = nil) -> ServiceSites {
     ServiceSites(
-      service, ownership: view.ownership, local: local, held: packing.holdings(before: service.name), heir: heir)
+      service, ownership: view.ownership, local: local, held: packing.holdings(before: service.name), heir: heir,
+      site: site)
   }
 
   /// The services that would change their node if a queue moved, by queue.

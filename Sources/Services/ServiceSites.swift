@@ -9,8 +9,11 @@ struct ServiceSites {
   /// - Parameters:
   ///   - held: what older services take from each node.
   ///   - heir: the node to which the runner is about to move, if any.
-  init(_ service: Service, ownership: Ownership, local: LocalNode, held: ServicePacking.Holdings, heir: NodeName? = nil)
-  {
+  ///   - site: replaces the stored one.
+  init(
+    _ service: Service, ownership: Ownership, local: LocalNode, held: ServicePacking.Holdings, heir: NodeName? = nil,
+    site: ServiceSite? = nil
+  ) {
     guard service.shouldRun, service.count > 0 else { return }
     let runner = service.runner
     guard !local.overrides.isHeld, let claim = ownership.claims[runner] else {
@@ -37,7 +40,7 @@ struct ServiceSites {
     let (owner, epoch) = (heir ?? claim.ownerName, heir == nil ? claim.epoch : claim.epoch + 1)
     let site =
       service.triesOtherNodes(in: ownership)
-      ? local.overrides.services.site(of: service) : ServiceSite(serviceID: service.id)
+      ? site ?? local.overrides.services.site(of: service) : ServiceSite(serviceID: service.id)
     let prefersOwner = service.nodes == .one && settings.nodes.isMet(by: local.labels[owner])
     if prefersOwner, size.isEmpty, !site.avoids(owner, epoch: epoch) {
       nodes = [owner]

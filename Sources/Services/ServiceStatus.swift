@@ -25,6 +25,11 @@ package struct ServiceStatus: Sendable {
   /// The members whose copies are unknown.
   package let unreachable: [NodeName]
   package let warnings: [String]
+  /// The jobs and services, of any runner, that hold the resources which `reason` says it waits for.
+  package private(set) var holders: String?
+
+  /// How long a client watches a new copy at most.
+  private static let longestWatchSeconds = 30.0
 
   /// What a status depends on besides the service and its copies.
   struct Circumstances {
@@ -32,6 +37,7 @@ package struct ServiceStatus: Sendable {
     var isSettled: Bool
     var halt: RolloutHalt?
     var delay: NodeCopies.Delay?
+    var hints: [ServiceHints] = []
     /// The drained nodes, which keep their copies until their jobs have ended.
     var drained: Set<NodeName> = []
     /// `nil` for a node without peers.
@@ -41,11 +47,16 @@ package struct ServiceStatus: Sendable {
   /// How many copies are healthy and have the current revision.
   package var ready: Int { copies.count { $0.revisionID == service.current.id && $0.isUp } }
 
+  /// Whether all copies have been healthy for `healthy_after`, or for as long as a client watches them.
+  package var isProven: Bool {
+    copies.allSatisfy { $0.healthySeconds >= min(service.healthyAfterSeconds, Self.longestWatchSeconds) }
+  }
+
   init(_ service: Service, copies: [CopyReport], unreachable: [NodeName], _ facts: Circumstances) {
     self.service = service
     self.copies = copies.sorted(by: CopyReport.isOrdered)
     self.unreachable = unreachable
-    warnings = Self.warnings(about: service, copies: self.copies, site: facts.site)
+    warnings = Self.warnings(about: service, copies: self.copies, site: facts.site) + facts.hints.compactMap(\.warning)
     let lingering = copies.filter { facts.drained.contains($0.node) && $0.state != .stopping }.map(\.node)
     let hosts = Set(facts.sites.nodes + (service.shouldRun ? lingering : [])).count
     desired = (service.nodes == .one ? min(1, hosts) : hosts) * service.count
@@ -57,15 +68,16 @@ package struct ServiceStatus: Sendable {
     } else if let delay = facts.delay, delay.isLasting, copies.isEmpty {
       (state, reason) = (.waiting, delay.reason)
     } else if !facts.isSettled {
-      (state, reason) = (facts.halt == nil ? .updating : .halted, facts.halt?.cause)
+      (state, reason) = (facts.halt == nil ? .updating : .halted, facts.halt?.cause ?? facts.delay?.reason)
     } else if let bad = current.first(where: { $0.isFailing }) {
       (state, reason) = (.failing, RolloutHalt(at: bad).cause)
     } else if current.count < copies.count {
-      (state, reason) = (.updating, nil)
+      (state, reason) = (.updating, facts.delay?.reason)
     } else {
       let isComplete = copies.count == desired && copies.allSatisfy(\.isUp)
       (state, reason) = (isComplete ? .running : .starting, facts.delay?.reason)
     }
+    if reason != nil, state == .starting || state == .updating { holders = facts.hints.compactMap(\.holders).first }
   }
 
   private static func warnings(about service: Service, copies: [CopyReport], site: ServiceSite?) -> [String] {
@@ -81,6 +93,15 @@ package struct ServiceStatus: Sendable {
       warnings.append(
         "the main process of service \(service.name) is still the shell, so a stop kills the program without a "
           + "signal; start the program with `exec`")
+    }
+    let exitsEarly = copies.contains {
+      $0.failures == 0 && $0.restarts >= 3 && !$0.isFailing
+        && $0.healthySeconds / Double($0.restarts + 1) < service.healthyAfterSeconds / 2
+    }
+    if exitsEarly {
+      warnings.append(
+        "service \(service.name) keeps exiting with status 0 before healthy_after; a pipe such as `program | tee` "
+          + "hides a failure, so check `service logs \(service.name)`")
     }
     return warnings
   }

@@ -128,6 +128,7 @@ package enum MethodSets {
     "service.update",
     "service.scale",
     "service.restart",
+    "service.rollback",
     "service.signal",
     "service.start",
     "service.get",

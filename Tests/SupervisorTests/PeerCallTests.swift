@@ -327,6 +327,8 @@ private func callClusterWork(_ node: Peer, _ peer: PeerCallTests.Recorder) async
   try await peer.returning([SignalOutcome(node: usage.node, replica: 1, pid: 9, refusal: nil)]) {
     try await node.call(Calls.signalService, (service, 7, "HUP", nil))
   }
+  let hints = ServiceHints(service: service, node: usage.node, holders: "job a", newPaths: ["/srv/v2"], newPathCount: 6)
+  try await peer.returning([hints]) { try await node.call(Calls.serviceHints, [service]) }
   try await peer.returning(true) { try await node.call(Calls.hasLeftService, (service, 8)) }
   let logged = ServiceLogLine(unixMilliseconds: 1, replica: 2, stream: .stderr, text: "x")
   try await peer.returning(NodeLogPage(node: usage.node, lines: [logged], next: 3)) {

@@ -33,8 +33,9 @@ package struct Service: Hashable, Sendable {
   package var pin = ServicePin()
   /// How long a new copy must stay healthy before a rolling change continues.
   package var healthyAfterSeconds = 0.0
+  package var healthyAfter: Duration { .seconds(healthyAfterSeconds) }
   package var current: ServiceRevision
-  /// What copies run until the change to `current` reaches them. It has no meaning once `current` is settled.
+  /// What copies run until the change to `current` reaches them. Once that is settled, only a rollback uses it.
   package var previous: ServiceRevision?
   /// Set by `service.stop`.
   package var isStopped = false

@@ -118,6 +118,9 @@ extension ServiceProgram {
     }
   }
 
+  /// Compares by bytes.
+  func isSame(as other: Self) -> Bool { JSON.object(members).serialized() == JSON.object(other.members).serialized() }
+
   var members: JSONObject {
     var object: JSONObject = [
       "runner": .string(job.runner.rawValue), "executor": .string(job.executor.rawValue),

@@ -9,7 +9,7 @@ package struct ServiceSite: Hashable, Sendable {
   /// The pin under which it got that right, after all former nodes had confirmed their stop.
   private(set) var pinID = 0
   package private(set) var movedFrom: NodeName?
-  /// The nodes on which it kept failing while its runner had the epoch `epoch`.
+  /// The nodes on which it kept failing, or found no room, while its runner had the epoch `epoch`.
   private var failedNodes: [NodeName] = []
   private var epoch: UInt64 = 0
 
@@ -33,6 +33,8 @@ package struct ServiceSite: Hashable, Sendable {
   package mutating func noteWorking(on working: NodeName) {
     if failedNodes.contains(working) { failedNodes = [] }
   }
+
+  package mutating func forgetFailures() { failedNodes = [] }
 
   /// Returns the candidates on which the service has not failed, or all of them once trying is pointless.
   package func preferred(among candidates: [NodeName], epoch: UInt64) -> [NodeName] {

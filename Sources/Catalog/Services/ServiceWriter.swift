@@ -51,14 +51,41 @@ package struct ServiceWriter: Sendable {
 
   /// Changes the fields that a call names.
   package func update(_ name: ServiceName, _ params: Params, _ access: any CatalogAccess) async throws {
+    try await redefine(name, access) { (present) throws(JSONRPCError) in
+      try redefining(present, as: Service(params, over: present))
+    }
+  }
+
+  /// Returns to the previous program, and keeps all other settings.
+  package func rollBack(_ name: ServiceName, _ access: any CatalogAccess) async throws {
+    try await redefine(name, access) { (present) throws(JSONRPCError) in
+      guard let previous = present.previous, !previous.program.isSame(as: present.current.program)
+      else {
+        throw .wrongState(
+          "Service \"\(name)\" has no previous program; a restart, or an update while it is stopped, discards that",
+          data: ["service": .string(name.rawValue)])
+      }
+      var result = revising(present, to: previous.program)
+      // The copies that an unfinished change has not reached keep running.
+      if !directory.isSettled(present) { (result.current, result.previous) = (previous, nil) }
+      let size = previous.program.resources
+      if size != present.current.program.resources { result.sizedAt = size.isEmpty ? 0 : Timestamp.now.milliseconds }
+      return result
+    }
+  }
+
+  private func redefine(
+    _ name: ServiceName, _ access: any CatalogAccess,
+    _ edited: @escaping @Sendable (Service) throws(JSONRPCError) -> Service
+  ) async throws {
     let present = try service(name, access)
-    let planned = try redefining(present, as: Service(params, over: present))
+    let planned = try edited(present)
     try authorize(planned, access)
     try requireKnownNode(of: planned)
     if planned.current.id != present.current.id { try await requireRunnable(planned) }
     try await requireFeatures(of: planned)
     try await change(name, access) { (latest) throws(JSONRPCError) in
-      latest = try redefining(latest, as: Service(params, over: latest))
+      latest = try edited(latest)
       try authorize(latest, access)
     }
   }
@@ -93,9 +120,9 @@ package struct ServiceWriter: Sendable {
     }
   }
 
-  /// Stops those services of a runner whose stop is still pending.
-  package func completeRunnerStop(of runner: RunnerName) async throws(JSONRPCError) {
-    try await records.change([.service], each: directory.services(of: runner).map(\.key)) {
+  /// Stops those of these services whose stop is still pending.
+  package func completeRunnerStop(of services: [Service]) async throws(JSONRPCError) {
+    try await records.change([.service], each: services.map(\.key)) {
       (_, known, _) throws(JSONRPCError) in
       guard var latest = Service(known), latest.runnerStop == .pending else { return nil }
       latest.runnerStop = .graceful
@@ -157,8 +184,7 @@ package struct ServiceWriter: Sendable {
         present.key, "has the runner \"\(present.runner)\"; delete the service to change that")
     }
     let program = wanted.current.program
-    let isSame = JSON.object(program.members).serialized() == JSON.object(present.current.program.members).serialized()
-    var result = isSame ? present : revising(present, to: program)
+    var result = program.isSame(as: present.current.program) ? present : revising(present, to: program)
     if program.resources != present.current.program.resources { result.sizedAt = wanted.sizedAt }
     (result.nodes, result.count) = (wanted.nodes, wanted.count)
     result.healthyAfterSeconds = wanted.healthyAfterSeconds

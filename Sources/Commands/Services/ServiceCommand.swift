@@ -16,7 +16,8 @@ struct ServiceCommand: ParsableCommand {
       """,
     subcommands: [
       ServiceCreateCommand.self, ServiceListCommand.self, ServiceShowCommand.self, ServiceLogsCommand.self,
-      ServiceUpdateCommand.self, ServiceScaleCommand.self, ServiceRestartCommand.self, ServiceStopCommand.self,
+      ServiceUpdateCommand.self, ServiceScaleCommand.self, ServiceRestartCommand.self, ServiceRollbackCommand.self,
+      ServiceStopCommand.self,
       ServiceStartCommand.self, ServiceSignalCommand.self, ServiceDeleteCommand.self,
     ])
 }
@@ -25,8 +26,9 @@ struct ServiceCreateCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "create", abstract: "Create a service and start it.",
     discussion: """
-      Waits until all copies are healthy. If they fail, so does this command, but
-      the service remains and keeps trying.
+      Waits until all copies are healthy, and watches them for --healthy-after, at
+      most 30s. If they fail, so does this command, but the service remains and
+      keeps trying.
 
       EXAMPLES
         hero-supervisor service create web -r shop --nodes all 'exec ./server'
@@ -130,6 +132,25 @@ struct ServiceRestartCommand: AsyncParsableCommand {
   @OptionGroup var progress: ServiceProgress
 
   func run() async throws { try await progress.change(name, by: "service.restart", client) }
+}
+
+struct ServiceRollbackCommand: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "rollback", abstract: "Return a service to its previous program.",
+    discussion: """
+      Restores the command, variables, secrets, directory, check, stop settings and
+      resources from before the last update. The count, nodes and healthy_after stay,
+      and so do the program's files.
+
+      EXAMPLES
+        hero-supervisor service rollback web
+      """)
+
+  @OptionGroup var client: ClientOptions
+  @Argument(help: "The service.", completion: .serviceName) var name: String
+  @OptionGroup var progress: ServiceProgress
+
+  func run() async throws { try await progress.change(name, by: "service.rollback", client) }
 }
 
 struct ServiceStopCommand: AsyncParsableCommand {

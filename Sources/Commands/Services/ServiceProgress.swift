@@ -9,6 +9,9 @@ struct ServiceProgress: ParsableArguments {
   /// A service may briefly lack a node, or need a second start.
   private static let patience = Duration.seconds(3)
 
+  /// The limit on watching copies that are healthy but unproven, in case a check keeps failing now and then.
+  private static let longestWatch = Duration.seconds(35)
+
   func change(_ name: String, by method: String, with fields: JSONObject = [:], _ client: ClientOptions) async throws {
     var params = fields
     params["name"] = .string(name)
@@ -62,8 +65,13 @@ struct ServiceProgress: ParsableArguments {
 
   private static func wait(for first: JSON, at node: NodeConnection) async throws -> JSON {
     var (service, shown, lastGood) = (first, "", ContinuousClock.now)
+    var watchedSince: ContinuousClock.Instant?
     while true {
       switch service[cell: "state"] {
+      case "running" where service["unproven"] == true:
+        if watchedSince == nil { StandardStreams.error("\(summary(of: service)); watching it for healthy_after\n") }
+        (watchedSince, lastGood) = (watchedSince ?? .now, .now)
+        if let watchedSince, watchedSince.duration(to: .now) > longestWatch { return service }
       case "running", "stopped", "halted": return service
       case "failing", "waiting": if lastGood.duration(to: .now) > patience { return service }
       default:
@@ -83,7 +91,7 @@ struct ServiceProgress: ParsableArguments {
     let reasons = bad.map { "service \($0[cell: "name"]) is \($0[cell: "state"]): \($0[cell: "reason"])" }
     let outlook =
       first[cell: "state"] == "halted"
-      ? "any other copies keep running; correct or revert the definition to continue"
+      ? "any other copies keep running; correct the definition, or run `hero-supervisor service rollback \(first[cell: "name"])`"
       : "the definition is stored, and the cluster keeps trying"
     throw .failed(
       reasons.joined(separator: "\n"),

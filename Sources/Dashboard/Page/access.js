@@ -74,6 +74,7 @@ export const access = {
   "service.update": {scopes: ["register"], also: "user"},
   "service.scale": {scopes: ["register"], also: "user"},
   "service.restart": {scopes: ["register"], also: "user"},
+  "service.rollback": {scopes: ["register"], also: "user"},
   "service.signal": {scopes: ["register"], also: "user"},
   "service.stop": {scopes: ["register"], also: "user"},
   "service.start": {scopes: ["register"], also: "user"},

@@ -2,7 +2,8 @@ import Glibc
 
 /// The entries of the directories above the private paths, at one moment.
 ///
-/// Confinement grants each of them by its inode, so a process loses access to one that is replaced. It blocks on I/O.
+/// Confinement grants each of them by its inode, so a process loses access to one that is replaced, and has none
+/// to a new one. It blocks on I/O.
 struct GrantedEntries: Sendable {
   private struct Listing: Sendable {
     /// When the directory last changed, in nanoseconds.
@@ -14,6 +15,9 @@ struct GrantedEntries: Sendable {
   private let hidden: Set<String>
   /// The paths that name another file by now, as of the last `refresh`.
   private(set) var replaced: Set<String> = []
+  private var addedByDirectory: [String: [String]] = [:]
+  /// The new entries, except those that were granted under another name.
+  var added: [String] { Array(addedByDirectory.values.joined()) }
 
   init(_ confinement: Confinement) {
     hidden = Set(confinement.privatePaths.map { Sandbox.realPath($0) ?? $0 })
@@ -28,7 +32,12 @@ struct GrantedEntries: Sendable {
       let changed = Self.changeTime(of: directory)
       guard changed != listing.changed else { continue }
       listings[directory]?.changed = changed
-      for (path, inode) in Self.inodes(in: directory) where !hidden.contains(path) {
+      let (present, granted) = (
+        Self.inodes(in: directory).filter { !hidden.contains($0.key) }, Set(listing.inodes.values)
+      )
+      addedByDirectory[directory] = present.filter { listing.inodes[$0.key] == nil && !granted.contains($0.value) }.map(
+        \.key)
+      for (path, inode) in present {
         if listing.inodes[path, default: inode] == inode { replaced.remove(path) } else { replaced.insert(path) }
       }
     }

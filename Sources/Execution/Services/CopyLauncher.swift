@@ -1,4 +1,5 @@
 import EventLoop
+import Glibc
 import JobModel
 
 /// Starts the processes of services with the isolation of jobs. Use it on the loop.
@@ -30,11 +31,25 @@ struct CopyLauncher: Sendable {
     program.isExclusive && processes.assumeIsolated { $0.isPastKillDeadline }
   }
 
-  /// Loads the secrets and makes a workspace, which the caller removes.
-  func prepare(_ program: CopyProgram, credentials: WorkerCredentials?, holding resources: NodeResources?)
-    async throws(Failure) -> Setup
-  {
-    var job = program.job
+  /// Returns why `prepare` or `launch` would fail, as far as that is known without a launch.
+  func obstacle(to program: CopyProgram) async -> String? {
+    let executor: ProcessExecutor
+    do throws(Failure) {
+      executor = try self.executor(of: program)
+      _ = try secrets(of: program.job)
+    } catch { return error.reason }
+    // A sandbox or a wrapper may show the program other directories.
+    guard let directory = program.directory, !executor.isSandboxed, executor.configuration.wrapper.isEmpty else {
+      return nil
+    }
+    let isMissing = try? await workspaces.loop.blocking {
+      access("\(directory)/.", F_OK) != 0 && (errno == ENOENT || errno == ENOTDIR)
+    }
+    return isMissing == true ? "cannot start in \(directory): no such directory" : nil
+  }
+
+  private func executor(of program: CopyProgram) throws(Failure) -> ProcessExecutor {
+    let job = program.job
     guard case .process(let executor)? = executors[job.executor] else {
       throw Failure(reason: "this node has no executor \"\(job.executor)\" that runs a program")
     }
@@ -42,21 +57,33 @@ struct CopyLauncher: Sendable {
     guard executors.permits(job.executor, allowed: program.allowedExecutors()) else {
       throw Failure(reason: "runner \(job.runner) may not use executor \(job.executor)")
     }
+    return executor
+  }
+
+  private func secrets(of job: Job) throws(Failure) -> [VariableName: String] {
+    var assignment = Assignment(job)
+    guard let refusal = assignment.loadSecrets(from: settings.secrets) else { return assignment.secrets }
+    throw Failure(reason: refusal.summary ?? "cannot load the secrets")
+  }
+
+  /// Loads the secrets and makes a workspace, which the caller removes.
+  func prepare(_ program: CopyProgram, credentials: WorkerCredentials?, holding resources: NodeResources?)
+    async throws(Failure) -> Setup
+  {
+    var job = program.job
+    let executor = try executor(of: program)
     if program.stopsOnlyMainProcess, executor.configuration.runsShellScripts {
       job = job.with(payload: PlainCommand.withExec(job.payload))
     }
-    var assignment = Assignment(job)
-    if let refusal = assignment.loadSecrets(from: settings.secrets) {
-      throw Failure(reason: refusal.summary ?? "cannot load the secrets")
-    }
+    let secrets = try secrets(of: job)
     let workspace = Workspace(in: workspaces, for: executor, groups)
     var variables = settings.environment(
-      of: job, executor, runner: job.runner, secrets: assignment.secrets, in: workspace.path, holding: resources)
+      of: job, executor, runner: job.runner, secrets: secrets, in: workspace.path, holding: resources)
     let ofJobs: [VariableName] = ["HERO_JOB_ID", Job.callerVariable, Job.contextVariable]
     for name in ofJobs { variables[name] = nil }
     variables["HERO_SERVICE"] = program.service
     variables["HERO_REPLICA"] = String(program.replica)
-    var masked = Array(assignment.secrets.values)
+    var masked = Array(secrets.values)
     var group: ControlGroups.Group?
     do throws(UVError) {
       group = try await workspace.make(declaredMemory: resources?.memoryBytes)

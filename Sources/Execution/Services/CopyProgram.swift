@@ -30,6 +30,8 @@ package struct CopyProgram: Sendable {
   package var stopsOnlyMainProcess = false
   package var stopGrace: Duration = .seconds(10)
   package var check: Check?
+  /// A process that fails sooner is restarted with a growing delay.
+  package var healthyAfter = Duration.zero
   /// Returns the runner's current executors; `nil` for the default ones.
   package var allowedExecutors: @Sendable () -> Set<ExecutorName>? = { nil }
   /// Whether the copy must end with the node's lease on a shared store, since another node then starts it.

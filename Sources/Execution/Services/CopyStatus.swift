@@ -24,11 +24,17 @@ package struct CopyStatus: Hashable, Sendable {
   package var healthySince: ContinuousClock.Instant?
   /// The files that were replaced since its confined process started, and which that can no longer open.
   package var lostPaths: [String] = []
+  /// Those that were created since, and which it cannot open either. A restart in place forgets them.
+  package var newPaths: [String] = []
+  /// How long the longest of its ended processes ran. A restart in place forgets it.
+  var longestEndedRun = Duration.zero
   /// Whether any of its processes became healthy.
   package var wasHealthy = false
   /// How the last process ended, with its last error lines, masked.
   package var lastError: String?
 
   package var uptime: Duration? { started?.duration(to: .now) }
+  /// How long a single one of its processes has run at most.
+  package var longestRun: Duration { max(longestEndedRun, uptime ?? .zero) }
   package var isCrashLooping: Bool { failures >= 3 }
 }

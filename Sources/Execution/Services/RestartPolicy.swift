@@ -25,17 +25,19 @@ struct RestartPolicy {
 
   mutating func noteHealthy() {
     (isHealthy, failedStarts) = (true, 0)
-    pause.reset()
   }
 
   /// Returns the delay before the next start.
   /// - Parameter isError: `false` for exit status 0, with which a healthy program may recycle itself.
-  mutating func noteEnd(isError: Bool, at now: ContinuousClock.Instant) -> Duration {
+  /// - Parameter hasLasted: whether the process ran for the service's `healthy_after`.
+  mutating func noteEnd(isError: Bool, hasLasted: Bool = true, at now: ContinuousClock.Instant) -> Duration {
     guard exchange(&isHealthy, with: false) else {
       failedStarts += 1
       return pause.next()
     }
     if isError { crashes = crashes.filter { $0.duration(to: now) <= Self.window } + [now] }
+    if isError, !hasLasted { return pause.next() }
+    pause.reset()
     return .zero
   }
 }

@@ -21,6 +21,8 @@ package actor ServiceCopy {
   private var workerKey: String?
   private var stdout = LineAssembler()
   private var stderr = LineAssembler()
+  /// How long the latest process ran.
+  private var lastRun = Duration.zero
   private var isStopping = false
   private var isKilled = false
   private var keeping: Task<Void, Never>?
@@ -93,6 +95,12 @@ package actor ServiceCopy {
     if let pid = facts.launcher { launcher.processes.assumeIsolated { $0.exempt(ifRunning: pid) } }
   }
 
+  /// This setting changes without a new copy.
+  package func setHealthyAfter(_ time: Duration) { program.healthyAfter = time }
+
+  /// Returns why no process of this copy could start on this node, as far as that is known without a launch.
+  package func obstacle() async -> String? { await launcher.obstacle(to: program) }
+
   private func keepRunning() async {
     // A process that a restart in place has kept must be awaited in any case.
     while !isStopping || process != nil {
@@ -106,7 +114,7 @@ package actor ServiceCopy {
       var cause = isFenced ? CopyEnd(reason: "the node's lease expired") : end
       if cause.isSuccess, !policy.isHealthy { cause.advice = CopyEnd.earlyExitAdvice }
       let isFailure = !isFenced && !(end.isSuccess && policy.isHealthy)
-      let delay = policy.noteEnd(isError: isFailure, at: .now)
+      let delay = policy.noteEnd(isError: isFailure, hasLasted: lastRun >= program.healthyAfter, at: .now)
       if isFailure { facts.totalFailures += 1 }
       if isFailure || isFenced { facts.healthySince = nil }
       facts.lastError = cause.explanation
@@ -174,7 +182,9 @@ package actor ServiceCopy {
     let end = await launcher.wait(for: process, setup, input: setup.input)
     self.process = nil
     running = nil
-    facts.lostPaths = []
+    (facts.lostPaths, facts.newPaths) = ([], [])
+    lastRun = facts.uptime ?? .zero
+    facts.longestEndedRun = facts.longestRun
     facts.launcher = nil
     facts.started = nil
     log(stdout.finish(), .stdout)
@@ -257,6 +267,7 @@ package actor ServiceCopy {
       guard let refreshed, !Task.isCancelled else { continue }
       entries = refreshed
       facts.lostPaths = entries.replaced.union(lostBeforeRestart).sorted()
+      facts.newPaths = entries.added.sorted()
     }
   }
 

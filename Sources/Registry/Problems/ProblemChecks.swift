@@ -57,10 +57,11 @@ package actor ProblemChecks: NodeActor {
 
   /// Checks members, queues and schedules, and updates this node's problems. Call it every second.
   /// - Parameter others: the current findings of the node's other parts.
-  package func checkProblems(besides others: [Problem]) async {
+  /// - Parameter failingServices: those that webhooks know as failing.
+  package func checkProblems(besides others: [Problem], failingServices: Set<String> = []) async {
     let common = await commonProblems(among: Array(view.ownership.members.values))
     var findings = await others + unservedQueues() + common
-    findings += await services.serviceKeeper.problems()
+    findings += await services.serviceKeeper.problems(announced: failingServices)
     findings += await databaseProblems() + local.leaseLosses.withLock { $0.problems(at: .now) }
     findings += await localJobs.missingDependencies() + runProblems + schedules.problemsOfRuns
     findings += await stuckJobs.problems()

@@ -24,7 +24,8 @@ extension SupervisorAPI {
         let grant = try authenticator.admit(params, call)
         let (problems, unreachable) = await registry.problemChecks.problems()
         let visible = problems.filter { $0.problem.runner.map(grant.allows) ?? (grant.runners == nil) }
-        return call.marking(["problems": .array(visible.map(JSON.problem))], lacking: unreachable)
+        let list = visible.map { JSON.problem($0, isLimited: grant.runners != nil) }
+        return call.marking(["problems": .array(list)], lacking: unreachable)
       },
       "cluster.slots": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.admit(params, call)
@@ -99,10 +100,11 @@ extension JSON {
     ]
   }
 
-  fileprivate static func problem(_ open: OpenProblem) -> JSON {
+  fileprivate static func problem(_ open: OpenProblem, isLimited: Bool) -> JSON {
     [
       "kind": .string(open.problem.kind.rawValue), "subject": .string(open.problem.subject), "since": time(open.since),
-      "cause": .string(open.problem.cause), "remedy": .string(open.problem.remedy),
+      "cause": .string(open.problem.cause),
+      "remedy": .string(isLimited ? open.problem.limitedRemedy : open.problem.remedy),
       "reported_by": nodeNames(open.reporters),
     ]
   }

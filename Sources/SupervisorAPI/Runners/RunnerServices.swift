@@ -17,8 +17,18 @@ extension SupervisorAPI {
     try await changing(by: grant) { () async throws(SupervisorError) in try await registry.stop(name, force: force) }
     let services = ownedServices(name)
     if services.isEmpty { return }
-    try await catalog.services.setRunnerStop(force ? .forced : .graceful, of: [name])
-    await registry.services.waitForServices(services.map(\.name))
+    try await catalog.services.setRunnerStop(force ? .forced : .pending, of: [name])
+    try await stopPendingServices(of: name)
+  }
+
+  /// Pinned services stop last, because they hold the data that the others need until they have ended.
+  private func stopPendingServices(of runner: RunnerName) async throws(JSONRPCError) {
+    for isPinned in [false, true] {
+      let services = ownedServices(runner).filter { ($0.pin.node != nil) == isPinned }
+      if services.isEmpty { continue }
+      try await catalog.services.completeRunnerStop(of: services)
+      await registry.services.waitForServices(services.map(\.name))
+    }
   }
 
   /// Stops the services of this node's runners after a `stopRunner` that was interrupted. Runs until it is cancelled.
@@ -31,7 +41,9 @@ extension SupervisorAPI {
         let status = await registry.local.runners[name]?.status(queued: 0)
         if status?.state == .stopped, status?.running == 0 { idle.insert(name) }
       }
-      for name in idle.intersection(earlier) { try await catalog.services.completeRunnerStop(of: name) }
+      _ = try await Array(idle.intersection(earlier)).concurrentMapUntilFailure(atOnce: 64) {
+        (name) async throws(JSONRPCError) in try await stopPendingServices(of: name)
+      }
     }
   }
 

@@ -3,22 +3,24 @@ import Supervisor
 
 extension SupervisorAPI {
   /// Returns each service's definition, state and copies.
-  func describe(services: [Service], _ call: APICall) async -> [JSON] {
+  func describe(services: [Service], _ grant: Grant, _ call: APICall) async -> [JSON] {
     if services.isEmpty { return [] }
     let statuses = await registry.services.serviceStatuses(services).map {
-      call.marking($0.json, lacking: $0.unreachable)
+      call.marking($0.json(namingHolders: grant.runners == nil), lacking: $0.unreachable)
     }
     return await addingOwners(.service, to: statuses)
   }
 }
 
 extension ServiceStatus {
-  fileprivate var json: JSON {
+  fileprivate func json(namingHolders: Bool) -> JSON {
     var object: JSONObject = ["name": .string(service.name.rawValue)]
     for member in service.members.members { object[member.key] = member.value }
     object["revision"] = .int(Int64(service.current.number))
     object["state"] = .string(state.rawValue)
-    object["reason"] = reason.map(JSON.string) ?? JSON.null
+    let held = namingHolders ? holders.map { ", held by \($0)" } : nil
+    object["reason"] = reason.map { JSON.string($0 + (held ?? "")) } ?? JSON.null
+    if state == .running, !isProven { object["unproven"] = true }
     if !service.shouldRun { object["stopped_by"] = .string(service.isStopped ? "service" : "runner") }
     if !warnings.isEmpty { object["warnings"] = .array(warnings.map(JSON.string)) }
     object["desired"] = .int(Int64(desired))

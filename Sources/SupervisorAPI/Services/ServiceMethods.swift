@@ -17,6 +17,7 @@ extension SupervisorAPI {
         try await catalog.services.update(name, params, grant)
       },
       "service.restart": serviceChange { name, _, grant in try await catalog.services.restart(name, grant) },
+      "service.rollback": serviceChange { name, _, grant in try await catalog.services.rollBack(name, grant) },
       "service.start": serviceChange { name, _, grant in try await catalog.services.setStopped(false, name, grant) },
       "service.stop": serviceChange { name, _, grant in
         try await catalog.services.setStopped(true, name, grant)
@@ -35,7 +36,7 @@ extension SupervisorAPI {
       },
       "service.get": Method(parameters: ["name"], byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(params, call)
-        return try await describe(services: [catalog.services.service(params.name("name"), grant)], call)[0]
+        return try await describe(services: [catalog.services.service(params.name("name"), grant)], grant, call)[0]
       },
       "service.list": Method(parameters: ["runner"], byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(params, call)
@@ -45,7 +46,7 @@ extension SupervisorAPI {
           services.removeAll { $0.runner != runner }
           if services.isEmpty, registry.queue(of: runner) == nil { throw .notFound("runner", runner.rawValue) }
         }
-        return .array(await describe(services: services, call))
+        return .array(await describe(services: services, grant, call))
       },
       "service.logs": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         try await serviceLog(params, call)
@@ -74,7 +75,7 @@ extension SupervisorAPI {
     Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
       let (name, grant) = try authorizeServiceChange(params, call, fields: fields)
       try await mapCatalogErrors { try await change(name, params, grant) }
-      return try await describe(services: [catalog.services.service(name, grant)], call)[0]
+      return try await describe(services: [catalog.services.service(name, grant)], grant, call)[0]
     }
   }
 }

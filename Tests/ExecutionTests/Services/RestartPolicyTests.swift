@@ -15,6 +15,15 @@ struct RestartPolicyTests {
     #expect(policy.failures(at: start) == 0)
   }
 
+  @Test func `failures before healthy_after back off, until a process lasts`() {
+    var policy = RestartPolicy()
+    let delays = [false, false, false, true, false].map { hasLasted in
+      policy.noteHealthy()
+      return policy.noteEnd(isError: true, hasLasted: hasLasted, at: start)
+    }
+    #expect(delays == [250, 500, 1000, 0, 250].map { Duration.milliseconds($0) })
+  }
+
   /// Three healthy processes, each of which lasts for `seconds`.
   private func policy(every seconds: Int, isError: Bool = true) -> RestartPolicy {
     var policy = RestartPolicy()

@@ -3,6 +3,7 @@
 import json
 import os
 import signal
+import tempfile
 from pathlib import Path
 
 import pytest
@@ -104,7 +105,7 @@ def test_an_early_exit_names_its_likely_causes(node):
 
 def test_a_crash_within_the_healthy_time_halts_a_change(node):
     node.cli("service", "create", "web", "-r", "r", "--count", "2", "exec sleep 600")
-    node.cli("service", "update", "web", "--healthy-after", "10m")
+    node.cli("service", "update", "web", "--healthy-after", "10m", "--no-wait")
     assert node.call("service.restart", name="web")["revision"] == 2
     os.kill(
         copy_with(node, "web", lambda copy: (copy["revision"], copy["state"]) == (2, "healthy"))["pid"], signal.SIGKILL
@@ -158,3 +159,18 @@ def test_a_private_file_in_etc_is_warned_of(node, sandbox):
     # In a container, /etc/hosts is a mount point and cannot be replaced.
     is_replaceable = Path("/etc").stat().st_dev == Path("/etc/hosts").stat().st_dev
     assert (warning in (sandbox.path / "etc.log").read_text()) == is_replaceable
+
+
+def test_a_new_directory_that_a_copy_cannot_open_is_named(node):
+    create(node, "web", "exec sleep 600", "confined")
+    wait_for_state(node, "web")
+
+    def deploy_and_look():
+        # Repeated, since the node lists the directory only after the start.
+        tempfile.mkdtemp(prefix="release-", dir=node.sandbox.path)
+        return f"{node.sandbox.path}/release-" in node.cli("service", "show", "web").stderr
+
+    wait_for("the warning", deploy_and_look)
+    assert "service_access_lost" not in str(node.call("cluster.problems"))
+    node.cli("service", "restart", "web")
+    assert "release-" not in node.cli("service", "show", "web").stderr

@@ -78,7 +78,9 @@ struct AuditTrailTests {
       for verb in ["create", "update", "delete", "test"] {
         _ = try await node.error("webhook.\(verb)", ["secret": .string(Key.admin), "name": "w"])
       }
-      for verb in ["create", "update", "scale", "restart", "stop", "start", "delete", "signal", "get", "logs"] {
+      for verb in [
+        "create", "update", "scale", "restart", "rollback", "stop", "start", "delete", "signal", "get", "logs",
+      ] {
         _ = try await node.error("service.\(verb)", ["secret": .string(Key.admin), "name": "v"])
       }
       for verb in ["set", "delete", "get", "run", "runs"] {
@@ -142,6 +144,7 @@ struct AuditTrailTests {
           "admin key 1 webhook.delete webhook=w: -32002", "admin key 1 webhook.test webhook=w: -32002",
           "admin key 1 service.create service=v: -32602", "admin key 1 service.update service=v: -32002",
           "admin key 1 service.scale service=v: -32602", "admin key 1 service.restart service=v: -32002",
+          "admin key 1 service.rollback service=v: -32002",
           "admin key 1 service.stop service=v: -32002", "admin key 1 service.start service=v: -32002",
           "admin key 1 service.delete service=v: -32002", "admin key 1 service.signal service=v: -32002",
           "admin key 1 template.set template=t: -32602", "admin key 1 template.delete template=t: -32002",

@@ -108,6 +108,7 @@ struct KeyTests {
     ("service.update", [], ["name": "v"], .nothing),
     ("service.scale", [], ["name": "v"], .nothing),
     ("service.restart", [], ["name": "v"], .nothing),
+    ("service.rollback", [], ["name": "v"], .nothing),
     ("service.signal", [], ["name": "v"], .nothing),
     ("service.stop", [], ["name": "v"], .nothing),
     ("service.start", [], ["name": "v"], .nothing),

@@ -129,6 +129,7 @@ PROMPT = {
     "service.update",
     "service.scale",
     "service.restart",
+    "service.rollback",
     "service.signal",
     "service.start",
     "service.get",

@@ -1,0 +1,78 @@
+import EventLoop
+
+extension LocalService {
+  /// A wait for resources that jobs hold is a problem after this time.
+  private static var longestWait: Duration { .seconds(TestDelays.capped(60)) }
+
+  func reports(measuresMemory: Bool = false) async -> [CopyReport] {
+    var reports: [CopyReport] = []
+    for (number, replica) in replicas {
+      let status = await replica.copy.status
+      let revision = replica.successor?.revision ?? replica.revision
+      var report = CopyReport(service: service.name, node: node, replica: number, revisionID: revision.id)
+      report.revisionNumber = revision.number
+      report.state = replica.isStopping ? .stopping : status.state
+      report.uptimeSeconds = status.uptime.map { $0 / Duration.seconds(1) }
+      if !replica.isStopping {
+        let isOnTrial = replica.mustLast && !records.directory.isSettled(service)
+        report.setHealth(from: status, healthyAfter: service.healthyAfter, mustLast: isOnTrial)
+        if let resources = replica.resources, resources.isWaiting {
+          (report.isFailing, report.lastError) = (!resources.couldFit, reason(forWaiting: resources))
+        }
+      }
+      if measuresMemory {
+        report.memoryBytes = await replica.copy.memoryBytes()
+        if let main = await replica.copy.mainProcess() { (report.pid, report.isShell) = (Int(main.pid), main.isShell) }
+      }
+      reports.append(report)
+    }
+    return reports.sorted(by: CopyReport.isOrdered)
+  }
+
+  /// The longest wait of a copy or of a rolling change.
+  private var oldestWait: CopyResources? {
+    (replicas.values.map(\.resources) + [replacement?.extra]).compactMap(\.self).filter(\.isWaiting)
+      .max { $0.waitingTime ?? .zero < $1.waitingTime ?? .zero }
+  }
+
+  /// The jobs and services that hold what a copy waits for.
+  var holders: String? { oldestWait?.holders }
+
+  /// For how long all copies have waited for resources that jobs hold; `nil` if one has started.
+  var crowdedTime: Duration? {
+    let times = replicas.values.map { $0.resources?.couldFit == true ? $0.resources?.waitingTime : nil }
+    return times.contains(nil) ? nil : times.compactMap(\.self).min()
+  }
+
+  /// Why a copy has not started, or has not been replaced.
+  var delay: NodeCopies.Delay? {
+    permitDelay ?? waitingReason.map { NodeCopies.Delay(service: service.name, reason: $0, isLasting: false) }
+  }
+
+  private var waitingReason: String? {
+    guard let wait = oldestWait else { return replacement?.obstacle.map { "on \(node): \($0.reason)" } }
+    guard wait.couldFit else { return reason(forWaiting: wait) }
+    let size = wait.claim.size ?? ResourceAmounts()
+    return wait === replacement?.extra
+      ? "the old copy runs until another \(size) is free on \(node)" : "waiting for \(size) on \(node)"
+  }
+
+  /// The delay, if it needs an operator.
+  var lastingDelay: String? {
+    if let permitDelay { return permitDelay.reason }
+    if let hopeless = replicas.values.compactMap(\.resources).first(where: { $0.isWaiting && !$0.couldFit }) {
+      return reason(forWaiting: hopeless)
+    }
+    let time = oldestWait?.waitingTime ?? replacement?.obstacle?.since.duration(to: .now) ?? .zero
+    return time >= Self.longestWait && obstructedRevision != service.current.id ? waitingReason : nil
+  }
+
+  private func reason(forWaiting resources: CopyResources) -> String {
+    let size = resources.claim.size ?? ResourceAmounts()
+    return resources.couldFit ? "waiting for \(size)" : shortage(of: size, beside: slots.allocator.attainable)
+  }
+
+  func shortage(of size: ResourceAmounts, beside rest: ResourceAmounts) -> String {
+    "it needs \(size), but node \(node) has only \(rest.text(of: size.exceeding(rest).names)) left"
+  }
+}

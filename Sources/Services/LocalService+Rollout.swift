@@ -1,0 +1,115 @@
+import EventLoop
+
+/// The next step of a rolling change. The old copy runs until nothing is known to keep the new one from starting.
+struct Replacement {
+  let replica: Int
+  let revisionID: Int
+  /// Why the new copy cannot start, and since when.
+  var obstacle: (reason: String, since: ContinuousClock.Instant)?
+  /// What it needs beyond the resources of the old copy.
+  var extra: CopyResources?
+}
+
+extension LocalService {
+  /// A secret or a directory that was created just before the change may still be on its way to this node.
+  private static var obstaclePatience: Duration { .seconds(2) }
+
+  var needsRolling: Bool {
+    let target = service.current.id
+    let isOutdated = replicas.values.contains { $0.revision.id != target }
+    return count > 0 && (isOutdated || !records.directory.isSettled(service))
+  }
+
+  func roll() async {
+    while needsRolling {
+      await takeStep()
+      // Every node queries every other, so the pause grows with the cluster.
+      guard (try? await loop.sleep(for: .milliseconds(100 + 20 * peers.live.count))) != nil else { return }
+    }
+    abandonReplacement()
+    isRolling = false
+  }
+
+  private func takeStep() async {
+    let service = self.service
+    let wasHalted = await records.rollout(of: service).halt != nil
+    var others: (copies: [CopyReport], isComplete: Bool) = ([], service.nodes == .one)
+    if service.nodes == .all, !wasHalted { others = await peers.copies(of: service.name) }
+    var rollout = await records.rollout(of: service)
+    rollout.replacesBrokenFirst = peers.view.ownership.allPresentSupport(.serviceControls)
+    let own = await reports()
+    guard isCurrent(service) else { return }
+    let step = rollout.step(at: node, copies: own + others.copies, isComplete: others.isComplete)
+    // A peer that is slow to respond must not cost the place among those that wait for resources.
+    if case .replace = step {} else if others.isComplete || rollout.halt != nil { abandonReplacement() }
+    switch step {
+    case .wait: if let halt = rollout.halt, halt.node == node { await resumeIfUnobstructed(halt, of: service) }
+    case .replace(let number): await replace(number, with: service, canHalt: rollout.previous != nil)
+    case .halt(let halt): await self.halt(halt, of: service)
+    case .resume: await records.setHalt(nil, of: service)
+    case .settle: await records.settle(service)
+    }
+  }
+
+  private func isCurrent(_ service: Service) -> Bool {
+    count > 0 && records.directory[service.name]?.current.id == service.current.id
+  }
+
+  private func halt(_ halt: RolloutHalt, of service: Service) async {
+    logger.error("a service's change has halted", metadata: ["service": "\(service.name)", "reason": "\(halt.cause)"])
+    await records.setHalt(halt, of: service)
+  }
+
+  private func replace(_ number: Int, with service: Service, canHalt: Bool) async {
+    let revision = service.current
+    let obstacle = await obstacle(toReplacing: number, with: service)
+    let longestRun = await replicas[number]?.copy.status.longestRun ?? .zero
+    guard isCurrent(service), let old = replicas[number], !old.isStopping else { return abandonReplacement() }
+    if replacement?.replica != number || replacement?.revisionID != revision.id {
+      abandonReplacement()
+      replacement = Replacement(replica: number, revisionID: revision.id)
+    }
+    let since = replacement?.obstacle?.since ?? .now
+    replacement?.obstacle = obstacle.map { ($0, since) }
+    if let obstacle {
+      replacement?.extra.take()?.release()
+      guard canHalt, since.duration(to: .now) > Self.obstaclePatience else { return }
+      obstructedRevision = revision.id
+      let error = "\(obstacle); the old copy keeps running"
+      return await halt(RolloutHalt(revisionID: revision.id, node: node, replica: number, error: error), of: service)
+    }
+    // A copy that still waits for its own resources is not worth keeping.
+    if replacement?.extra == nil, old.resources?.isWaiting != true {
+      let size = revision.program.resources.subtracting(old.resources?.held ?? ResourceAmounts())
+      let extra = request(size, like: old.resources)
+      replacement?.extra = extra
+      extra?.acquire()
+    }
+    if replacement?.extra?.isWaiting == true { return }
+    let mustLast = old.mustLast || longestRun >= service.healthyAfter
+    stop(number, kills: false, successor: Successor(revision: revision, mustLast: mustLast, extra: replacement?.extra))
+    replacement = nil
+  }
+
+  private func abandonReplacement() { replacement.take()?.extra?.release() }
+
+  /// Returns what would keep the new revision from starting in the place of a copy, however long it waited.
+  private func obstacle(toReplacing number: Int, with service: Service) async -> String? {
+    let (program, own) = (service.current.program, [replicas[number]?.resources, replacement?.extra])
+    let rest = own.reduce(slots.allocator.attainable) { $0.adding($1?.held ?? ResourceAmounts()) }
+    guard program.resources.fits(in: rest) else { return shortage(of: program.resources, beside: rest) }
+    return await factory.copy(number, of: service, program, isExclusive: false, logger: logger).obstacle()
+  }
+
+  /// Continues a change that has halted before a launch. One that a failed copy has halted needs that copy to recover.
+  private func resumeIfUnobstructed(_ halt: RolloutHalt, of service: Service) async {
+    guard let old = replicas[halt.replica], old.revision.id != halt.revisionID, !old.isStopping else { return }
+    if await obstacle(toReplacing: halt.replica, with: service) != nil {
+      // The node may have restarted since the halt.
+      obstructedRevision = halt.revisionID
+    } else if obstructedRevision == halt.revisionID {
+      obstructedRevision = nil
+      await records.setHalt(nil, of: service)
+    }
+  }
+}
