@@ -36,12 +36,20 @@ package actor JobControl: NodeActor {
 
   /// Queues an ended job for another attempt.
   /// - Parameter timeout: replaces the job's timeout, unless its own is longer.
-  package func retry(_ id: JobID, of scope: JobScope = .all, timeout: Double? = nil) async throws(SupervisorError) {
+  /// - Parameter isPlanned: whether `ChangePlanner` has just checked that none of its clean-ups is running.
+  package func retry(_ id: JobID, of scope: JobScope = .all, timeout: Double? = nil, isPlanned: Bool = false)
+    async throws(SupervisorError)
+  {
     try services.lifecycle.requireOpen()
     if timeout != nil, !raisesTimeouts {
       throw .nodeUnavailable(nil, "a retry with a timeout needs 0.4.0 or later on every member; upgrade them first")
     }
-    try await runControl.refuseDuringCleanUp(after: id, of: scope)
+    // If the lookup fails, the retry reports why.
+    if !isPlanned, let record = try? await routing.details(id, of: scope).record,
+      let error = try await runControl.refusalsDuringCleanUp(of: [record])[id]
+    {
+      throw error
+    }
     try await runControl.awaitTurn(forJob: id, of: scope, isRetry: true)
     let target = try await ChangeTarget { () async throws(SupervisorError) in
       do throws(SupervisorError) { try await routing.retry(id, of: scope, timeout: timeout) } catch {

@@ -25,6 +25,8 @@ package struct CommandFailure: Error, Equatable {
   package var status: ExitStatus
   /// The code of the JSON-RPC error, when a node refused.
   package var code: Int?
+  /// The job that the error names, which may be another than the call's.
+  package var job: String?
   /// Whether no node accepted a connection, so that the call was never sent.
   package var isUnsent = false
 

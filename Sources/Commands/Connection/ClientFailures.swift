@@ -71,6 +71,7 @@ extension CommandFailure {
     default: break
     }
     self.init(message: text, hints: hints, status: .refused, code: code)
+    job = data?["job"]?.stringValue
   }
 
   /// Returns the flag or argument that sets an API field, such as `--retry-on` for `params.job.retry_on[0]`.

@@ -167,7 +167,7 @@ final class ForegroundGroup: Sendable {
     submission.cancel()
     _ = await submission.result
     let calls = JobCalls(node: group.node, printsJSON: false, listsJobs: false)
-    do throws(CommandFailure) { try await calls.apply(.stop, to: group.members.map(\.id), isFromFilter: true) } catch {
+    do throws(CommandFailure) { try await calls.stop(members: group.members.map(\.id), of: group.run.context) } catch {
       console.notice(error.rendered)
     }
     exit(128 + signal)

@@ -12,23 +12,24 @@ struct JobAction: Sendable {
   let done: String
   /// The states in which the method accepts a job.
   let allowedStates: [JobStatus]
-  /// The states that filters select without `--status`, in processing order.
+  /// The states that a query selects without `--status`, in processing order.
   let defaultStates: [JobStatus]
   var order = JobOrder.any
+  /// The method with which a node plans and carries out the action for many jobs.
+  var planMethod: String?
 
   static let start = JobAction(
     method: "job.start", verb: "start", done: "queued", allowedStates: [.created], defaultStates: [.created])
-  /// Stops queued jobs first, so that none of them starts in the slot of a stopped one.
   static let stop = JobAction(
     method: "job.stop", verb: "stop", done: "stopped", allowedStates: [.created, .queued, .running],
-    defaultStates: [.queued, .running], order: .dependentsFirst)
+    defaultStates: [.queued, .running], order: .dependentsFirst, planMethod: "jobs.stop")
   static let delete = JobAction(
     method: "job.delete", verb: "delete", done: "deleted",
     allowedStates: [.created, .queued, .completed, .failed, .timeout],
     defaultStates: [.completed, .failed, .timeout])
   static let retry = JobAction(
     method: "job.retry", verb: "retry", done: "queued", allowedStates: [.completed, .failed, .timeout],
-    defaultStates: [.failed, .timeout], order: .dependenciesFirst)
+    defaultStates: [.failed, .timeout], order: .dependenciesFirst, planMethod: "jobs.retry")
 
   /// The states to look for.
   /// - Parameter status: the value of `--status`, if given.

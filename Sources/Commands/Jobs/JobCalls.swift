@@ -3,32 +3,47 @@ import Supervisor
 import SupervisorAPI
 import Terminal
 
-/// Calls a method for many jobs with bounded concurrency, and reports the results in job order.
+/// Applies an action to many jobs, and reports the results in job order.
 struct JobCalls {
   let node: NodeConnection
   let printsJSON: Bool
-  /// Extra parameters that `apply` sends with each call of its action, in addition to `job_id`.
+  /// Extra parameters of each call of the action.
   var fields: JSONObject = [:]
-  /// Whether `apply` prints a line for each job.
+  /// Whether a line is printed for each job.
   var listsJobs = true
 
   /// The limit on concurrent calls: enough for a store's group commit, without overloading a node.
   private static let maxConcurrent = 64
+  /// The entries of a plan that one call carries out. The client's timeout must suffice for them.
+  private static let entriesPerCall = 2500
 
-  /// Returns all matching jobs, grouped by state.
-  func matching(
-    _ filter: JobFilter, in states: [JobStatus]
-  ) async throws(CommandFailure) -> (jobs: [JSON], missing: MissingMembers) {
-    var found = JobQueryResults()
-    var query = filter.query()
-    query["fields"] = ["runner", "status", "context_id"]
-    for state in states {
-      query["status"] = .string(state.rawValue)
-      try await found.fetch(query, from: node)
+  /// The outcomes so far.
+  private struct Report {
+    let action: JobAction
+    /// Whether a filter selected the jobs; if so, one that has changed since is not an error.
+    let isFromFilter: Bool
+    var tally: JobTally
+    var lastRefusal: CommandFailure?
+    var connectionFailure: CommandFailure?
+
+    /// - Parameter isOwnState: whether an error about a state is about this job, and not about its clean-up.
+    mutating func add(_ failure: CommandFailure, isOwnState: Bool = true) {
+      if failure.status != .refused {
+        connectionFailure = connectionFailure ?? failure
+      } else if isFromFilter, isOwnState, [ErrorCode.notFound, ErrorCode.wrongState].contains(failure.code) {
+        tally.changed += 1
+      } else {
+        tally.refused += 1
+        lastRefusal = failure
+        if tally.total > 1 { StandardStreams.error(failure.rendered) }
+      }
     }
-    // A job that changes state between two queries, for example from queued to running, may be found twice.
-    var seen: Set<String> = []
-    return (found.jobs.filter { seen.insert($0[cell: "id"]).inserted }, found.missing)
+
+    func finish() throws(CommandFailure) {
+      if let summary = tally.summary(action) { StandardStreams.error("\(summary)\n") }
+      if let connectionFailure { throw connectionFailure }
+      if let failure = tally.failure(action, last: lastRefusal) { throw failure }
+    }
   }
 
   /// Looks up jobs by id.
@@ -38,71 +53,86 @@ struct JobCalls {
     return try answers.map { (answer) throws(CommandFailure) in try answer.get() }
   }
 
-  /// Applies `action` to each job and prints the outcomes. Continues after a refusal, and throws at the end.
-  /// - Parameter isFromFilter: whether a filter selected the jobs; if so, one that has changed since is not an error.
-  func apply(_ action: JobAction, to ids: [String], isFromFilter: Bool = false) async throws(CommandFailure) {
-    let ordered = try await stages(of: ids, action.order, sparing: isFromFilter && spares(action))
-    var tally = JobTally(total: ordered.joined().count)
-    if tally.total == 0, !ids.isEmpty { return }
-    var (lastRefusal, connectionFailure): (CommandFailure?, CommandFailure?)
-    for stage in ordered where connectionFailure == nil {
+  /// Calls the action's method for each job. Continues after a refusal, and throws at the end.
+  /// - Parameter stages: each must be complete before the next begins.
+  func apply(_ action: JobAction, stages: [[String]], isFromFilter: Bool = false) async throws(CommandFailure) {
+    var report = Report(action: action, isFromFilter: isFromFilter, tally: JobTally(total: stages.joined().count))
+    for stage in stages where report.connectionFailure == nil {
       await forEach(stage, action.method, fields) { id, answer in
         switch answer {
         case .success(let result):
-          tally.done += 1
-          if listsJobs { StandardStreams.out(printsJSON ? result.pretty() : "\(action.done) \(id)\n") }
-        case .failure(let failure) where failure.status != .refused: connectionFailure = connectionFailure ?? failure
-        case .failure(let failure)
-        where isFromFilter && [ErrorCode.notFound, ErrorCode.wrongState].contains(failure.code):
-          tally.changed += 1
-        case .failure(let failure):
-          tally.refused += 1
-          lastRefusal = failure
-          if ids.count > 1 { StandardStreams.error(failure.rendered) }
+          report.tally.done += 1
+          StandardStreams.out(line(action, id, result))
+        case .failure(let failure): report.add(failure, isOwnState: failure.job ?? id == id)
         }
       }
     }
-    if let summary = tally.summary(action) { StandardStreams.error("\(summary)\n") }
-    if let connectionFailure { throw connectionFailure }
-    if let failure = tally.failure(action, last: lastRefusal) { throw failure }
+    try report.finish()
   }
 
-  /// Returns those of a filter's jobs that `apply` would change.
-  func affected(among jobs: [JSON], by action: JobAction) async throws(CommandFailure) -> [JSON] {
-    guard spares(action) else { return jobs }
-    let ids = Set(try await stages(of: jobs.map { $0[cell: "id"] }, .any, sparing: true).joined())
-    return jobs.filter { ids.contains($0[cell: "id"]) }
-  }
-
-  private func spares(_ action: JobAction) -> Bool {
-    action.method == JobAction.stop.method && fields["force"] != .bool(true)
-  }
-
-  /// Groups jobs into stages, each of which must be complete before the next begins.
-  /// - Parameter sparing: whether to leave out the `always` steps, with a notice.
-  private func stages(of ids: [String], _ order: JobOrder, sparing: Bool) async throws(CommandFailure) -> [[String]] {
-    guard sparing || order != .any && ids.count > 1 else { return [ids] }
-    var entries: [JobOrder.Entry] = []
-    var connectionFailure: CommandFailure?
-    await forEach(ids, "job.get") { id, answer in
-      // A job that the node will not return stays in the list, so that the action reports why.
-      if case .failure(let failure) = answer, failure.status != .refused { connectionFailure = failure }
-      let job = (try? answer.get()) ?? JSON.null
-      if sparing, job["always"] == .bool(true), job["status"] == "queued" || job["status"] == "running" {
-        return StandardStreams.error("note: \(id) has always, so it still runs; `job stop --force` stops it\n")
+  /// Has the node carry out the plan of a filter, and nothing else.
+  func carryOut(_ plan: PlannedChange, _ action: JobAction) async throws(CommandFailure) {
+    guard let method = action.planMethod else { return }
+    let total = plan.entries.count + plan.refused.count
+    var report = Report(action: action, isFromFilter: true, tally: JobTally(total: total))
+    for outcome in plan.refused { report.add(failure(of: outcome, action), isOwnState: false) }
+    for part in plan.parts(of: Self.entriesPerCall) where report.connectionFailure == nil {
+      let params = JSONObject(members: [("plan", .array(Array(part)))] + fields.members)
+      let outcomes: [JSON]
+      do throws(CommandFailure) {
+        outcomes = try await node.call(method, .object(params))["refused"]?.elements ?? []
+      } catch {
+        report.connectionFailure = error
+        break
       }
-      entries.append(
-        (JobID(trusted: id), job["status"] == "running", (job["after"]?.elements ?? []).map { JobID(trusted: $0.cell) })
-      )
+      let failures = Dictionary(outcomes.map { ($0[cell: "id"], failure(of: $0, action)) }) { $1 }
+      var lines = ""
+      for entry in part {
+        let (id, callee) = (entry[cell: "id"], (entry["run"] ?? entry["id"])?.cell ?? "")
+        guard let failure = failures[callee] else {
+          report.tally.done += 1
+          lines += line(action, id, .null)
+          continue
+        }
+        // A run's refusal is reported once, and not for each step.
+        if id == callee { report.add(failure, isOwnState: failure.job ?? id == id) }
+      }
+      StandardStreams.out(lines)
     }
-    if let connectionFailure { throw connectionFailure }
-    return order.stages(of: entries).map { $0.map(\.rawValue) }
+    try report.finish()
+  }
+
+  /// Stops the jobs of an array or pipeline, whose context may also hold those of an earlier command.
+  func stop(members ids: [String], of context: String) async throws(CommandFailure) {
+    guard var plan = try await PlannedChange(.stop, ["filter": ["context_id": .string(context)]], self) else {
+      return try await apply(.stop, stages: stages(of: ids, .stop, isFromFilter: true), isFromFilter: true)
+    }
+    plan.keep(Set(ids))
+    plan.printNotes()
+    plan.missing.warn(one: "its jobs were skipped", several: "their jobs were skipped")
+    try await carryOut(plan, .stop)
+  }
+
+  func failure(of outcome: JSON, _ action: JobAction) -> CommandFailure {
+    let error = outcome["error"] ?? .null
+    var failure = node.failure(
+      .rpc(code: Int(error["code"]?.intValue ?? 0), message: error[cell: "message"], data: error["data"]),
+      calling: action.method)
+    if let other = failure.job, other != outcome[cell: "id"], failure.code == ErrorCode.wrongState {
+      failure.message = "cannot \(action.verb) \(outcome[cell: "id"]) while the step \(other) is running"
+      failure.hints = ["wait for it, or stop it"]
+    }
+    return failure
+  }
+
+  private func line(_ action: JobAction, _ id: String, _ result: JSON) -> String {
+    !listsJobs ? "" : printsJSON ? result.pretty() : "\(action.done) \(id)\n"
   }
 
   /// Calls `method` for each job, at most `maxConcurrent` at a time.
   /// - Parameter body: receives the responses in job order. Once no node is reachable, no further calls start, because
   ///   they would fail too.
-  private func forEach(
+  func forEach(
     _ ids: [String], _ method: String, _ fields: JSONObject = [:],
     _ body: (String, Result<JSON, CommandFailure>) -> Void
   ) async {

@@ -66,7 +66,7 @@ struct JobStart: AsyncParsableCommand {
   func run() async throws {
     let calls = JobCalls(
       node: try NodeConnection.open(client), printsJSON: client.json, fields: now ? ["now": true] : [:])
-    try await calls.apply(.start, to: ids)
+    try await calls.apply(.start, stages: [ids])
   }
 }
 
@@ -74,8 +74,9 @@ struct JobStop: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "stop", abstract: "Stop unfinished jobs; they fail with the error \"stopped\".",
     discussion: """
-      Filters select queued and running jobs. Without --all, the command asks for
-      confirmation, and fails if there is no terminal.
+      Filters select queued and running jobs, and scheduled runs that await their
+      turn. Without --all, the command asks for confirmation, and fails if there is
+      no terminal.
 
       A step with `always` still runs, unless you pass its own id or --force.
 

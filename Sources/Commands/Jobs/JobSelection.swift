@@ -23,7 +23,7 @@ struct JobSelection: ParsableArguments {
   /// Applies `action` to the selected jobs, or only lists them with `--dry-run`.
   /// - Parameter fields: further parameters of the action's method.
   func act(_ action: JobAction, _ client: ClientOptions, fields: JSONObject = [:]) async throws {
-    let states = try action.states(filter.status)
+    _ = try action.states(filter.status)
     let isConfirmed = !ids.isEmpty || all || dryRun
     guard isConfirmed || Question.canBeAsked else {
       throw CommandFailure.usage(
@@ -32,43 +32,88 @@ struct JobSelection: ParsableArguments {
     }
     let calls = JobCalls(node: try NodeConnection.open(client), printsJSON: client.json, fields: fields)
     var filter = filter
-    let isRetry = action.method == JobAction.retry.method && !dryRun
     if !ids.isEmpty {
-      let stale = await StaleSteps(contexts: isRetry && ids.count == 1 ? ids : [], on: calls.node)
-      do throws(CommandFailure) {
-        if dryRun { return show(try await calls.lookUp(ids), client) }
-        try await calls.apply(action, to: ids)
-        // The node has retried the `always` steps of a run.
-        _ = await stale.report(afterRetryOf: stale.failedSteps(ofRun: ids[0]))
-        return
-      } catch {
+      do throws(CommandFailure) { return try await actOnIDs(action, calls, client) } catch {
         guard await calls.node.isGroup(ids, after: error) else { throw error }
         filter.contextID = ids[0]
       }
     }
-    let (jobs, missing) = try await calls.matching(filter, in: states)
-    missing.warn(one: "its jobs were skipped", several: "their jobs were skipped")
-    if dryRun {
-      show(try await calls.affected(among: jobs, by: action), client)
-    } else {
-      if !isConfirmed, !jobs.isEmpty {
-        StandardStreams.error(table(Array(jobs.prefix(10))))
-        if jobs.count > 10 { StandardStreams.error("and \(jobs.count - 10) more\n") }
-        guard Question.isConfirmed("\(action.verb) \(counted(jobs.count, "job"))?") else {
-          throw CommandFailure.failed("cancelled; no jobs were changed")
-        }
+    let missing: MissingMembers
+    if let plan = try await PlannedChange(action, ["filter": .object(filter.query())], calls) {
+      missing = plan.missing
+      warn(of: missing)
+      plan.printNotes()
+      if dryRun {
+        show(plan, action, calls, client)
+      } else {
+        if !isConfirmed { try confirm(action, plan.listing) }
+        try await calls.carryOut(plan, action)
       }
-      // Queries return the newest job first, but retries should keep the order of submission.
-      let ordered = action.order == .dependenciesFirst ? Array(jobs.reversed()) : jobs
-      let selected = ordered.map { $0[cell: "id"] }
-      let contexts = filter.contextID.map { [$0] } ?? StaleSteps.pipelines(of: jobs)
-      let stale = await StaleSteps(contexts: isRetry ? contexts : [], on: calls.node)
-      try await stale.refuseDuringCleanUp(after: selected)
-      let cleanUps = await stale.report(afterRetryOf: selected)
-      try await calls.apply(action, to: selected + cleanUps, isFromFilter: true)
+    } else {
+      missing = try await actWithoutPlan(action, filter, calls, client, isConfirmed: isConfirmed)
     }
     // Fail if a member was unreachable, because its matching jobs were left out.
     if !missing.isEmpty { throw ExitCode(ExitStatus.failed.rawValue) }
+  }
+
+  /// Each job gets a call of its own, which any key that may change it can make.
+  private func actOnIDs(_ action: JobAction, _ calls: JobCalls, _ client: ClientOptions) async throws(CommandFailure) {
+    let selector: JSONObject = ["ids": JSON(strings: ids)]
+    if dryRun {
+      let jobs = try await calls.lookUp(ids)
+      guard let plan = try await PlannedChange(action, selector, calls) else { return show(jobs, client) }
+      plan.printNotes()
+      return show(plan, action, calls, client)
+    }
+    if ids.count == 1, action.order == .dependentsFirst {
+      try await calls.apply(action, stages: [ids])
+      // Only a run with clean-ups outlasts its stop.
+      guard (try? await calls.node.silent.status(ofJob: ids[0])) == "queued" else { return }
+      return (try? await PlannedChange(action, selector, calls))?.printNotes() ?? ()
+    }
+    let plan = try? await PlannedChange(action, selector, calls)
+    let stages = if let plan { plan.stages } else { try await calls.stages(of: ids, action, isFromFilter: false) }
+    plan?.printNotes()
+    try await calls.apply(action, stages: stages)
+  }
+
+  private func actWithoutPlan(
+    _ action: JobAction, _ filter: JobFilter, _ calls: JobCalls, _ client: ClientOptions, isConfirmed: Bool
+  ) async throws(CommandFailure) -> MissingMembers {
+    let (found, missing) = try await calls.matching(filter, action)
+    warn(of: missing)
+    // Queries return the newest job first, but retries should keep the order of submission.
+    let ordered = action.order == .dependenciesFirst ? Array(found.reversed()) : found
+    let stages = try await calls.stages(of: ordered.map { $0[cell: "id"] }, action, isFromFilter: true)
+    let covered = Set(stages.joined())
+    let jobs = found.filter { covered.contains($0[cell: "id"]) }
+    if dryRun {
+      show(jobs, client)
+    } else if !jobs.isEmpty || found.isEmpty {
+      if !isConfirmed { try confirm(action, jobs) }
+      try await calls.apply(action, stages: stages, isFromFilter: true)
+    }
+    return missing
+  }
+
+  private func warn(of missing: MissingMembers) {
+    missing.warn(one: "its jobs were skipped", several: "their jobs were skipped")
+  }
+
+  private func confirm(_ action: JobAction, _ jobs: [JSON]) throws(CommandFailure) {
+    if jobs.isEmpty { return }
+    StandardStreams.error(table(Array(jobs.prefix(10))))
+    if jobs.count > 10 { StandardStreams.error("and \(jobs.count - 10) more\n") }
+    guard Question.isConfirmed("\(action.verb) \(counted(jobs.count, "job"))?") else {
+      throw .failed("cancelled; no jobs were changed")
+    }
+  }
+
+  private func show(_ plan: PlannedChange, _ action: JobAction, _ calls: JobCalls, _ client: ClientOptions) {
+    for outcome in plan.refused {
+      StandardStreams.error("warning: \(calls.failure(of: outcome, action).message.printable())\n")
+    }
+    show(plan.listing, client)
   }
 
   private func show(_ jobs: [JSON], _ client: ClientOptions) {

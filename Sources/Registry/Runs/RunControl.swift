@@ -62,13 +62,14 @@ package struct RunControl: Sendable {
     guard let ids = run.closing.job.steps, let template = run.closing.job.runMark?.template else {
       throw .outOfScope(id)
     }
-    var query = JobQuery(limit: 1000, parts: [])
+    // A shared store gathers the short queries for small runs.
+    var query = JobQuery(limit: min(ids.count + 1, 1000), parts: [])
     query.contextID = id.rawValue
     var listed: [JobID: JobRecord] = [:]
     repeat {
       let page = try await lists.query(query)
       for record in page.jobs { listed[record.job.id] = record }
-      query.cursor = page.next
+      (query.cursor, query.limit) = (page.next, 1000)
     } while query.cursor != nil && listed.count < ids.count
     // A list can miss a job that is moving.
     let found = await ids.concurrentMap(atOnce: 64, on: router.services.loop) {
@@ -108,9 +109,7 @@ package struct RunControl: Sendable {
     var spared = force ? [] : unfinished.filter(\.job.rules.always)
     try await stop(steps: unfinished.filter { force || !$0.job.rules.always }, of: scope)
     // A run that was waiting for its turn has nothing to clean up, unless it has begun during this call.
-    if spared.contains(where: { $0.status == .created }),
-      try await snapshot(id, of: scope).steps.allSatisfy({ $0.attempt == 0 })
-    {
+    if !spared.isEmpty, run.hasNotBegun, try await snapshot(id, of: scope).hasNotBegun {
       try await stop(steps: spared, of: scope)
       spared = []
     }
@@ -141,18 +140,10 @@ package struct RunControl: Sendable {
     }
   }
 
-  /// Retries the steps that did not complete and the `always` steps after them, or all steps of a completed run.
+  /// Retries the `stepsToRetry`, and then the closing job.
   func retry(_ id: JobID, of scope: JobScope, timeout: Double? = nil) async throws(SupervisorError) {
     let run = try await snapshot(id, of: scope)
-    let status = run.closing.status
-    var steps = run.steps.filter { $0.status.isFinal && ($0.status != .completed || status == .completed) }
-    guard status.isFinal || !steps.isEmpty else { throw .store(.wrongState(id, status)) }
-    var repeated = Set(steps.map(\.job.id))
-    for step in run.steps where step.job.rules.always && !repeated.isDisjoint(with: step.job.options?.after ?? []) {
-      if step.status == .running { throw .store(.wrongState(step.job.id, .running)) }
-      if step.status.isFinal, repeated.insert(step.job.id).inserted { steps.append(step) }
-    }
-    try run.requireAll()
+    let steps = try run.stepsToRetry()
     try await awaitTurn(for: run.closing.job)
     try await forEach(steps, .dependenciesFirst) { (step) async throws(SupervisorError) in
       try await unlessDone { () async throws(SupervisorError) in
@@ -203,7 +194,7 @@ package struct RunControl: Sendable {
   private func forEach(
     _ steps: [JobRecord], _ order: JobOrder, _ body: @escaping @Sendable (JobID) async throws(SupervisorError) -> Void
   ) async throws(SupervisorError) {
-    let entries: [JobOrder.Entry] = steps.map { ($0.job.id, $0.status == .running, $0.job.options?.after ?? []) }
+    let entries: [JobOrder.Entry] = steps.map { ($0.job.id, $0.status == .running, $0.dependencies) }
     for stage in order.stages(of: entries) {
       for case (let id, let error?) in zip(stage, await submissions.forEachJob(stage, body))
       where error != .store(.notFound(id)) { throw error }

@@ -3,13 +3,10 @@ import Gossip
 import JSONRPC
 import Supervisor
 
-// Methods that act on many jobs. `jobs.submit` and `jobs.start` take a list and return one outcome per job, in request
-// order; `jobs.stop`, `jobs.retry` and `jobs.delete` select jobs by a filter.
+// `jobs.submit` and `jobs.start` take a list and return one outcome per job, in request order.
 
 extension SupervisorAPI {
-  fileprivate static let maximumJobs = 10_000
-  /// How many matches a retry puts in order. Lists begin with the newest job, and dependencies are usually the oldest.
-  private static let maximumOrdered = 100_000
+  static let maximumBulkJobs = 10_000
 
   var bulkMethods: [String: Method<APICall>] {
     [
@@ -21,7 +18,7 @@ extension SupervisorAPI {
         let isAtomic = try params.bool("atomic", default: false)
         let isDryRun = try params.bool("dry_run", default: false)
         let deleted = try params.assumedDeletions()
-        let elements = try params.elements("jobs", atMost: Self.maximumJobs)
+        let elements = try params.elements("jobs", atMost: Self.maximumBulkJobs)
         // The outcome of each element that is not a valid job, by its index.
         var invalid: [Int: JSON] = [:]
         var jobs: [Job] = []
@@ -90,27 +87,9 @@ extension SupervisorAPI {
         }
         return .array(zip(ids, errors).map { .outcome($0, $1) })
       },
-      "jobs.stop": filterMethod(
-        .stop, defaultStatuses: [.queued, .running], allowed: [.created, .queued, .running], order: .dependentsFirst
-      ) {
-        (id, scope, change) async throws(SupervisorError) in
-        try await registry.jobs.stop(id, of: scope, force: change.force)
-      },
-      "jobs.retry": filterMethod(
-        .retry, defaultStatuses: [.failed, .timeout], allowed: [.completed, .failed, .timeout],
-        order: .dependenciesFirst
-      ) {
-        (id, scope, change) async throws(SupervisorError) in
-        try await registry.jobs.retry(id, of: scope, timeout: change.timeout)
-      },
-      "jobs.delete": filterMethod(
-        .delete, defaultStatuses: [.completed, .failed, .timeout], allowed: [.created, .completed, .failed, .timeout]
-      ) { (id, scope, _) async throws(SupervisorError) in
-        // The job may have been retried since it was selected.
-        let status = try await registry.summary(id).status
-        if status == .queued || status == .running { throw .store(.wrongState(id, status)) }
-        try await registry.delete(id, of: scope)
-      },
+      "jobs.stop": changeMethod(.stop),
+      "jobs.retry": changeMethod(.retry),
+      "jobs.delete": changeMethod(.delete),
     ]
   }
 
@@ -131,72 +110,10 @@ extension SupervisorAPI {
     for (index, failure) in zip(allowed, failures) { errors[index] = failure.map { JSONRPCError($0) } }
     return errors
   }
-
-  /// Builds a method that applies `act` to all jobs that match a filter.
-  /// - Parameters:
-  ///   - kind: for a retry, a key bound to a `caller_id` selects only that caller's jobs.
-  ///   - defaultStatuses: the states to select if the filter names none.
-  ///   - possible: the states that a filter may name.
-  private func filterMethod(
-    _ kind: ChangeRequest.Kind, defaultStatuses: [JobStatus], allowed possible: [JobStatus], order: JobOrder = .any,
-    _ act: @escaping @Sendable (JobID, JobScope, ChangeRequest) async throws(SupervisorError) -> Void
-  ) -> Method<APICall> {
-    Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-      let fields = ["secret", "filter", "dry_run"] + ChangeRequest.fields(of: kind)
-      let grant = try authenticator.admit(params, call, fields: fields)
-      try grant.refuseWorkerService()
-      let change = try ChangeRequest(kind, params)
-      let isDryRun = try params.bool("dry_run", default: false)
-      let filter = try params.params("filter")
-      try filter.refuseOthers(than: Params.jobFilters)
-      var query = try filter.jobFilter(grant)
-      if kind == .retry, let caller = grant.caller {
-        if let requested = query.callerID { try grant.require(callerID: requested) }
-        query.callerID = caller.rawValue
-      }
-      if let status = query.status, !possible.contains(status) {
-        let names = possible.map(\.rawValue).joined(separator: ", ")
-        throw filter.invalid("status", expected: "one of \(names)")
-      }
-      (query.limit, query.parts) = (1000, [])
-      var selection = JobSelection()
-      let searchLimit = order == .dependenciesFirst ? Self.maximumOrdered : Self.maximumJobs
-      var isComplete = true
-      var unreachable: Set<NodeName> = []
-      for status in query.status.map({ [$0] }) ?? defaultStatuses {
-        (query.status, query.cursor) = (status, nil)
-        repeat {
-          let page = try await mapErrors { () async throws(SupervisorError) in try await registry.query(query) }
-          unreachable.formUnion(page.unreachable)
-          selection.add(kind == .stop && !change.force ? page.jobs.filter { !$0.outlivesStop } : page.jobs)
-          query.cursor = page.next
-        } while query.cursor != nil && selection.count < searchLimit
-        if query.cursor != nil || selection.count > Self.maximumJobs { isComplete = false }
-      }
-      if kind == .retry, isComplete {
-        do throws(SupervisorError) { try await addCleanUps(to: &selection, grant) } catch { throw JSONRPCError(error) }
-      }
-      let stages = selection.stages(order, limit: Self.maximumJobs)
-      var refused: [JSON] = []
-      for stage in stages where !isDryRun {
-        let errors = await attributed(to: grant) {
-          await registry.forEachJob(stage) { (id) async throws(SupervisorError) in
-            try await act(id, grant.jobs, change)
-          }
-        }
-        for case (let id, let error?) in zip(stage, errors) { refused.append(.outcome(id, JSONRPCError(error))) }
-      }
-      let ids = selection.listing(stages)
-      let result: JSON = [
-        "ids": .array(ids.map { .string($0.rawValue) }), "refused": .array(refused), "more": .bool(!isComplete),
-      ]
-      return call.marking(result, lacking: unreachable)
-    }
-  }
 }
 
 extension Params {
-  fileprivate func elements(_ name: String, atMost maximum: Int) throws(JSONRPCError) -> [JSON] {
+  func elements(_ name: String, atMost maximum: Int) throws(JSONRPCError) -> [JSON] {
     let value = try required(name, "an array")
     guard case .array(let elements) = value, elements.count <= maximum else {
       throw invalid(name, expected: "an array of at most \(maximum)", got: value)
@@ -207,7 +124,7 @@ extension Params {
 
 extension JSON {
   /// Encodes the outcome of one job in a bulk call.
-  fileprivate static func outcome(_ id: JobID, _ error: JSONRPCError?) -> JSON {
+  static func outcome(_ id: JobID, _ error: JSONRPCError?) -> JSON {
     guard let error else { return ["id": .string(id.rawValue)] }
     return ["id": .string(id.rawValue), "error": error.json]
   }
@@ -221,9 +138,9 @@ extension Params {
     return try bulkIDs("without")
   }
 
-  fileprivate func bulkIDs(_ name: String) throws(JSONRPCError) -> [JobID] {
+  func bulkIDs(_ name: String) throws(JSONRPCError) -> [JobID] {
     var ids: [JobID] = []
-    for (index, element) in try elements(name, atMost: SupervisorAPI.maximumJobs).enumerated() {
+    for (index, element) in try elements(name, atMost: SupervisorAPI.maximumBulkJobs).enumerated() {
       guard let id = element.stringValue.flatMap({ try? JobID($0) }) else {
         throw invalid("\(name)[\(index)]", expected: "the id of a job", got: element)
       }

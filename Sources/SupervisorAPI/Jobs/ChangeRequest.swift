@@ -3,7 +3,18 @@ import Supervisor
 
 /// What a call does to existing jobs, with the fields that only this kind of call has.
 struct ChangeRequest: Sendable {
-  enum Kind { case stop, retry, delete }
+  enum Kind {
+    case stop, retry, delete
+
+    /// The states that a filter may name.
+    var statuses: [JobStatus] {
+      switch self {
+      case .stop: [.created, .queued, .running]
+      case .retry: [.completed, .failed, .timeout]
+      case .delete: [.created, .completed, .failed, .timeout]
+      }
+    }
+  }
 
   /// For a retry.
   let timeout: Double?

@@ -1,0 +1,54 @@
+import JSONRPC
+import Supervisor
+import Terminal
+
+// Selects and orders jobs without a `PlannedChange`: for a deletion, a node older than 0.5.0, or too many jobs for one plan.
+
+extension JobCalls {
+  /// Returns the matching jobs, grouped by state, and the clean-ups that the node adds to a retry.
+  func matching(_ filter: JobFilter, _ action: JobAction) async throws(CommandFailure) -> (
+    jobs: [JSON], missing: MissingMembers
+  ) {
+    var found = JobQueryResults()
+    var query = filter.query()
+    query["fields"] = ["runner", "status"]
+    for state in try action.states(filter.status) {
+      query["status"] = .string(state.rawValue)
+      try await found.fetch(query, from: node)
+    }
+    // A job that changes state between two queries, for example from queued to running, may be found twice.
+    var seen: Set<String> = []
+    let jobs = found.jobs.filter { seen.insert($0[cell: "id"]).inserted }
+    guard action.order == .dependenciesFirst, let method = action.planMethod, !jobs.isEmpty else {
+      return (jobs, found.missing)
+    }
+    let result = try? await node.silent.call(method, ["filter": .object(filter.query()), "dry_run": true])
+    if result?["more"] != false {
+      StandardStreams.error("warning: the node has not listed the steps with always that follow these jobs\n")
+    }
+    let added = try await lookUp((result?["ids"]?.strings ?? []).filter { !seen.contains($0) })
+    return (added + jobs, found.missing)
+  }
+
+  /// Groups jobs into stages, each of which must be complete before the next begins.
+  /// - Parameter isFromFilter: if so, a stop leaves out the `always` steps, with a notice.
+  func stages(of ids: [String], _ action: JobAction, isFromFilter: Bool) async throws(CommandFailure) -> [[String]] {
+    let sparing = isFromFilter && action.order == .dependentsFirst && fields["force"] != .bool(true)
+    guard sparing || action.order != .any && ids.count > 1 else { return [ids] }
+    var entries: [JobOrder.Entry] = []
+    var connectionFailure: CommandFailure?
+    await forEach(ids, "job.get") { id, answer in
+      // A job that the node will not return stays in the list, so that the action reports why.
+      if case .failure(let failure) = answer, failure.status != .refused { connectionFailure = failure }
+      let job = (try? answer.get()) ?? JSON.null
+      if sparing, job["always"] == .bool(true), job["status"] == "queued" || job["status"] == "running" {
+        return StandardStreams.error("note: \(id) has always, so it still runs; `job stop --force` stops it\n")
+      }
+      entries.append(
+        (JobID(trusted: id), job["status"] == "running", (job["after"]?.elements ?? []).map { JobID(trusted: $0.cell) })
+      )
+    }
+    if let connectionFailure { throw connectionFailure }
+    return action.order.stages(of: entries).map { $0.map(\.rawValue) }
+  }
+}

@@ -1,0 +1,94 @@
+/// What a stop, retry or deletion of several jobs covers, in which order, and what it leaves out.
+package struct ChangePlan: Sendable {
+  package struct Entry: Sendable {
+    package let id: JobID
+    /// Both are `nil` if the job could not be looked up.
+    package var runner: RunnerName?
+    package var status: JobStatus?
+    /// The entries of a stage are handled concurrently, once the previous stage is complete.
+    package var stage = 0
+    /// The run whose own entry also takes care of this step.
+    package var run: JobID?
+
+    package init(id: JobID, runner: RunnerName? = nil, status: JobStatus? = nil, stage: Int = 0, run: JobID? = nil) {
+      (self.id, self.runner, self.status, self.stage, self.run) = (id, runner, status, stage, run)
+    }
+  }
+
+  /// In the order of their stages. The steps of a run precede its entry.
+  package var entries: [Entry] = []
+  /// The ids of the entries and the refused jobs, in the order in which they were found.
+  package var listing: [JobID] = []
+  /// The selected jobs that are known not to accept the change.
+  package var refused: [(id: JobID, error: SupervisorError)] = []
+  package var notes: [ChangeNote] = []
+  /// Whether more jobs match than the limit allows.
+  package var hasMore = false
+  /// The nodes whose jobs are missing.
+  package var unreachable: Set<NodeName> = []
+
+  package init() {}
+
+  /// The jobs to call the method for, in stages.
+  package var stages: [[JobID]] {
+    let calls = Dictionary(grouping: entries.filter { $0.run == nil }, by: \.stage)
+    return calls.sorted { $0.key < $1.key }.map { $0.value.map(\.id) }
+  }
+}
+
+/// Something about a stop or retry that its caller may not expect.
+package struct ChangeNote: Sendable {
+  package enum Kind: String, Sendable {
+    /// Clean-ups that a stop leaves to run.
+    case spared
+    /// Created jobs, which a stop selects only by their status.
+    case notStarted = "not_started"
+    /// Completed clean-ups that run again.
+    case cleanUpRepeated = "clean_up_repeated"
+    /// Clean-ups that follow a retried job, and do not run again.
+    case cleanUpLeft = "clean_up_left"
+    /// Runs that stay failed although some of their steps are retried.
+    case runLeft = "run_left"
+    /// Completed jobs that depend on a retried one.
+    case stale
+    /// Retried jobs whose contexts are too large to be searched for dependents.
+    case unsearched
+  }
+
+  package let kind: Kind
+  package let ids: [JobID]
+  /// The jobs or runs whose retry covers what was left out.
+  package var retry: [JobID] = []
+
+  private static let mostNamed = 10
+
+  package var message: String {
+    let rest = ids.count - Self.mostNamed
+    let names =
+      ids.prefix(Self.mostNamed).map(\.rawValue).joined(separator: " ") + (rest > 0 ? " and \(rest) more" : "")
+    let (one, many): (String, String) =
+      switch kind {
+      case .spared: ("\(names) has always, so it still runs", "\(names) have always, so they still run")
+      case .notStarted:
+        ("\(names) was created but not started, so it stays", "\(names) were created but not started, so they stay")
+      case .cleanUpRepeated:
+        (
+          "\(names) has run; if that undid a completed step, that step must be repeated too",
+          "\(names) have run; if that undid a completed step, that step must be repeated too"
+        )
+      case .cleanUpLeft: ("the clean-up \(names) does not run again", "the clean-ups \(names) do not run again")
+      case .runLeft: ("the run \(names) stays failed", "the runs \(names) stay failed")
+      case .stale:
+        (
+          "this step completed before the retry, so its result is stale: \(names)",
+          "these steps completed before the retry, so their results are stale: \(names)"
+        )
+      case .unsearched:
+        (
+          "the context of \(names) is too large to find all its clean-ups",
+          "the contexts of \(names) are too large to find all their clean-ups"
+        )
+      }
+    return ids.count == 1 ? one : many
+  }
+}

@@ -1,0 +1,118 @@
+import ExactText
+
+/// The jobs that a retry has selected, and those around them. It works out the rest without I/O.
+struct RetryDraft: Sendable {
+  let scope: JobScope
+  let caller: String?
+  var isFiltered = false
+  var selection = ChangeSelection()
+  /// The runs of the selected steps and closing jobs.
+  var runs: [JobID: Result<RunControl.Snapshot, SupervisorError>] = [:]
+  /// The jobs with dependencies in the contexts of the other selected jobs.
+  var neighbours: [JobRecord] = []
+  /// The outdated clean-ups of a context that is selected as a whole.
+  var outdated: [JobRecord] = []
+  var unsearched: [JobID] = []
+
+  init(scope: JobScope, caller: String?) { (self.scope, self.caller) = (scope, caller) }
+
+  private var snapshots: [RunControl.Snapshot] { runs.sorted { $0.key < $1.key }.compactMap { try? $0.value.get() } }
+  var jobCount: Int { selection.records.count + neighbours.count + snapshots.reduce(0) { $0 + $1.steps.count } }
+
+  static func refusals(of jobs: [JobRecord], beside others: some Sequence<JobRecord>) -> [JobID: SupervisorError] {
+    let ended = Set(jobs.filter(\.status.isFinal).map(\.job.id))
+    var errors: [JobID: SupervisorError] = [:]
+    for cleanUp in others where cleanUp.job.rules.always && cleanUp.status == .running {
+      for id in cleanUp.dependencies where ended.contains(id) {
+        errors[id] = .store(.wrongState(cleanUp.job.id, .running))
+      }
+    }
+    return errors
+  }
+
+  func resolved() -> ChangeSelection {
+    var draft = self
+    draft.resolve()
+    return draft.selection
+  }
+
+  private mutating func resolve() {
+    let chosen = Set(selection.records.map(\.job.id))
+    let others = neighbours + snapshots.flatMap(\.steps)
+    selection.add(outdated.filter(mayRetry))
+    let errors = Self.refusals(of: selection.records, beside: others)
+    for record in selection.records { if let error = errors[record.job.id] { selection.refuse(record.job.id, error) } }
+    for record in selection.records where record.job.steps != nil { addSteps(of: record.job.id, except: chosen) }
+    let affected = dependents(among: others)
+    if isFiltered { selection.add(affected.filter { $0.job.rules.always && $0.status.isFinal && mayRetry($0) }) }
+    reopenRuns(chosen: chosen)
+
+    // A key must not learn of other runners' jobs.
+    let rest = affected.filter { !selection.contains($0.job.id) && scope.includes($0.job) }
+    let left = rest.filter { $0.job.rules.always && $0.status.isFinal }
+    selection.note(.cleanUpLeft, left.map(\.job.id), retry: Self.retryTargets(for: left))
+    let stale = rest.filter { !$0.job.rules.always && $0.status == .completed }.map(\.job.id)
+    selection.note(.stale, stale, retry: stale)
+    let repeated = selection.records.filter { record in
+      let isWholeRun = record.run.flatMap { try? runs[$0]?.get() }?.closing.status == .completed
+      return record.job.rules.always && record.status == .completed && !chosen.contains(record.job.id) && !isWholeRun
+    }
+    selection.note(.cleanUpRepeated, repeated.map(\.job.id))
+    selection.note(.unsearched, unsearched)
+  }
+
+  private func mayRetry(_ record: JobRecord) -> Bool {
+    scope.includes(record.job) && caller?.isExactly(record.job.callerID) != false
+  }
+
+  /// Adds the steps that the retry of a run covers, or refuses the run.
+  /// - Parameter chosen: the jobs that the caller has selected. Those named by id keep their own calls.
+  private mutating func addSteps(of run: JobID, except chosen: Set<JobID>) {
+    do throws(SupervisorError) {
+      let steps = try runs[run]?.get().stepsToRetry() ?? []
+      selection.add(steps.filter { isFiltered || !chosen.contains($0.job.id) }, coveredBy: run)
+    } catch {
+      selection.refuse(run, error)
+    }
+  }
+
+  /// Adds the failed runs of which a filter leaves no failed step, and notes those that stay failed.
+  private mutating func reopenRuns(chosen: Set<JobID>) {
+    var left: [JobID] = []
+    for run in snapshots where run.closing.hasFailed && !selection.contains(run.closing.job.id) {
+      let id = run.closing.job.id
+      if isFiltered, mayRetry(run.closing), run.steps.allSatisfy({ !$0.hasFailed || selection.contains($0.job.id) }),
+        let steps = try? run.stepsToRetry()
+      {
+        selection.add([run.closing])
+        selection.add(steps, coveredBy: id)
+      } else if run.steps.contains(where: { chosen.contains($0.job.id) }) {
+        left.append(id)
+      }
+    }
+    selection.note(.runLeft, left, retry: left)
+  }
+
+  /// Returns the jobs that depend on a retried one, also indirectly.
+  private func dependents(among others: [JobRecord]) -> [JobRecord] {
+    let refused = Set(selection.plan.refused.map(\.id))
+    var affected = Set(selection.records.filter(\.status.isFinal).map(\.job.id)).subtracting(refused)
+    var found: [JobRecord] = []
+    for index in DependencyOrder(others.map { ($0.job.id, $0.dependencies) }).sorted {
+      let job = others[index]
+      if !affected.isDisjoint(with: job.dependencies), affected.insert(job.job.id).inserted { found.append(job) }
+    }
+    return found
+  }
+
+  /// A run or pipeline is retried as a whole, which repeats its outdated clean-ups in order.
+  private static func retryTargets(for cleanUps: [JobRecord]) -> [JobID] {
+    let contexts = Set(cleanUps.map { ExactText($0.job.contextID) })
+    if contexts.count == 1, let context = contexts.first.flatMap({ try? JobID($0.rawValue) }),
+      cleanUps.allSatisfy({ $0.job.id.rawValue.utf8.starts(with: "\(context).".utf8) })
+    {
+      return [context]
+    }
+    return Set(cleanUps.map { $0.run ?? $0.job.id }).sorted()
+  }
+}

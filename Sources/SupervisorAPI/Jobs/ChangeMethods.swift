@@ -1,0 +1,94 @@
+import EventLoop
+import JSONRPC
+import Supervisor
+
+// `jobs.stop`, `jobs.retry` and `jobs.delete`. `ChangePlanner` decides what they cover.
+
+extension SupervisorAPI {
+  func changeMethod(_ kind: ChangeRequest.Kind) -> Method<APICall> {
+    Method(parameters: ["params"], tooBigHint: "use a narrower filter") {
+      (params, call, bytes) async throws(JSONRPCError) in
+      let selectors = kind == .delete ? ["filter"] : ["filter", "ids", "plan"]
+      let further = (kind == .delete ? [] : ["limit"]) + ChangeRequest.fields(of: kind)
+      let grant = try authenticator.admit(params, call, fields: ["secret", "dry_run"] + selectors + further)
+      try grant.refuseWorkerService()
+      let change = try ChangeRequest(kind, params)
+      let isDryRun = try params.bool("dry_run", default: false)
+      let given = selectors.filter { params.optional($0) != nil }
+      if given.count > 1 { throw .invalidField(params.field(given[1]), "cannot be combined with \(given[0])") }
+      let limit = try params.optionalInt("limit", in: 1...ChangePlanner.maximumJobs)
+      if limit != nil, !isDryRun { throw .invalidField(params.field("limit"), "requires dry_run") }
+      if given == ["plan"], isDryRun { throw .invalidField(params.field("plan"), "cannot be combined with dry_run") }
+      let planner = ChangePlanner(
+        registry.runControl, of: grant.jobs, caller: kind == .retry ? grant.caller?.rawValue : nil,
+        limit: limit ?? Self.maximumBulkJobs)
+      var plan =
+        given == ["plan"] ? try params.confirmedPlan() : try await self.plan(kind, params, change, grant, by: planner)
+      if !isDryRun {
+        if kind == .retry {
+          do throws(SupervisorError) { try await planner.recheckRetry(&plan) } catch { throw JSONRPCError(error) }
+        }
+        plan.refused += await attributed(to: grant) { [plan] in await carryOut(plan, kind, change, of: grant.jobs) }
+      }
+      call.add(unreachable: Array(plan.unreachable))
+      await plan.write(listsEntries: isDryRun && kind != .delete, into: &bytes, on: registry.loop)
+    }
+  }
+
+  private func plan(
+    _ kind: ChangeRequest.Kind, _ params: Params, _ change: ChangeRequest, _ grant: Grant, by planner: ChangePlanner
+  ) async throws(JSONRPCError) -> ChangePlan {
+    let selector: ChangePlanner.Selector =
+      params.optional("ids") != nil ? .ids(try params.bulkIDs("ids")) : .filter(try filter(kind, params, grant))
+    return try await mapErrors { () async throws(SupervisorError) in
+      if kind == .delete, case .filter(let query) = selector { return try await planner.deletion(of: query) }
+      return kind == .stop ? try await planner.stop(selector, force: change.force) : try await planner.retry(selector)
+    }
+  }
+
+  /// For a retry, a key bound to a `caller_id` selects only that caller's jobs.
+  private func filter(_ kind: ChangeRequest.Kind, _ params: Params, _ grant: Grant) throws(JSONRPCError) -> JobQuery {
+    let filter = try params.params("filter")
+    try filter.refuseOthers(than: Params.jobFilters)
+    var query = try filter.jobFilter(grant)
+    if kind == .retry, let caller = grant.caller {
+      if let requested = query.callerID { try grant.require(callerID: requested) }
+      query.callerID = caller.rawValue
+    }
+    if let status = query.status, !kind.statuses.contains(status) {
+      throw filter.invalid("status", expected: "one of \(kind.statuses.map(\.rawValue).joined(separator: ", "))")
+    }
+    return query
+  }
+
+  /// Returns the refusals.
+  private func carryOut(_ plan: ChangePlan, _ kind: ChangeRequest.Kind, _ change: ChangeRequest, of scope: JobScope)
+    async -> [(id: JobID, error: SupervisorError)]
+  {
+    var refused: [(id: JobID, error: SupervisorError)] = []
+    for stage in plan.stages {
+      let errors = await registry.forEachJob(stage) { (id) async throws(SupervisorError) in
+        switch kind {
+        case .stop: try await registry.jobs.stop(id, of: scope, force: change.force)
+        case .retry: try await registry.jobs.retry(id, of: scope, timeout: change.timeout, isPlanned: true)
+        case .delete:
+          // The job may have been retried since it was selected.
+          let status = try await registry.summary(id).status
+          if status == .queued || status == .running { throw .store(.wrongState(id, status)) }
+          try await registry.delete(id, of: scope)
+        }
+      }
+      for case (let id, let error?) in zip(stage, errors) { refused.append((id, error)) }
+    }
+    return refused
+  }
+
+  /// Keeps a trigger-only key from skipping the clean-up of a run.
+  func checkTriggerStop(of id: JobID, _ change: ChangeRequest, _ grant: Grant) async throws(JSONRPCError) {
+    if change.force { throw .unauthorized("a trigger-only key cannot force a stop") }
+    let details = try await mapErrors { () async throws(SupervisorError) in
+      try await registry.details(id, of: grant.jobs)
+    }
+    if details.record.job.rules.always { throw .unauthorized("a trigger-only key cannot stop a step with always") }
+  }
+}
