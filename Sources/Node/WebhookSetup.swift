@@ -37,7 +37,7 @@ struct WebhookSetup: Sendable {
         hook.isHeld = { overrides.isHeld }
         hook.dashboard = dashboard
         hook.findJob = { [jobs = registry.jobs] in try? await jobs.details($0, of: $1) }
-        if hook.isForPeople { hook.reminders = FailureReminders(schedules) }
+        hook.lastingFailure = { schedules.lastingFailure(of: $0) }
         hook.userAgent += "/\(Program.version)"
         return hook
       }

@@ -17,9 +17,10 @@ struct Notice {
   }
 
   /// Summarizes `count` messages, of which it quotes `examples`.
-  init(summary headline: String, examples: [JSON], count: Int, link: String?) {
+  init(summary headline: String, examples: [JSON], count: Int, remarks: [String] = [], link: String?) {
     var lines = [headline] + examples.map { "- \(MessageWording($0).line)" }
     if count > examples.count { lines.append("and \(count - examples.count) more") }
+    lines += remarks.prefix(Self.maximumLines)
     if let link { lines.append(link) }
     (subject, text) = (headline, lines.joined(separator: "\n"))
     self.link = link

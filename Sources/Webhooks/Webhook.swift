@@ -28,8 +28,8 @@ public struct Webhook: Sendable {
   package var dashboard: @Sendable () async -> String? = { nil }
   /// Looks for a job on all nodes.
   package var findJob: @Sendable (JobID, JobScope) async -> JobDetails? = { _, _ in nil }
-  /// Only for chat and mail.
-  package var reminders: FailureReminders?
+  /// Returns a schedule's failures in a row, if they are a problem.
+  package var lastingFailure: @Sendable (ScheduleName) -> FailureStreak? = { _ in nil }
 
   /// The kinds of `filter` that are delivered only for the jobs of schedules.
   var scheduledOnly: Set<JobEvent.Kind> = []
@@ -66,7 +66,6 @@ public struct Webhook: Sendable {
 
   func wants(_ logged: LoggedEvent) -> Bool {
     filter.matches(logged) && (!scheduledOnly.contains(logged.event.kind) || Schedule.firing(of: logged.job) != nil)
-      && reminders?.mutes(logged.job, logged.event.kind) != true
   }
 
   func isSameRevision(as other: Webhook) -> Bool {

@@ -26,6 +26,8 @@ actor WebhookSender {
     case log(Int64)
     case outbox(Int64)
     case alert(String)
+    /// A `FailureQuota.Count`, which is only in memory. It has the id of its latest failure.
+    case count(String)
   }
 
   private struct Delivery: Sendable {
@@ -36,6 +38,8 @@ actor WebhookSender {
     /// A job's data is read before its first attempt, and then stays the same.
     var data: JSON?
     var attempts = 0
+    /// Set if the event stands for several failures of a schedule.
+    var countHeadline: String?
   }
 
   /// The last log position read.
@@ -58,6 +62,7 @@ actor WebhookSender {
   /// Whether the receiver has returned 410. Messages then stay undelivered, for the node's next start.
   private var isDisabled = false
   private var pace: DeliveryPace
+  private var quota = FailureQuota()
   private let created = ContinuousClock.now
   private var now: Duration { created.duration(to: .now) }
   /// Why the latest attempt failed; `nil` after a success.
@@ -140,13 +145,15 @@ actor WebhookSender {
         position = oldest
       } else {
         for event in page.events where place != .end && hook.wants(event) {
-          enqueue(
-            PendingWebhook(webhook: hook.name, node: RestoredLog.origin(of: node), event: event),
-            from: .log(event.position))
+          let message = PendingWebhook(webhook: hook.name, node: RestoredLog.origin(of: node), event: event)
+          if admit(message) { enqueue(message, from: .log(event.position)) }
         }
         position = page.last
       }
       place = .after(position)
+      for count in quota.takeCounts(at: now) {
+        enqueue(count.latest, from: .count(Self.id(of: count.latest)), countHeadline: count.headline)
+      }
       sendNext()
       await reportCheckpoint()
       if !page.isFull, page.oldest == nil {
@@ -169,7 +176,7 @@ actor WebhookSender {
         continue
       }
       // An export that was taken without the configuration has the ends of all jobs.
-      let unwanted = page.filter { !hook.wants($0.message.event) }.map(\.key)
+      let unwanted = page.filter { !hook.wants($0.message.event) || !admit($0.message) }.map(\.key)
       if !unwanted.isEmpty { try? await outbox.removeFromOutbox(unwanted) }
       for (key, message) in page where !unwanted.contains(key) { enqueue(message, from: .outbox(key)) }
       sendNext()
@@ -224,12 +231,19 @@ actor WebhookSender {
     for task in remainingTasks { await task.value }
   }
 
-  private func enqueue(_ pending: PendingWebhook, from source: Source) {
-    let event = pending.event
-    // The id includes the time because positions restart at 1 in a recreated log.
-    let id = "\(pending.node):\(event.position):\(event.event.at.milliseconds)"
+  private func admit(_ message: PendingWebhook) -> Bool {
+    !hook.isForPeople || quota.admit(message, at: now, streak: hook.lastingFailure)
+  }
+
+  /// The id includes the time because positions restart at 1 in a recreated log.
+  private static func id(of message: PendingWebhook) -> String {
+    "\(message.node):\(message.event.position):\(message.event.event.at.milliseconds)"
+  }
+
+  private func enqueue(_ pending: PendingWebhook, from source: Source, countHeadline: String? = nil) {
     undelivered[source] = pending
-    readyJobs.append(Delivery(source: source, id: id, event: event))
+    readyJobs.append(
+      Delivery(source: source, id: Self.id(of: pending), event: pending.event, countHeadline: countHeadline))
   }
 
   private func sendNext() {
@@ -289,13 +303,17 @@ actor WebhookSender {
   }
 
   private func compose(_ batch: [Delivery]) async -> WebhookMessage {
-    if batch.count == 1, let data = batch[0].data { return hook.message(id: batch[0].id, data: data) }
+    if batch.count == 1, let data = batch[0].data {
+      guard let headline = batch[0].countHeadline else { return hook.message(id: batch[0].id, data: data) }
+      return hook.message(
+        id: batch[0].id, Notice(summary: headline, examples: [data], count: 1, link: await hook.dashboard()))
+    }
     let burst = JobBurst(events: batch.compactMap(\.event))
     var examples: [JSON] = burst.events.isEmpty ? batch.compactMap(\.data) : []
     for event in burst.examples { examples.append(await describe(event)) }
     let notice = Notice(
       summary: burst.events.isEmpty ? "\(batch.count) alerts" : burst.headline, examples: examples, count: batch.count,
-      link: await hook.dashboard())
+      remarks: batch.compactMap(\.countHeadline), link: await hook.dashboard())
     return hook.message(id: "\(batch[0].id)+\(batch.count - 1)", notice)
   }
 

@@ -78,6 +78,11 @@ def test_repeated_failures_are_one_problem_for_chat_and_all_reach_a_program(sand
     [cause] = expect(node, ("schedule_runs_failing", "bad")).values()
     assert runs[-1] in cause
     wait_for("the alert", lambda: "Problem with bad (schedule runs failing" in str(chat))
+    # Stopped runs are no problem, but they are limited too.
+    node.call("job.stop", job_id=(fourth := trigger("stopped")))
+    node.respond("job.run", {"job": job("next", "bad", "exit 1")})
+    wait_for("the messages", lambda: "Job next" in str(chat) and fourth in str(signed))
+    assert fourth not in str(chat)
 
     cluster.stop(node)
     cluster.start(node)
