@@ -56,6 +56,8 @@ package actor JobProcess {
   private var outputHandler: (@Sendable ([UInt8], _ isStderr: Bool) -> Void)?
   /// After `run`: what the job consumed, if its launcher could tell.
   private(set) var usage: ResourceUsage?
+  private let oomKills: OOMKillCounter
+  private let oomKillsAtStart: Int?
 
   /// Starts the job. On the loop.
   /// - Parameters:
@@ -68,7 +70,7 @@ package actor JobProcess {
     _ order: LaunchOrder, job: JobID, in directory: String, readsInput: Bool, by launcher: Launcher,
     from pool: LauncherPool? = nil, group: ControlGroups.Group? = nil, maxOutputBytes: Int, killGrace: Duration,
     on loop: EventLoop,
-    mask: OutputMask? = nil, onExec: (@Sendable () -> Void)? = nil
+    mask: OutputMask? = nil, oomKills: OOMKillCounter = .ofNode, onExec: (@Sendable () -> Void)? = nil
   ) throws(UVError) {
     self.loop = loop
     outputWaiters = Waiters(on: loop)
@@ -76,6 +78,7 @@ package actor JobProcess {
     command = order.command[0]
     cpuSeconds = order.limits.cpuSeconds
     self.group = group
+    (self.oomKills, oomKillsAtStart) = (oomKills, oomKills.count)
     var order = order
     order.hasGroup = group != nil
     order.reportsStart = onExec != nil
@@ -146,6 +149,12 @@ package actor JobProcess {
     if mayLackMemory, let events = group?.memoryEvents, events["oom_kill", default: 0] > 0 {
       if let bytes = group?.declaredMemory, events["oom", default: 0] > 0 { return .overDeclaredMemory(bytes: bytes) }
       return .outOfMemory(byOwnLimit: events["oom", default: 0] > 0)
+    }
+    // A shell reports a killed command as 128 plus the signal.
+    if status.signal == SIGKILL || status.code == 128 + Int64(SIGKILL), let oomKillsAtStart,
+      oomKills.count ?? 0 > oomKillsAtStart, group?.memoryEvents["oom_kill"] != 0
+    {
+      return .probablyOutOfMemory(status.signal != 0 ? .signalled(status.signal) : .exited(status.code))
     }
     if let cpuSeconds, status.signal == SIGXCPU || status.signal == SIGKILL {
       return .outOfProcessorTime(limit: cpuSeconds, signal: status.signal)
@@ -432,6 +441,7 @@ package actor JobProcess {
     )
     group = kept.group.map { .init(path: $0.path, descriptor: $0.directory.take(), declaredMemory: $0.declaredMemory) }
     (command, cpuSeconds, killGrace) = (kept.command, kept.cpuSeconds, .seconds(kept.graceSeconds))
+    (oomKills, oomKillsAtStart) = (.ofNode, OOMKillCounter.ofNode.count)
     (stdout, stderr, masks) = (kept.stdout, kept.stderr, mask.map { [$0, $0] } ?? [])
     (timer, outputWaiters, outputSignal) = (Timer(on: loop), Waiters(on: loop), ChangeSignal(on: loop))
   }

@@ -16,6 +16,8 @@ package enum JobEnding: Hashable, Sendable {
   /// The OOM killer ended it: its control group hit its own limit, or the machine or an enclosing group ran out of
   /// memory.
   case outOfMemory(byOwnLimit: Bool)
+  /// SIGKILL ended it or a command of its shell, and the OOM killer has meanwhile ended some process of its node.
+  indirect case probablyOutOfMemory(JobEnding)
   /// The kernel killed it for using more memory than it declared.
   case overDeclaredMemory(bytes: Int)
   /// Its launcher was ended by this signal, so the job's outcome is unknown.

@@ -29,6 +29,10 @@ package struct JobFailure: Hashable, Sendable {
       status = .timeout
       reason = "timed out after \(timeoutSeconds) s"
       condition = .timeout
+    case .probablyOutOfMemory(let end):
+      guard let failure = JobFailure(end, timeoutSeconds: timeoutSeconds) else { return nil }
+      reason = "\(failure.reason): probably out of memory"
+      (condition, exitStatus) = (failure.condition, failure.exitStatus)
     case .overDeclaredMemory(let bytes):
       reason = "out of memory: it used more than the \(sizeText(bytes)) of its resources"
       condition = .signal

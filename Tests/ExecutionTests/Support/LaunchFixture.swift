@@ -30,6 +30,7 @@ struct LaunchFixture {
   let loop: EventLoop
   let launcher: Launcher
   var pool: LauncherPool?
+  var oomKills = OOMKillCounter.ofNode
   let scratch = ScratchDirectory()
 
   /// Whether the tests may change the user.
@@ -90,11 +91,11 @@ struct LaunchFixture {
     var order = LaunchOrder(command: ["/bin/sh", "-c", script], environment: environment)
     try adjust(&order)
     let (loop, launcher, pool, directory) = (loop, launcher, pool, directory ?? scratch.path)
-    let final = order
+    let (final, oomKills) = (order, oomKills)
     return try await Task(executorPreference: loop) {
       let process = try JobProcess(
         final, job: JobID(trusted: id), in: directory, readsInput: input != nil, by: launcher,
-        from: pool, group: group, maxOutputBytes: 1 << 20, killGrace: killGrace, on: loop)
+        from: pool, group: group, maxOutputBytes: 1 << 20, killGrace: killGrace, on: loop, oomKills: oomKills)
       let watching = Task(executorPreference: loop) { try await during?(process) }
       let ending = await process.run(input: input, timeout: .seconds(100))
       _ = await process.outputEnded(within: .seconds(60))
