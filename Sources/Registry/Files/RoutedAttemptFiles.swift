@@ -21,20 +21,34 @@ struct RoutedAttemptFiles: AttemptFiles {
     let own = try await running()
     var groups: [InputGroup] = []
     var (bytes, count) = (0, 0)
-    func add(_ group: InputGroup) throws {
-      groups.append(group)
-      (bytes, count) = (bytes + group.tree.files.totalBytes, count + group.tree.files.count)
-      try files.limits.check(bytes: bytes, count: count)
+    func add(_ more: [InputGroup]) throws(FileError) {
+      let entries = more.flatMap(\.tree.files)
+      try files.limits.check(bytes: bytes + entries.totalBytes, count: count + entries.count)
+      (bytes, count) = (bytes + entries.totalBytes, count + entries.count)
+      groups += more
+    }
+    // A step with `always` starts despite a source that it cannot get, since that may be the failure to clean up after.
+    var isAlways = false
+    func throwUnlessAlways(_ error: FileError) async throws {
+      if !isAlways { isAlways = try await files.routing.details(job, of: .all).record.job.rules.always }
+      guard isAlways else { throw error }
     }
     for case (let source, let id?) in [(InputGroup.stdin, own.attachments.stdin), ("inputs", own.attachments.inputs)] {
-      try add(InputGroup(source: source, tree: await files.tree(ofSet: id, own)))
+      try add([InputGroup(source: source, tree: await files.tree(ofSet: id, own))])
     }
     let names = own.attachments.inputFrom.keys.sorted()
     // The limits are checked after each part, so that the listings in memory stay bounded.
     for start in stride(from: 0, to: names.count, by: InputGroup.concurrentSources) {
       let part = Array(names[start...].prefix(InputGroup.concurrentSources))
-      for found in try await part.concurrentMapUntilFailure(atOnce: part.count, { try await results($0, of: own) }) {
-        for group in found { try add(group) }
+      let sources = try await part.concurrentMapUntilFailure(atOnce: part.count) { name -> Source in
+        do { return try await results(name, of: own) } catch let error as FileError { return .missing(name, error) }
+      }
+      for (name, source) in zip(part, sources) {
+        if let fault = source.fault { try await throwUnlessAlways(fault) }
+        do throws(FileError) { try add(source.groups) } catch {
+          try await throwUnlessAlways(error)
+          groups += Source.missing(name, error).groups
+        }
       }
     }
     let entries = groups.filter { $0.source != InputGroup.stdin }.flatMap(\.tree.files)
@@ -43,7 +57,18 @@ struct RoutedAttemptFiles: AttemptFiles {
   }
 
   /// What one entry of `input_from` provides.
-  private func results(_ name: ExactText, of own: JobFileState) async throws -> [InputGroup] {
+  private struct Source: Sendable {
+    let groups: [InputGroup]
+    /// Why none of it can be read.
+    var fault: FileError?
+
+    static func missing(_ name: ExactText, _ error: FileError) -> Source {
+      let log = InputGroup.unreadable("\(name)/stdout", warning: "the results in \(name) cannot be read: \(error)")
+      return Source(groups: [log, .unreadable("\(name)/artifacts", warning: nil)], fault: error)
+    }
+  }
+
+  private func results(_ name: ExactText, of own: JobFileState) async throws -> Source {
     let (id, source) = try await source(name, of: own)
     let output = try await stdout(of: id, source, from: .max / 2, limit: 1)
     let artifacts = try await files.artifacts(of: source)
@@ -57,21 +82,20 @@ struct RoutedAttemptFiles: AttemptFiles {
         source: path, tree: FileTree([FileEntry(path: path, size: size, chunks: chunks)]),
         warning: masked > 0 ? MaskCounts.warning(about: path, count: masked) : nil)
     }
-    func directory(_ path: String) -> FileTree { FileTree([FileEntry(path: path, kind: .directory)]) }
     let (log, folder) = ("\(name)/stdout", "\(name)/artifacts")
     var groups: [InputGroup] = []
+    var fault: FileError?
     if output.dropped == 0 {
       groups.append(file(log, size: output.offset, masked: masked?.stdout ?? 0))
     } else {
-      if artifacts.files.isEmpty, source.returnedBytes == nil { throw Self.truncation(of: id) }
-      let warning = "\(log) cannot be read: \(Self.truncation(of: id))"
-      groups.append(InputGroup(source: log, tree: directory(log), isUnreadable: true, warning: warning))
+      if artifacts.files.isEmpty, source.returnedBytes == nil { fault = Self.truncation(of: id) }
+      groups.append(.unreadable(log, warning: "\(log) cannot be read: \(Self.truncation(of: id))"))
     }
     if let size = source.returnedBytes {
       groups.append(file("\(name)/result", size: size, masked: masked?.result ?? 0))
     }
-    let tree = artifacts.files.isEmpty ? directory(folder) : artifacts.moved(into: folder)
-    return groups + [InputGroup(source: folder, tree: tree)]
+    let tree = artifacts.files.isEmpty ? FileTree(directory: folder) : artifacts.moved(into: folder)
+    return Source(groups: groups + [InputGroup(source: folder, tree: tree)], fault: fault)
   }
 
   private static func truncation(of id: JobID) -> FileError {
@@ -178,5 +202,15 @@ struct RoutedAttemptFiles: AttemptFiles {
     }
     guard part.attempt == source.attempt else { throw FileError("job \"\(id)\" was retried while its output was read") }
     return part.stdout
+  }
+}
+
+extension FileTree {
+  fileprivate init(directory path: String) { self.init([FileEntry(path: path, kind: .directory)]) }
+}
+
+extension InputGroup {
+  fileprivate static func unreadable(_ path: String, warning: String?) -> InputGroup {
+    InputGroup(source: path, tree: FileTree(directory: path), isUnreadable: true, warning: warning)
   }
 }

@@ -155,6 +155,19 @@ def test_truncated_input_is_an_error(node):
     assert "is truncated" in run(node, "after-long", "true", input_from={"a": "long"})["error"]
 
 
+@pytest.mark.parametrize("runner", ["local", "worker"])
+def test_a_clean_up_starts_without_the_inputs_that_it_cannot_get(node, runner):
+    scripts = {"a": "yes | head -c 1100000; false", "b": "touch $(seq 12)", "c": "touch $(seq 12)"}
+    sources = {name: f"{runner}-{name}" for name in scripts}
+    for name, script in scripts.items():
+        run(node, sources[name], script, artifacts=[] if name == "a" else ["*"])
+    script = "! cat a/stdout && cat b/artifacts/12 && ! cat c/stdout"
+    clean_up = job(f"{runner}-clean-up", runner, script, input_from=sources, always=True)
+    assert node.call("job.run", job=clean_up) == {"success": ""}
+    warnings = node.cli("job", "logs", clean_up["id"]).stderr
+    assert "is truncated" in warnings and "the results in c cannot be read: the files exceed" in warnings
+
+
 def test_a_task_with_a_truncated_log_provides_its_result(cluster, node):
     cluster.runner("chatty", node, workers="remote")
     node.call("jobs.submit", jobs=[job("chatty", "chatty", executor="task")])
