@@ -14,8 +14,8 @@ struct ParameterMessageTests {
     let error = rejection(["max_attempts": 0])
     #expect(error?.message == "Invalid params: max_attempts: must be 1-1000, got 0")
     #expect(error?.data?["expected"] == "an integer from 1 to 1000")
-    let many = JSON.array((0...1000).map { .string("j\($0)") })
-    #expect(rejection(["after": many])?.message.hasSuffix("got an array of 1001") == true)
+    let many = JSON.array((0...2000).map { .string("j\($0)") })
+    #expect(rejection(["after": many])?.message.hasSuffix("got an array of 2001") == true)
     #expect(rejection(["backoff": ["secs": 1]])?.message.contains("backoff.secs: unknown field") == true)
   }
 

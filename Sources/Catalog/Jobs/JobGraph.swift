@@ -63,11 +63,16 @@ package enum JobGraph: Sendable {
 
   /// They are submitted in one call.
   static let maximumSteps = 1000
-  /// How many jobs a node accepts in `after` or `input_from`.
-  package static let maximumDependencies = 1000
+  /// How many jobs a node accepts in `after`: all that a pipeline can have.
+  package static let maximumDependencies = PipelineLinks.maximumJobs
+  /// How many jobs a node accepts in `input_from`, and so in an array step.
+  package static let maximumSources = 1000
 
   /// Parses the field `steps`, and puts them in order.
-  package static func steps(_ json: JSON?) throws(InvalidDefinition) -> [PipelineStep] {
+  /// - Parameter maximumDependencies: the limit for each job.
+  package static func steps(_ json: JSON?, maximumDependencies: Int = maximumDependencies) throws(InvalidDefinition)
+    -> [PipelineStep]
+  {
     guard let entries = json?.objectValue, (1...maximumSteps).contains(entries.count) else {
       throw InvalidDefinition("steps", "expected a mapping from names to 1 to \(maximumSteps) steps")
     }
@@ -83,7 +88,7 @@ package enum JobGraph: Sendable {
       steps.append(step)
       jobs += step.jobCount
       // This throws, before further arrays are expanded.
-      if jobs > PipelineLinks.maximumJobs { try PipelineLinks(steps).check() }
+      if jobs > PipelineLinks.maximumJobs { try PipelineLinks(steps).check(maximumDependencies: maximumDependencies) }
     }
     try PipelineStep.orderAlwaysLast(&steps)
     let order = DependencyOrder(steps.map { ($0.name, $0.dependencies) })
@@ -91,7 +96,7 @@ package enum JobGraph: Sendable {
       let names = order.blocked.map { steps[$0].name }.joined(separator: ", ")
       throw InvalidDefinition("steps", "a dependency cycle blocks \(names)")
     }
-    try PipelineLinks(steps).check()
+    try PipelineLinks(steps).check(maximumDependencies: maximumDependencies)
     return order.sorted.map { steps[$0] }
   }
 

@@ -67,7 +67,8 @@ extension Params {
   }
 
   func jobIDs(_ name: String) throws(JSONRPCError) -> [JobID] {
-    let ids = try list(name, count: 0...1000, expected: "a list of at most 1000 ids of jobs") {
+    let maximum = JobGraph.maximumDependencies
+    let ids = try list(name, count: 0...maximum, expected: "a list of at most \(maximum) ids of jobs") {
       $0.stringValue.flatMap { try? JobID($0) }
     }
     var seen: Set<JobID> = []

@@ -29,7 +29,7 @@ struct PipelineLinks {
   }
 
   /// Refuses array and `always` steps that make the pipeline too large or its names ambiguous.
-  func check() throws(InvalidDefinition) {
+  func check(maximumDependencies: Int) throws(InvalidDefinition) {
     guard steps.contains(where: { $0.items != nil || $0.isAlways }) else { return }
     var owners: [String: String] = [:]
     var (links, bytes) = (0, 0)
@@ -40,15 +40,17 @@ struct PipelineLinks {
         throw InvalidDefinition(path, "step \(quoted(other)) also has a job named \(quoted(job.text)); rename one")
       }
       func count(_ names: some Sequence<String>) -> Int { names.reduce(0) { $0 + (members[$1]?.count ?? 0) } }
-      let dependencies = max(count(Set(step.dependencies)), count(step.after), count(step.sources.map(\.step)))
+      let sourceCount = count(step.sources.map(\.step))
+      let dependencies = max(count(Set(step.dependencies)), count(step.after), sourceCount)
       links += jobs.count * dependencies
       if step.items != nil { bytes += jobs.count * JSON.object(step.fields).text.utf8.count }
       let limits: [(count: Int, maximum: Int, subject: String)] = [
         (owners.count, Self.maximumJobs, "jobs in a pipeline"),
         (
-          dependencies, JobGraph.maximumDependencies,
+          dependencies, maximumDependencies,
           "dependencies of a job" + (step.isAlways ? "; always waits for all others" : "")
         ),
+        (sourceCount, JobGraph.maximumSources, "dependencies in input_from"),
         (links, Self.maximumLinks, "dependencies in a pipeline; put a single step between two arrays"),
         (bytes, Self.maximumBytes, "bytes in the jobs of array steps"),
       ]

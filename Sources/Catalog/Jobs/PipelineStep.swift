@@ -80,7 +80,7 @@ package struct PipelineStep: Sendable {
   }
 
   private static func arrayItems(_ value: JSON, at path: String) throws(InvalidDefinition) -> [JobGraph.Item] {
-    let maximum = JobGraph.maximumDependencies
+    let maximum = JobGraph.maximumSources
     if let ranges = value.stringValue { return try ArrayRanges.items(ranges, atMost: maximum, at: path) }
     let elements = value.arrayValue ?? []
     let texts = elements.compactMap(\.stringValue)

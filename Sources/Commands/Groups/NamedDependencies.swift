@@ -64,7 +64,10 @@ struct NamedDependencies: Sendable {
       }
     }
     let awaited = Set(after.flatMap(ids))
-    let count = max(awaited.union(read.flatMap(ids)).count, results.count)
+    guard results.count <= JobGraph.maximumSources else {
+      throw .usage("--input-from names \(results.count) jobs; a job may read from \(JobGraph.maximumSources)")
+    }
+    let count = awaited.union(read.flatMap(ids)).count
     guard count <= Self.maximum else {
       throw .usage("--after and --input-from name \(count) jobs; a job may have \(Self.maximum) dependencies")
     }

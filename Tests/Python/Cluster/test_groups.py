@@ -133,7 +133,7 @@ def test_invalid_input_submits_nothing(node):
         ("b: {payload: x, after: [b]}", "cycle blocks b"),
         ("b: {payload: x, after: [nothing]}", 'unknown step "nothing"'),
         ("b: {payload: x, array: [x]}\n  b.1: {payload: x}", 'also has a job named "b.1"'),
-        ("b: {payload: x, array: 1-1000}\n  c: {payload: x, after: [a, b]}", "limit of 1000 dependencies"),
+        ("b: {payload: x, array: 1-1000}\n  c: {payload: x, input_from: [a, b]}", "limit of 1000 dependencies"),
         ("b: {paylod: x}", 'did you mean "payload"'),
         ("../b: {payload: x}", "a name has"),
         ("b: {payload: x, priority: 500}", "bad.yaml: steps.b.priority"),
@@ -176,8 +176,8 @@ def test_incomplete_listings_and_unchecked_ids_are_reported(sandbox, new_store):
     cluster = Cluster(sandbox, new_store("sqlite"), size=2)
     owner, other = cluster.nodes
     cluster.runner("r", owner)
-    owner.call("jobs.submit", jobs=members("wide", range(1001)) + members("few", [1]), start=False)
-    assert "more than 1000 jobs" in run(owner, "--after", "wide", "true", check=False).stderr
+    owner.call("jobs.submit", jobs=members("wide", range(2001)) + members("few", [1]), start=False)
+    assert "more than 2000 jobs" in run(owner, "--after", "wide", "true", check=False).stderr
     cluster.runner("far", other)
     other.cli("job", "run", "-r", "far", "--id", "hidden", "--array", "1-2", "true")
     strict = ["--detach", "--must-exist", "true", "--after"]
