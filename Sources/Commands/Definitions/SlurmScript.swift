@@ -3,7 +3,9 @@ import Terminal
 /// The `#SBATCH` lines and Slurm variables of a script, with their equivalents. "Migrating from Slurm" has the same
 /// tables.
 struct SlurmScript {
-  private var rows: [(found: String, equivalent: String)] = []
+  private var directives: [(found: String, option: String, value: String)] = []
+  /// The rows for what the commands use.
+  private var uses: [(found: String, equivalent: String)] = []
 
   private static let maximumRows = 50
   private static let maximumLineBytes = 1000
@@ -23,22 +25,37 @@ struct SlurmScript {
 
   init(_ script: String) {
     var seen: Set<String> = []
-    for line in script.utf8.split(separator: 0x0A) where rows.count <= Self.maximumRows {
+    var loadsModules = false
+    for line in script.utf8.split(separator: 0x0A) where directives.count + uses.count <= Self.maximumRows {
       let text = line.drop { $0 == 0x20 || $0 == 0x09 }
       if text.starts(with: "#SBATCH".utf8) {
         add(directive: String(decoding: text.dropFirst(7).prefix(Self.maximumLineBytes), as: UTF8.self))
       }
       if text.first == UInt8(ascii: "#") { continue }
+      if ["module ", "ml "].contains(where: { text.starts(with: $0.utf8) }) { loadsModules = true }
       for word in text.split(whereSeparator: { $0 != 0x5F && ($0 < 0x41 || $0 > 0x5A) })
       where word.starts(with: "SLURM_".utf8) || word.starts(with: "SLURMD_".utf8) {
         let name = String(decoding: word.prefix(64), as: UTF8.self)
-        if seen.insert(name).inserted { rows.append(("$\(name)", Self.variables[name] ?? Self.unsupported)) }
+        if seen.insert(name).inserted { uses.append(("$\(name)", Self.variables[name] ?? Self.unsupported)) }
       }
     }
+    let isLoginShell = script.prefix { $0 != "\n" }.split(separator: " ").contains { $0 == "-l" || $0 == "--login" }
+    if loadsModules, !isLoginShell, !directives.isEmpty || !uses.isEmpty {
+      uses.append(("module", "needs #!/bin/bash -l as the first line; pass --strict to stop if it fails"))
+    }
+  }
+
+  /// The CPUs of the whole job.
+  private var cpus: Int {
+    func count(_ options: String...) -> Int {
+      directives.last { options.contains($0.option) }.flatMap { UInt16($0.value) }.map { Int($0) } ?? 1
+    }
+    return count("cpus-per-task") * count("ntasks", "ntasks-per-node")
   }
 
   /// `nil` if the script does not use Slurm.
   var notice: String? {
+    let rows = directives.map { (found: $0.found, equivalent: equivalent(of: $0.option, $0.value)) } + uses
     if rows.isEmpty { return nil }
     var lines = ["#SBATCH lines are ignored, and Slurm's variables are not set; see \"Migrating from Slurm\""]
     lines += rows.prefix(Self.maximumRows).map { "  \($0.found)  ->  \($0.equivalent)".printable() }
@@ -60,7 +77,7 @@ struct SlurmScript {
         value = words.removeFirst()
         found += " \(value)"
       }
-      rows.append((found, Self.equivalent(of: name, value)))
+      directives.append((found, name, value))
     }
   }
 
@@ -84,20 +101,17 @@ struct SlurmScript {
     return words.filter { !$0.isEmpty }
   }
 
-  private static func equivalent(of option: String, _ value: String) -> String {
+  private func equivalent(of option: String, _ value: String) -> String {
     switch option {
     case "array":
       let parts = value.split(separator: "%").map { shellWord(String($0)) }
       return "--array \(parts.first ?? "RANGES")" + (parts.count > 1 ? " --limit KEY:\(parts[1])" : "")
-    case "time": return "--timeout \(duration(value) ?? "DURATION")"
+    case "time": return "--timeout \(Self.duration(value) ?? "DURATION")"
     case "cpus-per-task": return "--resource cpus=\(shellWord(value))"
-    case "mem":
-      // Slurm's units are binary, and 0 is all of a node's memory.
-      let digits = value.prefix(while: \.isNumber)
-      let unit = value.dropFirst(digits.count).first?.uppercased() ?? "M"
-      let isSize = (Int(digits) ?? 0) > 0 && ["K", "M", "G", "T"].contains(unit)
-      return isSize ? "--resource memory=\(digits)\(unit)iB" : "--resource memory=SIZE"
-    case "mem-per-cpu", "mem-per-gpu": return "--resource memory=SIZE, for the whole job"
+    case "mem": return "--resource memory=\(Self.size(value, times: 1) ?? "SIZE")"
+    case "mem-per-cpu":
+      return "--resource memory=\(Self.size(value, times: cpus) ?? "SIZE"), for \(counted(cpus, "CPU"))"
+    case "mem-per-gpu": return "--resource memory=SIZE, for the whole job"
     case "gres" where value.prefix(while: { $0 != ":" }) != "gpu" || value.contains(","), "licenses":
       return "--resource NAME=COUNT"
     case "gres", "gpus", "gpus-per-node", "gpus-per-task":
@@ -120,9 +134,19 @@ struct SlurmScript {
     case "no-requeue": return "--max-attempts 1"
     case "mail-type", "mail-user": return "a webhook that sends mail"
     case "nodes", "ntasks", "ntasks-per-node":
-      return value == "1" ? "not needed" : "\(unsupported): a job is one script on one node"
-    default: return unsupported
+      return value == "1" ? "not needed" : "\(Self.unsupported): a job is one script on one node"
+    default: return Self.unsupported
     }
+  }
+
+  /// Converts an amount of memory. Slurm's units are binary, and 0 is all of a node's memory.
+  private static func size(_ text: String, times factor: Int) -> String? {
+    let digits = text.prefix(while: \.isNumber)
+    let unit = text.dropFirst(digits.count).first?.uppercased() ?? "M"
+    guard let (amount, overflows) = Int(digits)?.multipliedReportingOverflow(by: factor), amount > 0, !overflows,
+      ["K", "M", "G", "T"].contains(unit)
+    else { return nil }
+    return "\(amount)\(unit)iB"
   }
 
   /// Converts `M`, `M:S`, `H:M:S`, `D-H`, `D-H:M` and `D-H:M:S`.

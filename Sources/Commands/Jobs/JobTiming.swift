@@ -32,7 +32,9 @@ struct JobTiming: ParsableArguments {
       job.fields[field] = .string("\(parsed.time)")
       if parsed.form == .relative { job.offsets.append((flag, field, parsed.time.milliseconds - now.milliseconds)) }
     }
-    if !after.isEmpty { job.fields["after"] = .array(after.map { .string($0) }) }
+    // `job submit` prints a line for each job of an array or a pipeline.
+    let ids = after.flatMap { $0.fields(separatedBy: "\n", keepingEmpty: true) }
+    if !after.isEmpty { job.fields["after"] = JSON(strings: ids) }
     if let onFailure { job.fields["on_failure"] = .string(onFailure) }
   }
 }
