@@ -51,6 +51,8 @@ final class ForegroundGroup: Sendable {
     var unsaved: [JobGraph.Member] = []
     var waiting = WaitingReason(warningOn: console)
     var notRunCount = 0
+    // The first failed job of each step.
+    var failures: [(step: String?, job: JSON)] = []
     while let ends = try await watch.next() {
       // `interrupt` ends the program.
       while isInterrupted.load(ordering: .relaxed) { try? await Task.sleep(for: .seconds(1)) }
@@ -70,6 +72,11 @@ final class ForegroundGroup: Sendable {
         for (end, output) in zip(part, outputs) {
           let member = group.members[end.index]
           if output.isNotRun { notRunCount += 1 }
+          if let job = output.failedJob, failures.count < Self.maximumConcurrent,
+            !failures.contains(where: { $0.step == member.step })
+          {
+            failures.append((member.step, job))
+          }
           if !report(member, output) { incomplete.insert(member.id) }
           guard member.template["artifacts"]?.elements.isEmpty == false, output.status != "deleted" else { continue }
           unsaved.append(member)
@@ -88,7 +95,11 @@ final class ForegroundGroup: Sendable {
     incomplete.formUnion(await saveArtifacts(of: unsaved))
     let total = counted(group.members.count, "job")
     if watch.failedCount > 0 {
-      var hints = ["retry them with \(command("retry"))"]
+      var hints: [String] = []
+      for failure in failures where hints.isEmpty {
+        if let hint = await OtherNodeHint.text(for: failure.job, on: group.node) { hints.append(hint) }
+      }
+      hints.append("retry them with \(command("retry"))")
       if group.source != .array {
         hints.append(
           "or fix the steps and repeat \(destination == nil ? "`job run`" : "the command") with --resume \(shellWord(group.run.prefix))"

@@ -24,6 +24,8 @@ struct MemberOutput: Sendable {
   private var site: String?
   /// The job because of which it was not run.
   private var culprit: String?
+  /// The result of `job.get`, if the job ran and failed.
+  private(set) var failedJob: JSON?
 
   /// The status as people read it.
   var outcome: String {
@@ -62,6 +64,7 @@ struct MemberOutput: Sendable {
     error = result?["error"]?.stringValue
     if error != nil, let job = try? await node.silent.call("job.get", ["job_id": .string(id)]) {
       (isNotRun, site, culprit) = (job["not_run"] == true, JobShow.site(of: job), job["failed_step"]?["id"]?.cell)
+      if !isNotRun { failedJob = job }
     }
     let console = JobConsole()
     var (output, errors) = (LiveCopy("stdout", of: id, to: console), LiveCopy("stderr", of: id, to: console))

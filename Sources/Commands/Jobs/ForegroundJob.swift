@@ -40,7 +40,7 @@ struct ForegroundJob {
       }
       if let text = result["success"]?.stringValue { return try await reportSuccess(text, stdout, stderr) }
       guard let error = result["error"]?.stringValue else { throw CommandFailure.unexpected(method, result) }
-      let status = await reportFailure(error, of: params["job"]?["payload"]?.stringValue, stdout, stderr)
+      let status = await reportFailure(error, of: params["job"], stdout, stderr)
       // Shells report death by a signal as 128 plus its number.
       throw ExitCode(interrupt.signal.map { 128 + $0 } ?? status.rawValue)
     case .failure(let error):
@@ -90,7 +90,8 @@ struct ForegroundJob {
     throw ExitCode(ExitStatus.failed.rawValue)
   }
 
-  private func reportFailure(_ error: String, of payload: String?, _ stdout: LiveCopy, _ stderr: LiveCopy) async
+  /// - Parameter job: what the command has submitted, if anything.
+  private func reportFailure(_ error: String, of job: JSON?, _ stdout: LiveCopy, _ stderr: LiveCopy) async
     -> Terminal.ExitStatus
   {
     let status = (try? await node.status(ofJob: id)) ?? "failed"
@@ -101,7 +102,10 @@ struct ForegroundJob {
       let reason = Self.reason(in: error, after: await finish(stderr))
       let saysTimeout = MessageText.cause(ofJobError: reason) == .timeout
       let text = status != "timeout" ? "failed: \(reason)" : saysTimeout ? reason : "timed out: \(reason)"
-      let hint = payload.flatMap { LocalFileHint.text(payload: $0, error: error) }
+      var hint = job?["payload"]?.stringValue.flatMap { LocalFileHint.text(payload: $0, error: error) }
+      if job?["after"] != nil, let details = try? await node.silent.details(ofJob: id) {
+        hint = await OtherNodeHint.text(for: details, on: node) ?? hint
+      }
       console.notice(CommandFailure.failed("job \(id) \(text)", hints: hint.map { [$0] } ?? []).rendered)
     }
     return status == "timeout" ? .timeout : .failed

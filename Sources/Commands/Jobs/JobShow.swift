@@ -22,6 +22,13 @@ struct JobShow: AsyncParsableCommand {
     if client.json { return StandardStreams.out(json: job) }
     let timeout = job["timeout"] == nil ? "-" : await node.timeoutText(of: job)
     StandardStreams.out(table: Self.text(job, timeout: timeout))
+    var failed = job
+    if let step = job["failed_step"]?["id"]?.stringValue {
+      failed = (try? await node.silent.details(ofJob: step)) ?? job
+    }
+    if let hint = await OtherNodeHint.text(for: failed, on: node) {
+      StandardStreams.error("note: \(hint.printable())\n")
+    }
   }
 
   /// The node or worker that executed the latest attempt of a job from `job.get`.
