@@ -57,6 +57,7 @@ extension RunnerRegistry {
   package nonisolated func warnings(about schedule: Schedule) -> [String] {
     var warnings = overrides.isHeld ? [RestoreHold.notice] : []
     if case .cron(let cron, _) = schedule.timing, let warning = cron.warning { warnings.append(warning) }
+    warnings += ScriptWarnings.about(schedule.job)
     let notes = schedules.notes(of: schedule.name)
     if notes.source == .removedFromConfig, let node = notes.sourceNode {
       warnings.append("no longer in the configuration of node \"\(node.rawValue)\"; delete it, or update it to keep it")

@@ -38,12 +38,12 @@ package struct Template: Sendable {
   var generation: Int64 = 0
   /// One job of each step, with default or empty values. Only `validated` sets them.
   var samples: [Job] = []
-  /// The fields that name a variable in vain. Only `validated` sets them.
-  var literalVariables: [String] = []
+  /// The warnings about its job or steps. Only `validated` sets them.
+  var jobWarnings: [String] = []
 
   /// What its author should know, although the template is valid.
   package var warnings: [String] {
-    (parameters.compactMap(\.warning) + literalVariables).map { "template \(name): \($0)" }
+    (parameters.compactMap(\.warning) + jobWarnings).map { "template \(name): \($0)" }
   }
 
   /// What all members must support. An older one cannot read a step with an unknown field, whatever its value.

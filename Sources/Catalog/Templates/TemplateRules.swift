@@ -65,7 +65,8 @@ extension Template {
     let runBytes = template.size.bytes(with: defaults, id: name.rawValue, caller: "")
     try require(runBytes, atMost: RunSize.maximumBytes, "bytes in the jobs of one run", at: place)
     template.samples = try template.firstJobs(with: defaults, at: given.path)
-    template.literalVariables = LiteralVariables(template.parameters.map(\.name)).warnings(about: template.graph)
+    template.jobWarnings = LiteralVariables(template.parameters.map(\.name)).warnings(about: template.graph)
+    template.jobWarnings += ScriptWarnings.about(template.graph)
     return template
   }
 

@@ -19,6 +19,7 @@ struct AppliedFiles {
       let directory = String(full[..<(full.lastIndex(of: "/") ?? full.startIndex)])
       try file.resolveWebhooks(in: directory)
       try file.resolvePayloads(in: directory)
+      try file.resolveTemplates()
       files.append(file)
     }
     let named = files.filter { $0.fields["name"] != nil }

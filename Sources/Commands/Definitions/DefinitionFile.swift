@@ -17,7 +17,7 @@ struct DefinitionFile {
   private static let switches = JobField.names(of: .flag).union(["allow_private", "worker"])
   private static let booleans = ["true": true, "yes": true, "on": true, "false": false, "no": false, "off": false]
   /// The fields whose keys are the user's names, and whose values may be any text.
-  private static let namings = JobField.names(of: .names).union(["steps", "params"]).subtracting(["resources"])
+  private static let namings = JobField.names(of: .names).union(["steps", "params", "env"]).subtracting(["resources"])
 
   /// - Parameter keys: the valid top-level keys. Those that begin with `x-` may hold anchors, and are dropped.
   init(_ path: String, keys: [String]) throws(CommandFailure) {
@@ -30,7 +30,8 @@ struct DefinitionFile {
   }
 
   private init(_ input: InputText, keys: [String]) throws(CommandFailure) {
-    let document = try YAMLParser.parse(input.text, name: input.name)
+    let (document, warnings) = try YAMLParser.parse(input.text, name: input.name)
+    for warning in warnings { StandardStreams.error("warning: \(warning)\n") }
     guard case .mapping(let members) = document else {
       throw .usage("\(input.name): expected a mapping with the keys \(keys.joined(separator: ", "))")
     }
@@ -62,6 +63,16 @@ struct DefinitionFile {
   /// Reads the payloads that are given as `file`.
   mutating func resolvePayloads(in directory: String) throws(CommandFailure) {
     fields = try PayloadReferences(file: self, directory: directory).resolved()
+  }
+
+  /// Copies the top-level defaults of each template into its job or steps.
+  mutating func resolveTemplates() throws(CommandFailure) {
+    guard var entries = fields["templates"]?.arrayValue else { return }
+    for index in entries.indices {
+      guard let entry = entries[index].objectValue else { continue }
+      entries[index] = .object(try StepDefaults.resolve(template: entry, at: "templates[\(index)].", in: self))
+    }
+    fields["templates"] = .array(entries)
   }
 
   /// Reads the variables and files that the webhooks refer to.

@@ -23,15 +23,17 @@ struct YAMLParser {
   private static let maximumBytes = 16 << 20
   private static let valueBytes = 32
   private static let maximumDepth = 32
+  private static let maximumWarnings = 20
 
   private let parser: UnsafeMutablePointer<yaml_parser_t>
   private let name: String
   private var anchors: [String: (value: YAMLValue, bytes: Int)] = [:]
   private var bytes = 0
   private var line = 1
+  private var warnings: [String] = []
 
   /// - Parameter name: the file, for error messages.
-  static func parse(_ text: String, name: String) throws(CommandFailure) -> YAMLValue {
+  static func parse(_ text: String, name: String) throws(CommandFailure) -> (document: YAMLValue, warnings: [String]) {
     let parser = UnsafeMutablePointer<yaml_parser_t>.allocate(capacity: 1)
     let input = UnsafeMutableBufferPointer<UInt8>.allocate(capacity: text.utf8.count + 1)
     defer {
@@ -50,7 +52,7 @@ struct YAMLParser {
       document = value
     }
     guard let document else { throw .usage("\(name) is empty") }
-    return document
+    return (document, reader.warnings)
   }
 
   private init(_ parser: UnsafeMutablePointer<yaml_parser_t>, name: String) {
@@ -59,6 +61,10 @@ struct YAMLParser {
   }
 
   private func problem(_ message: String) -> CommandFailure { .usage("\(name): line \(line): \(message)") }
+
+  private mutating func warn(_ message: String?) {
+    if let message, warnings.count < Self.maximumWarnings { warnings.append("\(name): line \(line): \(message)") }
+  }
 
   private mutating func nextEvent() throws(CommandFailure) -> yaml_event_t {
     var event = yaml_event_t()
@@ -82,7 +88,8 @@ struct YAMLParser {
   }
 
   /// Returns `nil` at the end of a list, a mapping or the file.
-  private mutating func next(depth: Int) throws(CommandFailure) -> YAMLValue? {
+  /// - Parameter key: the key whose value this is.
+  private mutating func next(depth: Int, key: String? = nil) throws(CommandFailure) -> YAMLValue? {
     var event = try nextEvent()
     defer { yaml_event_delete(&event) }
     let start = bytes
@@ -115,7 +122,7 @@ struct YAMLParser {
       anchor = event.data.sequence_start.anchor
     case YAML_MAPPING_START_EVENT:
       try check(tag: event.data.mapping_start.tag, is: "map")
-      value = try mapping(depth: depth + 1)
+      value = try mapping(depth: depth + 1, parent: key)
       anchor = event.data.mapping_start.anchor
     default: return nil
     }
@@ -123,14 +130,20 @@ struct YAMLParser {
     return value
   }
 
-  private mutating func mapping(depth: Int) throws(CommandFailure) -> YAMLValue {
+  private mutating func mapping(depth: Int, parent: String?) throws(CommandFailure) -> YAMLValue {
     var members: [(key: String, value: YAMLValue)] = []
     var inherited = members
     var keys: Set<ExactText> = []
+    var followsLoneKey = false
     while let first = try next(depth: depth) {
       guard case .scalar(let key, let isPlain) = first else { throw problem("a key must be text") }
       guard keys.insert(ExactText(key)).inserted else { throw problem("duplicate key \(quoted(key))") }
-      guard let value = try next(depth: depth) else { throw problem("\(quoted(key)) has no value") }
+      // The events of `{a}` and `{a: }` are the same.
+      let isLone = parser.pointee.state == YAML_PARSE_FLOW_MAPPING_EMPTY_VALUE_STATE
+      if isLone, !followsLoneKey { warn(YAMLMistake.warning(aboutLone: key, after: members.last, in: parent)) }
+      followsLoneKey = isLone
+      guard let value = try next(depth: depth, key: key) else { throw problem("\(quoted(key)) has no value") }
+      warn(YAMLMistake.warning(about: (key, value), in: parent))
       guard isPlain, key == "<<" else {
         members.append((key, value))
         continue

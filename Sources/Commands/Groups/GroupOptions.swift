@@ -117,7 +117,7 @@ struct GroupOptions: ParsableArguments {
     let prefix = runID(fields) ?? "\(steps == nil ? "array" : "pipeline")-\([UInt8].random(count: 8).hexadecimal)"
     let run = JobGraph.Run(prefix: prefix, context: fields.flags.contextID)
     let node = try NodeConnection.open(client)
-    var template = try fields.job(id: prefix)
+    var template = try fields.job(id: prefix, sendsItems: !eachFile.isEmpty)
     try await NamedDependencies(fields, on: node).expand(in: &template)
     if steps == nil { try await node.completeRunner(of: &template.fields) }
     let sample = steps?.firstStep(without: template.offsets.map(\.field)) ?? items?.first.map { "\($0.0)" }

@@ -8,12 +8,14 @@ struct Pipeline {
   /// Where relative paths start.
   private let directory: String
   private let steps: [PipelineStep]
+  private let stepDefaults: StepDefaults
 
   init(_ path: String) throws(CommandFailure) {
-    file = try DefinitionFile(path, keys: ["runner", "strict", "steps"])
+    file = try DefinitionFile(path, keys: ["runner", "strict", "steps"] + StepDefaults.keys)
     if let strict = file.fields["strict"], strict.boolValue == nil {
       throw file.problem("strict", "expected true or false, got \(quoted(strict.cell))")
     }
+    stepDefaults = try StepDefaults(of: file.fields, in: file)
     directory = path.lastIndex(of: "/").map { String(path[...$0]) } ?? "./"
     do throws(InvalidDefinition) { steps = try JobGraph.steps(file.fields["steps"]) } catch {
       throw file.problem(error.path, error.message)
@@ -36,10 +38,10 @@ struct Pipeline {
     var complete: [PipelineStep] = []
     var common = template.fields["runner"] ?? file.fields["runner"]
     if common == nil, steps.contains(where: { $0.fields["runner"] == nil }) { common = try await node.defaultRunner() }
-    let variables = LiteralVariables(template.fields["env_vars"]?.objectValue?.keys ?? [])
-    for warning in variables.warnings(about: .pipeline(steps)) {
-      StandardStreams.error("warning: \(file.name): \(warning)\n")
-    }
+    var steps = self.steps
+    for index in steps.indices { stepDefaults.fill(&steps[index].fields, below: template.fields) }
+    let variables = (template.fields["env_vars"]?.objectValue?.keys ?? []) + stepDefaults.variables.keys
+    warn(LiteralVariables(variables).warnings(about: .pipeline(steps)))
     let isStrict = options.flags.strict ?? file.fields["strict"]?.boolValue ?? false
     for var step in steps {
       if isStrict { step.fields.inheritStrict(executor: options.flags.executor) }
@@ -65,6 +67,11 @@ struct Pipeline {
         into: &step.fields)
       complete.append(step)
     }
+    warn(ScriptWarnings.about(.pipeline(complete), over: template.fields, inputs: options.files.paths))
     return .pipeline(complete)
+  }
+
+  private func warn(_ warnings: [String]) {
+    for warning in warnings { StandardStreams.error("warning: \(file.name): \(warning.printable())\n") }
   }
 }

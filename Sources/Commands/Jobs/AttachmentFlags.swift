@@ -52,6 +52,8 @@ struct InputFlags: ParsableArguments {
   var inputFrom: [String] = []
 
   var isEmpty: Bool { input.isEmpty && exclude.isEmpty && stdin == nil && inputFrom.isEmpty }
+  /// The paths of `--input` in the workspace.
+  var paths: [String] { input.map(RelativePath.ofInput) }
 
   func add(to job: inout JSONObject) throws(CommandFailure) {
     try job.add(inputFrom, to: "input_from", flag: "--input-from", form: "NAME=JOB")

@@ -74,7 +74,8 @@ struct JobFields {
 
   /// Builds the fields for `JobGraph` to expand. The API requires `created_at` and `updated_at`,
   /// although the node sets them itself.
-  func job(id: String) throws(CommandFailure) -> NewJob {
+  /// - Parameter sendsItems: whether each job gets the file that `HERO_ITEM` names.
+  func job(id: String, sendsItems: Bool = false) throws(CommandFailure) -> NewJob {
     let now = JSON.string("\(Timestamp.now)")
     let own: JSONObject = ["payload": "", "created_at": now, "updated_at": now]
     var job = NewJob(id: id, fields: own.withJobDefaults(caller: "cli:\(Self.userName())"))
@@ -82,6 +83,9 @@ struct JobFields {
     try timing.add(to: &job)
     try files.add(to: &job.fields)
     try flags.apply(to: &job.fields, payload: payload, sendsInput: files.stdin != nil)
+    for warning in ScriptWarnings.about(job.fields, inputs: files.paths + (sendsItems ? ["$HERO_ITEM"] : [])) {
+      StandardStreams.error("warning: \(warning.printable())\n")
+    }
     return job
   }
 

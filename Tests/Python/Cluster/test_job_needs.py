@@ -187,3 +187,39 @@ def test_a_lone_node_finds_a_small_job_behind_a_page_of_large_ones(sandbox):
     node.start()
     node.call("runner.resume", name="r")
     assert output(node, "small") == "/usr"
+
+
+@on_sqlite
+@pytest.mark.parametrize("kind", ["pipeline", "template"])
+def test_top_level_defaults_reach_the_steps(node, kind):
+    show = 'echo "$HERO_NODE $PWD $timeout $B"'
+    own = {"require": ["node=n1"], "directory": "/etc", "env_vars": {"B": "own"}}
+    file = {"require": "node=n2", "directory": "/usr", "env": {"timeout": "5m", "B": "top"}}
+    file["steps"] = {"a": {"payload": show}, "b": {"payload": show, **own}}
+    path = node.sandbox.path / kind
+    path.write_text(json.dumps(file if kind == "pipeline" else {"name": "t", "templates": [{"name": kind, **file}]}))
+    if kind == "template":
+        node.cli("apply", "-f", kind)
+    assert node.cli("job", "run", f"--{kind}", kind).stdout == "n2 /usr 5m top\nn1 /etc 5m own\n"
+    if kind == "template":
+        node.cli("template", "delete", kind)
+    else:
+        flags = ["--require", "node=n1", "--directory", "/", "--env", "B=flag"]
+        assert node.cli("job", "run", "--pipeline", kind, *flags).stdout == "n1 / 5m flag\nn1 /etc 5m own\n"
+
+
+@on_sqlite
+def test_a_step_that_fails_away_from_its_dependency_gets_a_hint(node):
+    steps = {
+        "a": {"payload": "true"},
+        "beside": {"payload": "false", "after": ["a"]},
+        "reader": {"payload": "false", "input_from": ["a"], "require": ["node=n2"]},
+        "away": {"payload": "false", "after": ["a"], "require": ["node=n2"]},
+    }
+    (node.sandbox.path / "split").write_text(json.dumps({"require": ["node=n1"], "steps": steps}))
+    done = node.cli("job", "run", "--pipeline", "split", "--id", "split", check=False)
+    for text in done.stderr, node.cli("job", "show", "split.away").stderr:
+        assert all(part in text for part in ("split.away ran on n2, but split.a on n1", "input_from", "[node=n1]"))
+    assert [node.cli("job", "show", f"split.{step}").stderr for step in ("beside", "reader")] == ["", ""]
+    single = node.cli("job", "run", "--after", "split.a", "--require", "node=n2", "false", check=False)
+    assert "--require node=n1" in single.stderr

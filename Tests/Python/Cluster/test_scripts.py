@@ -43,7 +43,9 @@ def test_strict_without_bash_is_an_error(node):
         ("strict: true\nsteps: {a: {payload: '#!/usr/bin/perl'}}", "names perl"),
         ("steps: {a: {payload: x, always: true, on_failure: wait}}", "contradicts always"),
         ("steps: {a: {payload: x, always: true}, b: {payload: x, after: a}}", "runs last"),
-        ("steps: {a: {payload: x, array: 1-1000}, b: {payload: x}, c: {payload: x, always: true}}", "always waits"),
+        ("directory: srv\nsteps: {a: {payload: x}}", "file: directory: expected an absolute path"),
+        ("env: [A=1]\nsteps: {a: {payload: x}}", "file: env: expected a mapping"),
+        ("env: {}\nenv_vars: {}\nsteps: {a: {payload: x}}", "keep one of them"),
     ],
 )
 def test_contradictions_are_refused(node, text, message):
@@ -88,6 +90,76 @@ def test_the_slurm_notice_reads_other_spellings(node):
         "no equivalent",
         "--timeout 5m30s",
     ]
+
+
+def test_the_slurm_notice_adds_up_memory_and_knows_modules(node):
+    lines = ["#SBATCH --mem-per-cpu=500", "#SBATCH -c 3", "module load gcc"]
+    found = equivalents(node, lines)
+    assert found["--mem-per-cpu=500"] == "--resource memory=1500MiB, for 3 CPUs" and "bash -l" in found["module"]
+    assert "module" not in equivalents(node, ["#!/bin/bash -l", *lines])
+
+
+def test_after_takes_what_submit_prints(node):
+    ids = node.cli("job", "submit", "--array", "1-2", "true").stdout.strip()
+    node.cli("job", "run", "--id", "follower", "--after", ids, "true")
+    assert node.call("job.get", job_id="follower")["after"] == ids.split()
+
+
+def test_the_largest_array_has_a_set_up_and_a_clean_up(node):
+    steps = {
+        "up": {"payload": "true"},
+        "work": {"payload": "", "executor": "echo", "array": "1-1000", "after": "up"},
+        "down": {"payload": "echo $HERO_RUN_STATUS", "always": True},
+    }
+    node.cli("job", "submit", "--id", "full", "--pipeline", write(node, json.dumps({"steps": steps})))
+    assert node.call("job.result", job_id="full.down") == {"success": "completed\n"}
+    assert "always waits" in node.respond("template.set", {"name": "full", "steps": steps})["error"]["message"]
+
+
+@pytest.mark.parametrize(
+    "text, warning",
+    [
+        ("steps: {a: {payload: x, resources: {cpus: 1,5}}}", 'line 1: the value of "cpus" ends at the comma'),
+        ("steps:\n  a: {payload: echo a, b, c}", 'line 2: the value of "payload" ends at the comma'),
+        ("steps: {a: {payload: x, resources: {cpus=2}}}", 'the key "cpus=2" has no value'),
+        ("directory: ~\nsteps: {a: {payload: x}}", "~ means null"),
+        ("x-a: {params: {A, B}}\nenv: {directory: ~}\nsteps: {a: {payload: 'a, b', timeout: , priority: ~}}", ""),
+    ],
+)
+def test_text_that_yaml_drops_gets_a_warning(node, text, warning):
+    errors = node.cli("job", "submit", "--pipeline", write(node, text), check=False).stderr
+    assert warning in errors and errors.count("warning:") == bool(warning), errors
+
+
+@pytest.mark.parametrize(
+    "flags, fields, script, warning",
+    [
+        (["--strict"], {"strict": True}, r'echo "a\tb"', "use printf"),
+        (
+            ["--directory", "/usr", "--artifact", "out"],
+            {"directory": "/usr", "artifacts": ["out"]},
+            "test -e out",
+            "write $HERO_WORKSPACE/out",
+        ),
+    ],
+)
+def test_an_option_that_changes_a_script_gets_a_warning_everywhere(node, flags, fields, script, warning):
+    work, name = {"payload": script, **fields}, flags[0][2:]
+    for command, content in [
+        (["job", "create", *flags, script], None),
+        (["schedule", "create", name, "--cron", "@yearly", *flags, script], None),
+        (["job", "submit", *flags, "--pipeline"], {"steps": {"a": {"payload": script}}}),
+        (["apply", "-n", "-f"], {"name": "w", "templates": [{"name": "w", "steps": {"a": work}}]}),
+        (["apply", "-n", "-f"], {"name": "w", "schedules": [{"name": "w", "cron": "@yearly", "job": work}]}),
+    ]:
+        file = [write(node, json.dumps(content))] if content else []
+        assert node.cli(*command, *file).stderr.count(warning) == 1, command
+
+
+def test_a_sent_file_is_not_in_the_directory(node):
+    command = ["job", "submit", "--directory", "/usr", "--each-file", write(node, "text")]
+    assert "write $HERO_WORKSPACE/$HERO_ITEM" in node.cli(*command, 'cat "$HERO_ITEM"').stderr
+    assert "warning" not in node.cli(*command, 'cat "$HERO_WORKSPACE/$HERO_ITEM"').stderr
 
 
 def test_variables_outside_the_payload_get_a_warning(node):

@@ -1,0 +1,95 @@
+import JSONRPC
+import JobFiles
+import JobModel
+
+/// Finds the options of a job that would change what its script does, without making it fail.
+package enum ScriptWarnings {
+  private static let maximumWarnings = 20
+  private static let workspace = "HERO_WORKSPACE"
+
+  /// - Parameter inputs: what the script may call the files that are sent to the job.
+  package static func about(_ job: JSONObject, inputs: [String] = []) -> [String] {
+    [escapedEcho(in: job), fileOutsideWorkspace(in: job, inputs: inputs)].compactMap { $0 }
+  }
+
+  package static func about(_ job: Job) -> [String] {
+    guard let options = job.options, job.rules.isStrict || options.directory != nil else { return [] }
+    var fields = JSONObject(members: options.members)
+    fields["payload"] = .string(job.payload)
+    return about(fields)
+  }
+
+  /// Begins each warning with the path of its job.
+  /// - Parameter defaults: the fields of the steps that do not set them.
+  package static func about(_ graph: JobGraph, over defaults: JSONObject = [:], inputs: [String] = []) -> [String] {
+    switch graph {
+    case .array: return []
+    case .job(let fields): return about(fields).map { "job: \($0)" }
+    case .pipeline(let steps):
+      let found = steps.flatMap { step -> [String] in
+        let names = inputs + step.inputs.map(RelativePath.ofInput) + step.sources.flatMap { results(in: $0.directory) }
+        return about(defaults.overridden(by: step.fields), inputs: names).map { "steps.\(step.name): \($0)" }
+      }
+      return Array(found.prefix(maximumWarnings))
+    }
+  }
+
+  /// The `echo` of dash replaces escapes such as `\t`, and that of bash does not.
+  private static func escapedEcho(in job: JSONObject) -> String? {
+    let backslash = UInt8(ascii: "\\")
+    guard job["strict"] == .bool(true), let script = job["payload"]?.stringValue, script.utf8.contains(backslash),
+      !(script.hasPrefix("#!") && script.prefix { $0 != "\n" }.contains("bash")), !script.contains("xpg_echo")
+    else { return nil }
+    for command in ShellCommands(script).all where command[0].elementsEqual("echo".utf8) {
+      let options = command.dropFirst().prefix { $0.first == UInt8(ascii: "-") && $0.count <= 4 }
+      if options.joined().contains(where: { "eE".utf8.contains($0) }) { continue }
+      for word in command.dropFirst() {
+        let escape = zip(word, word.dropFirst()).first { $0 == backslash && "abcefnrtv0\\".utf8.contains($1) }
+        guard let letter = escape?.1 else { continue }
+        return "strict runs the script with bash, whose echo prints \\\(Unicode.Scalar(letter)) literally; use printf"
+      }
+    }
+    return nil
+  }
+
+  /// With `directory`, a relative path no longer leads to the job's inputs and artifacts.
+  private static func fileOutsideWorkspace(in job: JSONObject, inputs: [String]) -> String? {
+    guard let directory = job["directory"]?.stringValue else { return nil }
+    let sources: [String] = (job["input_from"]?.objectValue?.keys ?? []).flatMap { results(in: $0) }
+    let names = inputs + sources + (job["artifacts"]?.strings ?? [])
+    if names.isEmpty { return nil }
+    let texts = [job["payload"]?.stringValue ?? ""] + (job["args"]?.strings ?? [])
+    // The first components of the paths that begin in the workspace, and all other paths.
+    var (inside, others) = (Set<String>(), Set<[String]>())
+    for word in texts.flatMap({ $0.utf8.split { " \t\n\"'`<>=;|&(),".utf8.contains($0) } }) {
+      let path = components(of: word)
+      if path.first != workspace {
+        others.formUnion((1...4).map { Array(path.prefix($0)) })
+      } else if path.count > 1 {
+        inside.insert(path[1])
+      } else {
+        // The script may enter the workspace, or copy files there.
+        return nil
+      }
+    }
+    for name in names {
+      let path = components(of: name[...].utf8)
+      guard let first = path.first, !inside.contains(first), others.contains(path) else { continue }
+      return "the job starts in \(directory), but its inputs and artifacts stay in its workspace; "
+        + "write $\(workspace)/\(name) instead of \(name)"
+    }
+    return nil
+  }
+
+  /// The paths by which a script reads a source of `input_from`, which may be an array.
+  private static func results(in directory: String) -> [String] {
+    ["stdout", "artifacts", "result"].flatMap { ["\(directory)/\($0)", "\(directory).*/\($0)"] }
+  }
+
+  /// Reduces a variable to its name, so that `$A`, `${A}` and Python's `os.environ["A"]` are alike.
+  private static func components(of path: Substring.UTF8View) -> [String] {
+    let plain = String(decoding: path.filter { !"${}".utf8.contains($0) }, as: UTF8.self)
+    let parts = plain.fields(separatedBy: "/").filter { $0 != "." }
+    return plain.hasPrefix("/") ? ["/"] + parts : parts
+  }
+}
