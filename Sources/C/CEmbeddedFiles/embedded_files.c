@@ -21,6 +21,9 @@ static const unsigned char artifacts_js[] = {
 static const unsigned char cause_js[] = {
 #embed "../../Dashboard/Page/cause.js"
 };
+static const unsigned char changes_js[] = {
+#embed "../../Dashboard/Page/changes.js"
+};
 static const unsigned char colours_js[] = {
 #embed "../../Dashboard/Page/colours.js"
 };
@@ -183,6 +186,7 @@ const struct hero_embedded_file *hero_dashboard_files(void) {
     FILE("app.js", app_js),
     FILE("artifacts.js", artifacts_js),
     FILE("cause.js", cause_js),
+    FILE("changes.js", changes_js),
     FILE("colours.js", colours_js),
     FILE("connection.js", connection_js),
     FILE("dialog.js", dialog_js),

@@ -14,7 +14,7 @@ export class CallError extends Error {
 export class ConnectionLost extends Error {}
 
 export const UNAUTHORIZED = -32001;
-const INVALID_PARAMS = -32602;
+export const INVALID_PARAMS = -32602;
 
 const LONGEST_PAUSE_MS = 8000;
 /** How often the node is tried before others. */

@@ -1,7 +1,8 @@
 // The jobs of one context: an array as a progress bar, a pipeline also as a graph and a timeline.
 
-import {actionButton, askRetry, retryAll, retryJob} from "./actions.js";
+import {actionButton} from "./actions.js";
 import {causeOf, firstFailure, showCause} from "./cause.js";
+import {retryJobs} from "./changes.js";
 import {connection} from "./connection.js";
 import {h, showList} from "./dom.js";
 import {digits, NOT_RUN, state} from "./format.js";
@@ -37,7 +38,7 @@ export function showGroup(parent, {context, current = context, changed, isExplai
   const element = h("section", {class: "group", "aria-label": "Progress", hidden: true}, head, progress, graph, timeline.element);
   parent.append(cause, element);
   const retry = async () => {
-    await retryFailed(context);
+    await retryJobs([{filter: {context_id: context}}], {title: `Retry the failed jobs of ${context}?`});
     refresh();
     changed();
   };
@@ -106,14 +107,4 @@ function progressBar(context, totals) {
       present.map(status => h("a", {href: address("jobs", {context_id: context, status: status === NOT_RUN ? "failed" : status})},
         state(status), ` ${digits(counts[status])}`)),
       unreachable && h("span", {class: "warning"}, `Omits jobs on unreachable nodes: ${unreachable.join(", ")}.`)));
-}
-
-async function retryFailed(context) {
-  const text = "Jobs that failed or timed out run again, including those whose dependency failed. Of the completed jobs, only “always” steps do.";
-  const changes = await askRetry(`Retry the failed jobs of ${context}?`, text);
-  if (!changes) return;
-  // A run's closing job is outside its context, and must be retried too.
-  const closing = await connection.call("job.get", [context]).catch(() => null);
-  if (closing?.run?.role === "closing" && closing.completed_at) return retryJob(context, changes);
-  await retryAll([{filter: {context_id: context}, ...changes}]);
 }

@@ -1,8 +1,9 @@
 // One job: what it is, how it ended or why it waits, its output, and what can be done with it.
 
-import {actionButton, askRetry, deleteJob, perform, retryJob, stopJob} from "./actions.js";
+import {actionButton, deleteJob, perform} from "./actions.js";
 import {describeArtifacts} from "./artifacts.js";
 import {showCause} from "./cause.js";
+import {retryJob, retryJobs, stopJobs} from "./changes.js";
 import {connection} from "./connection.js";
 import {cell, h, showList, table} from "./dom.js";
 import {follow} from "./feed.js";
@@ -107,22 +108,23 @@ function summarize(job) {
 
 function actions(id, {status, isTimed, run}, refresh) {
   const then = action => async () => { if (await action()) refresh(); };
-  const hasEnded = ENDED.includes(status);
+  const [hasEnded, isRun, selectors] = [ENDED.includes(status), run?.role === "closing", [{ids: [id]}]];
   const again = run ? address(`templates/${run.template}`, {copy: id}) : address("new", {copy: id});
   const startJob = () => perform("job.start", {job_id: id}, `${id} queued.`);
   return [
     isTimed && actionButton("job.start", "Start now", then(() =>
       perform("job.start", {job_id: id, now: true}, `${id} queued to start now.`))),
     status === "created" && actionButton("job.start", "Start", then(startJob)),
-    !hasEnded && actionButton("job.stop", "Stop …", then(() => stopJob(id, run?.role === "closing")), {danger: true}),
-    hasEnded && actionButton("job.retry", "Retry", then(() => retryJob(id))),
-    status === "timeout" && actionButton("job.retry", "Retry with more time …", then(async () => {
-      const changes = await askRetry(`Retry ${id} with a longer timeout?`, null, {needsTimeout: true});
-      return changes && retryJob(id, changes);
-    })),
+    !hasEnded && actionButton("job.stop", "Stop …", then(() =>
+      stopJobs(selectors, {title: `Stop ${id}?`, offersForce: isRun})), {danger: true}),
+    hasEnded && (isRun
+      ? actionButton("job.retry", "Retry …", then(() => retryJobs(selectors, {title: `Retry ${id}?`})))
+      : actionButton("job.retry", "Retry", then(() => retryJob(id)))),
+    status === "timeout" && actionButton("job.retry", "Retry with more time …", then(() =>
+      retryJobs(selectors, {title: `Retry ${id} with a longer timeout?`, needsTimeout: true}))),
     session.may("jobs.create") && h("a", {class: "button", href: again}, "Run again with changes"),
     status !== "running" && actionButton("job.delete", "Delete …", async () => {
-      if (await deleteJob(id, run?.role === "closing")) location.hash = "#/jobs";
+      if (await deleteJob(id, isRun)) location.hash = "#/jobs";
     }, {danger: true}),
   ];
 }

@@ -5,7 +5,7 @@ import {progressOf} from "./group.js";
 import {memberName} from "./steps.js";
 
 const FIELDS = [
-  "command", "status", "runner", "context_id", "caller_id", "created_at", "started_at", "completed_at", "attempt", "not_before", "after",
+  "command", "status", "runner", "context_id", "caller_id", "created_at", "started_at", "completed_at", "attempt", "not_before",
 ];
 const PAGE = 50;
 /** How many calls a page takes before it asks whether to continue. Each examines at most 1,000 jobs. */
@@ -57,18 +57,14 @@ export async function addProgress(row) {
   return {...row, totals, closing};
 }
 
-/** The requests that retry some rows: dependencies first, and otherwise oldest first. The node orders a group's members. */
-export function planRetry(rows, parameters) {
-  const rest = new Map(rows.map(row => [row.job.id, row]).reverse());
-  const requestsFor = id => {
-    if (!rest.has(id)) return [];
-    const {job, group, closing, totals} = rest.get(id);
-    rest.delete(id);
-    if (closing) return [{job_id: group}];
-    if (group && progressOf(totals).total > 1) return [{filter: {...parameters, context_id: group}}];
-    return [...(job.after ?? []).flatMap(requestsFor), {job_id: id}];
-  };
-  return [...rest.keys()].flatMap(requestsFor);
+/** The selectors of some rows, oldest first: the ID of each job and run, and a filter for each array and pipeline. */
+export function selectorsOf(rows, parameters) {
+  const [ids, filters] = [[], []];
+  for (const {job, group, closing, totals} of rows.toReversed()) {
+    if (group && !closing && progressOf(totals).total > 1) filters.push({filter: {...parameters, context_id: group}});
+    else ids.push(closing ? group : job.id);
+  }
+  return ids.length ? [{ids}, ...filters] : filters;
 }
 
 /** The IDs of a group's members that match the filters, oldest first. */

@@ -5,7 +5,7 @@ import {cell, h, showList, table} from "./dom.js";
 import {ago, command, digits, jobLink, state, stateOf, templateLink, took} from "./format.js";
 import {progressOf, showGroup} from "./group.js";
 import {filterForm, parametersOf, readFilters} from "./jobfilters.js";
-import {addProgress, listMembers, loadPage, planRetry} from "./jobpage.js";
+import {addProgress, listMembers, loadPage, selectorsOf} from "./jobpage.js";
 import {isTimed, timedStart} from "./options.js";
 import {keepFresh, REGULARLY} from "./refresh.js";
 import {address, showLinks} from "./route.js";
@@ -41,7 +41,7 @@ export function show(main, {query}, signal, report) {
   const selection = new Selection(changed, key => {
     const {job, group: name, closing} = rows.find(each => each.key === key);
     return !name ? job.id : closing ? name : listMembers(name, parametersOf(filters));
-  }, keys => planRetry(rows.filter(({key}) => keys.has(key)), parametersOf(filters)));
+  }, keys => selectorsOf(rows.filter(({key}) => keys.has(key)), parametersOf(filters)));
   jobs.tHead.rows[0].cells[0].append(selection.all);
   main.append(
     h("div", {class: "bar title"}, h("h1", {}, "Jobs"),

@@ -1,7 +1,7 @@
 // Several jobs at once.
 
-import {actionButton, performAll, retryAll} from "./actions.js";
-import {connection} from "./connection.js";
+import {actionButton, performAll} from "./actions.js";
+import {retryJobs, stopJobs} from "./changes.js";
 import {ask, notify} from "./dialog.js";
 import {h} from "./dom.js";
 import {count, someOf} from "./format.js";
@@ -14,16 +14,16 @@ export class Selection {
   #boxes = new Map();
   #refresh;
   #expand;
-  #planRetry;
+  #select;
 
   /**
    * @param expand returns the IDs of the jobs that a row stands for.
-   * @param planRetry returns the requests that retry a set of rows.
+   * @param select returns the selectors of a set of rows, for a stop or retry.
    */
-  constructor(refresh, expand, planRetry) {
+  constructor(refresh, expand, select) {
     this.#refresh = refresh;
     this.#expand = expand;
-    this.#planRetry = planRetry;
+    this.#select = select;
   }
 
   box(id) {
@@ -64,33 +64,22 @@ export class Selection {
     this.bar.hidden = !size;
     this.bar.replaceChildren(...[
       h("span", {role: "status"}, `${size} selected`),
-      actionButton("job.stop", "Stop …", () => this.#act("job.stop", "Stop", "stopped"), {danger: true}),
-      actionButton("job.retry", "Retry …", () => this.#retry()),
-      actionButton("job.delete", "Delete …", () => this.#act("job.delete", "Delete", "deleted"), {danger: true}),
+      actionButton("job.stop", "Stop …", () => this.#change(stopJobs), {danger: true}),
+      actionButton("job.retry", "Retry …", () => this.#change(retryJobs)),
+      actionButton("job.delete", "Delete …", () => this.#delete(), {danger: true}),
     ].filter(Boolean));
   }
 
-  async #act(method, verb, done) {
+  async #change(confirmAndChange) {
+    if (await confirmAndChange(this.#select(this.#chosen))) this.#finish();
+  }
+
+  async #delete() {
     const rows = await Promise.all([...this.#chosen].map(this.#expand)).catch(error => notify(error.message, true));
     if (!rows) return;
     const ids = rows.flat();
-    // As with `job stop`, a pipeline still cleans up, unless that step itself is chosen.
-    const members = new Set(method === "job.stop" ? rows.filter(Array.isArray).flat() : []);
-    const isSpared = async id => {
-      const job = members.has(id) && await connection.call("job.get", [id]);
-      return job.always && job.status !== "created";
-    };
-    const options = {text: someOf(ids), action: verb, danger: true};
-    if (!await ask(`${verb} ${count(ids.length, "job")}?`, options)) return;
-    await performAll(method, ids, done, isSpared);
-    this.#finish();
-  }
-
-  async #retry() {
-    const requests = this.#planRetry(this.#chosen);
-    const names = requests.map(({job_id: id, filter}) => id ?? `the ${filter.status ?? "failed"} jobs of ${filter.context_id}`);
-    if (!await ask("Retry these jobs?", {text: someOf(names), action: "Retry"})) return;
-    await retryAll(requests);
+    if (!await ask(`Delete ${count(ids.length, "job")}?`, {text: someOf(ids), action: "Delete", danger: true})) return;
+    await performAll("job.delete", ids, "deleted");
     this.#finish();
   }
 

@@ -101,9 +101,9 @@ const signalButton = name => actionButton("service.signal", "Signal …", async 
     [`Sent ${answer.signal} to ${signalled.length} of the copies of ${name}.`, ...failed.map(({node, reason}) => `Not on ${node}: ${reason}.`)].join(" "));
 }, {label: `Signal ${name}`});
 
-function buttons({name, count, stopped_by: stoppedBy}, refresh) {
+function buttons({name, count, revision, stopped_by: stoppedBy}, refresh) {
   const button = (action, done, question) => {
-    const method = `service.${action.toLowerCase()}`;
+    const method = `service.${action.toLowerCase().replace(" ", "")}`;
     return actionButton(method, question ? `${action} …` : action, async () => {
       const answer = question ? await ask(`${action} ${name}?`, {action, ...question}) : {};
       if (answer && await perform(method, {name, count: answer.count && Number(answer.count)}, `${name} ${done}.`)) refresh();
@@ -112,6 +112,9 @@ function buttons({name, count, stopped_by: stoppedBy}, refresh) {
   const input = h("input", {name: "count", type: "number", min: 0, value: count, required: true});
   return [
     button("Scale", "scaled", {fields: [field("Copies on each node", input)]}),
+    revision > 1 && button("Roll back", "rolled back", {
+      text: "It returns to the program from before its last update. Running copies are replaced one at a time.",
+    }),
     stoppedBy ? button("Start", "started") : [
       button("Restart", "is restarting", {text: "Its copies are replaced one at a time."}),
       signalButton(name),
