@@ -16,6 +16,7 @@ from fake import FakeNode, Lost
 from hero_supervisor import (
     CannotConnect,
     ConnectionLost,
+    InvalidParams,
     Job,
     JobFailed,
     NotFinished,
@@ -123,6 +124,19 @@ class FailoverTests(unittest.TestCase):
                         client.retry("j")
                     self.assertEqual((refusal.exception.code, refusal.exception.message), (-32009, "later"))
                     self.assertEqual(refusal.exception.data, {"retry_after_ms": 50})
+
+    def test_a_retry_does_without_its_dry_run(self) -> None:
+        def older(params: Any) -> Any:
+            raise InvalidParams(-32602, "unknown field ids")
+
+        logging.disable(logging.NOTSET)
+        for name, make in CLIENTS.items():
+            for dry_run in older, lost:
+                with self.subTest(name), FakeNode({"jobs.retry": dry_run, "job.retry": lambda params: None}) as node:
+                    with make(node.endpoint, "") as client:
+                        with mock.patch.object(logging.getLogger("hero_supervisor"), "warning") as warning:
+                            client.retry("j")
+                    self.assertEqual((node.count("job.retry"), warning.call_count), (1, 0))
 
     def test_a_connection_that_the_node_has_closed_is_not_used_again(self) -> None:
         for name, make in CLIENTS.items():

@@ -24,7 +24,7 @@ class ReadmeTests(unittest.TestCase):
         (directory / "admin.secret").write_text(cluster.key)
         environment = {**os.environ, "HERO_DATA_DIR": str(directory)}
         examples = [example for example in EXAMPLES if "Client()" in example]
-        self.assertEqual(len(examples), 5)
+        self.assertEqual(len(examples), 6)
         for example in examples:
             with self.subTest(example):
                 command = [sys.executable, "-c", example]

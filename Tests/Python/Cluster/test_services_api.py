@@ -6,7 +6,7 @@ import pytest
 from harness import Cluster, error_code
 from live_nodes import KEY, Sandbox, wait_for
 
-from hero_supervisor import Client
+from hero_supervisor import Client, WrongState
 
 IDLE = {"name": "idle", "runner": "r", "payload": "exec sleep 600", "count": 0}
 
@@ -64,6 +64,16 @@ def test_only_a_changed_program_makes_a_revision(node):
         assert client.service_logs("idle")["lines"] == []
         client.delete_service("idle")
         assert client.services() == []
+
+
+def test_the_python_client_rolls_back(node):
+    with Client(node.address, KEY) as client:
+        client.create_service("undone", "r", "exec sleep 600")
+        with pytest.raises(WrongState):
+            client.rollback_service("undone")
+        client.update_service("undone", payload="exec sleep 601")
+        assert client.rollback_service("undone")["payload"] == "exec sleep 600"
+        client.delete_service("undone")
 
 
 def test_a_change_needs_both_scopes_for_the_runner(node):

@@ -96,6 +96,11 @@ def pause_before_retry(error: HeroError, repeatable: bool) -> Optional[float]:
     return min(milliseconds / 1000, 5) if isinstance(milliseconds, (int, float)) and milliseconds >= 0 else 0.5
 
 
+def is_key_rate_limit(error: Unavailable) -> bool:
+    """Whether the node refused the call unread. This refusal has no cause of its own, but names the setting."""
+    return "retry_after_ms" in error.data and "(auth.max_calls_per_second)" in str(error.data.get("reason"))
+
+
 def _is_temporary(error: HeroError) -> bool:
     if isinstance(error, HTTPError):
         return error.status == 503

@@ -156,18 +156,45 @@ class AsyncClient:
     async def stop_matching(
         self, filters: Mapping[str, Any], *, dry_run: bool = False, force: bool = False
     ) -> dict[str, Any]:
-        """Stops the jobs that match the filters (see `jobs`). Without a `status` filter, matches unfinished jobs.
+        """Stops the jobs that match the filters (see `jobs`).
 
-        Returns their `ids`, the `refused` ones with each `error`, and whether there are `more` than the 10,000 that one
-        call handles. `dry_run` lists the jobs without stopping them. Jobs with `always` match only with `force`.
+        Without a `status` filter, matches queued and running jobs, and scheduled runs that wait for their turn. Jobs
+        with `always` match only with `force`.
+
+        Returns their `ids`, the `refused` ones with each `error`, whether there are `more` than the 10,000 that one
+        call handles, and any `notes`, whose `message` tells what was left out or added. `dry_run` changes nothing, and
+        also returns the `plan` for `stop_planned`. Nodes before 0.5.0 return no `plan` or `notes`.
         """
         return await self._act("jobs.stop", filters, dry_run, **({"force": True} if force else {}))
 
     async def retry_matching(
         self, filters: Mapping[str, Any], *, dry_run: bool = False, timeout: Optional[float] = None
     ) -> dict[str, Any]:
-        """Retries the failed jobs that match. `timeout` is as for `retry`, and the rest as for `stop_matching`."""
+        """Retries the failed jobs that match, the clean-ups after them, and each run that has no failed step left.
+
+        `timeout` is as for `retry`, and the rest as for `stop_matching`. The `plan` of a dry run is for `retry_planned`.
+        """
         return await self._act("jobs.retry", filters, dry_run, **await self._retry_fields(timeout))
+
+    async def stop_many(self, job_ids: Iterable[str], *, dry_run: bool = False, force: bool = False) -> dict[str, Any]:
+        """Stops up to 10,000 jobs and runs, dependents first. The rest is as for `stop_matching`. Needs 0.5.0."""
+        return dict(await self.call("jobs.stop", {"ids": _names(job_ids), "dry_run": dry_run, "force": force}))
+
+    async def retry_many(
+        self, job_ids: Iterable[str], *, dry_run: bool = False, timeout: Optional[float] = None
+    ) -> dict[str, Any]:
+        """Retries up to 10,000 jobs and runs, dependencies first. The rest is as for `retry_matching`. Needs 0.5.0."""
+        params = {"ids": _names(job_ids), "dry_run": dry_run, **await self._retry_fields(timeout)}
+        return dict(await self.call("jobs.retry", params))
+
+    async def stop_planned(self, plan: Iterable[Mapping[str, Any]], *, force: bool = False) -> dict[str, Any]:
+        """Stops the jobs in the `plan` of a dry run, and no others. Pass the same `force` as to the dry run."""
+        return dict(await self.call("jobs.stop", {"plan": [dict(entry) for entry in plan], "force": force}))
+
+    async def retry_planned(self, plan: Iterable[Mapping[str, Any]], *, timeout: Optional[float] = None) -> dict[str, Any]:
+        """Retries the jobs in the `plan` of a dry run, and no others. One whose status has changed is `refused`."""
+        params = {"plan": [dict(entry) for entry in plan], **await self._retry_fields(timeout)}
+        return dict(await self.call("jobs.retry", params))
 
     async def delete_matching(self, filters: Mapping[str, Any], *, dry_run: bool = False) -> dict[str, Any]:
         """Deletes the finished jobs that match. Parameters and result are as for `stop_matching`."""
@@ -200,8 +227,23 @@ class AsyncClient:
         await self.call("job.stop", {"job_id": job_id, **({"force": True} if force else {})})
 
     async def retry(self, job_id: str, *, timeout: Optional[float] = None) -> None:
-        """Queues a job that has ended for another attempt. `timeout` replaces its own, unless that is longer."""
-        await self.call("job.retry", {"job_id": job_id, **await self._retry_fields(timeout)})
+        """Queues a job that has ended for another attempt. `timeout` replaces its own, unless that is longer.
+
+        A step is retried alone. What that leaves out, such as the clean-up of its run, is logged as a warning.
+        """
+        params = {"job_id": job_id, **await self._retry_fields(timeout)}
+        preview = await self._calls.try_once("jobs.retry", {"ids": [job_id], "dry_run": True})
+        try:
+            await self.call("job.retry", params)
+        except Unavailable as error:
+            if not _rpc.is_key_rate_limit(error):
+                raise
+            # The dry run may have been the last call that the key was allowed in this second.
+            await sleep((error.data["retry_after_ms"] + 1) / 1000)
+            await self.call("job.retry", params)
+        for note in (preview or {}).get("notes", []):
+            remedy = f"; to cover that, retry {' '.join(note['retry'])}" if note.get("retry") else ""
+            log.warning("retry of %s: %s%s", job_id, note["message"], remedy)
 
     async def delete(self, job_id: str) -> None:
         """Deletes a job that is not running."""
@@ -710,6 +752,13 @@ class AsyncClient:
     async def restart_service(self, name: str) -> dict[str, Any]:
         """Begins to replace the copies, one at a time."""
         return dict(await self.call("service.restart", {"name": name}))
+
+    async def rollback_service(self, name: str) -> dict[str, Any]:
+        """Begins a rolling return to the program from before the last update.
+
+        :raise WrongState: if no previous program is left, as after a restart.
+        """
+        return dict(await self.call("service.rollback", {"name": name}))
 
     async def signal_service(
         self, name: str, signal: str, *, nodes: Optional[Iterable[str]] = None, replica: Optional[int] = None

@@ -59,6 +59,15 @@ class Calls:
             log.warning("the response to %s is incomplete; unreachable nodes: %s", method, ", ".join(result.unreachable))
         return result
 
+    def try_once(self, method: str, params: Any) -> Any:
+        """Makes a call whose result is optional. Returns `None` if it fails or takes longer than the failover timeout."""
+        call = Call(method, params, repeatable=False, deadline=time.monotonic() + self._transport.timeout)
+        try:
+            return (self._transport.send(call)).value
+        except HeroError as error:
+            log.debug("continuing without %s: %s", method, error)
+            return None
+
     def batch(self, method: str, calls: list[Any]) -> dict[int, Any]:
         """Makes calls that do not wait in one request. Returns the results of those that succeed, by position."""
         call = Call(method, calls, method in _methods.REPEATABLE, is_batch=True)
