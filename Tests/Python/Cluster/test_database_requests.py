@@ -192,9 +192,51 @@ def bulk_commands(t):
     t.measure_command("job start, by ids", *t.names, per_item=CALL_FOR_EACH)
     t.measure_command("job stop, by ids", *t.names, per_item=CALL_FOR_EACH)
     t.measure_command("job retry, by ids", *t.names, per_item=CALL_FOR_EACH)
-    t.measure_command("job stop, by filter", "-r", t.name, "--all", per_item=CALL_FOR_EACH)
+    t.measure_command("job stop, by filter", "-r", t.name, "--all")
     t.measure_call("jobs.retry", "dry run", filter={"runner": t.name}, dry_run=True)
     t.measure_command("job delete, by ids", *t.names, per_item=CALL_FOR_EACH)
+
+
+@scenario()
+def planned_changes(t):
+    t.pause()
+    t.call("jobs.submit", jobs=t.jobs())
+    for method in ("jobs.stop", "jobs.retry"):
+        t.measure_call(method, "by ids, dry run", ids=t.names, dry_run=True)
+        t.measure_call(method, "by ids", ids=t.names)
+    for method in ("jobs.stop", "jobs.retry"):
+        t.measure_call(method, "of a plan", plan=t.call(method, filter={"runner": t.name}, dry_run=True)["plan"])
+
+
+def stop_and_retry(t, note):
+    for method, options in ("jobs.stop", {"force": True}), ("jobs.retry", {}):
+        t.measure_call(method, f"{note}, dry run", filter={"runner": t.name}, dry_run=True, **options)
+        t.measure_call(method, note, filter={"runner": t.name}, **options)
+
+
+@scenario()
+def distinct_contexts(t):
+    t.pause()
+    t.call("jobs.submit", jobs=t.jobs("", lambda name: {"context_id": name}))
+    stop_and_retry(t, "in distinct contexts")
+
+
+@scenario()
+def small_pipelines(t):
+    t.pause()
+    work = t.jobs(".work", lambda name: {"context_id": name})
+    clean_ups = t.jobs(".clean", lambda name: {"context_id": name, "after": [f"{name}.work"], "always": True})
+    t.call("jobs.submit", jobs=work + clean_ups)
+    stop_and_retry(t, "of small pipelines")
+
+
+@scenario()
+def small_runs(t):
+    step = {"executor": "echo", "payload": ""}
+    t.call("template.set", name=t.name, runner=t.name, steps={"work": step, "clean": step | {"always": True}})
+    t.pause()
+    t.call_each("template.run", [{"name": t.name}] * t.size)
+    stop_and_retry(t, "of small runs")
 
 
 @scenario()
@@ -268,7 +310,7 @@ def queued_array(t):
     t.pause()
     t.measure_command("job submit --array", f"1-{t.size}", "--id", array, "-r", t.name, "true")
     for command in ("stop", "retry"):
-        t.measure_command(f"job {command}, of an array", array, per_item=2 * CALL_FOR_EACH)
+        t.measure_command(f"job {command}, of an array", array)
 
 
 @scenario(delay_ms=20)
