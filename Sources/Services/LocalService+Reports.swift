@@ -10,7 +10,8 @@ extension LocalService {
       let status = await replica.copy.status
       let revision = replica.successor?.revision ?? replica.revision
       var report = CopyReport(service: service.name, node: node, replica: number, revisionID: revision.id)
-      report.revisionNumber = revision.number
+      // A rollback gives an earlier revision a new number.
+      report.revisionNumber = revision.id == service.current.id ? service.current.number : revision.number
       report.state = replica.isStopping ? .stopping : status.state
       report.uptimeSeconds = status.uptime.map { $0 / Duration.seconds(1) }
       if !replica.isStopping {

@@ -58,6 +58,11 @@ package struct Service: Hashable, Sendable {
   /// Whether it can leave a node without leaving files behind.
   package var isMovable: Bool { isFloating && current.program.directory == nil }
 
+  /// The revision whose program a rollback restores.
+  package var rollbackTarget: ServiceRevision? {
+    previous?.program.isSame(as: current.program) == false ? previous : nil
+  }
+
   /// What to tell the user of a cluster if a move would separate the service from its files.
   package var moveWarning: String? {
     guard isFloating, let directory = current.program.directory else { return nil }

@@ -59,15 +59,19 @@ package struct ServiceWriter: Sendable {
   /// Returns to the previous program, and keeps all other settings.
   package func rollBack(_ name: ServiceName, _ access: any CatalogAccess) async throws {
     try await redefine(name, access) { (present) throws(JSONRPCError) in
-      guard let previous = present.previous, !previous.program.isSame(as: present.current.program)
+      guard let previous = present.rollbackTarget
       else {
         throw .wrongState(
-          "Service \"\(name)\" has no previous program; a restart, or an update while it is stopped, discards that",
+          "Service \"\(name)\" has no previous program; none is left after a restart, an update while it is stopped, "
+            + "or the rollback of an unfinished update",
           data: ["service": .string(name.rawValue)])
       }
       var result = revising(present, to: previous.program)
       // The copies that an unfinished change has not reached keep running.
-      if !directory.isSettled(present) { (result.current, result.previous) = (previous, nil) }
+      if !directory.isSettled(present) {
+        result.current = ServiceRevision(id: previous.id, number: result.current.number, program: previous.program)
+        result.previous = nil
+      }
       let size = previous.program.resources
       if size != present.current.program.resources { result.sizedAt = size.isEmpty ? 0 : Timestamp.now.milliseconds }
       return result

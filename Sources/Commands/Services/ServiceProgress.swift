@@ -68,8 +68,8 @@ struct ServiceProgress: ParsableArguments {
     var watchedSince: ContinuousClock.Instant?
     while true {
       switch service[cell: "state"] {
-      case "running" where service["unproven"] == true:
-        if watchedSince == nil { StandardStreams.error("\(summary(of: service)); watching it for healthy_after\n") }
+      case "running" where service["unproven"] == true, "failing" where hasOnlyEarlierFailures(service, than: first):
+        if watchedSince == nil { StandardStreams.error("\(summary(of: service)); watching its copies\n") }
         (watchedSince, lastGood) = (watchedSince ?? .now, .now)
         if let watchedSince, watchedSince.duration(to: .now) > longestWatch { return service }
       case "running", "stopped", "halted": return service
@@ -85,16 +85,27 @@ struct ServiceProgress: ParsableArguments {
     }
   }
 
+  /// Whether all copies are up, and none has restarted since `first`. Their cause may have been corrected.
+  private static func hasOnlyEarlierFailures(_ service: JSON, than first: JSON) -> Bool {
+    func restarts(_ service: JSON) -> [JSON?] { service["copies"]?.elements.map { $0["restarts"] } ?? [] }
+    return service["ready"] == service["desired"] && restarts(service) == restarts(first)
+  }
+
   private static func requireSuccess(of services: [JSON]) throws(CommandFailure) {
     let bad = services.filter { !["running", "stopped"].contains($0[cell: "state"]) }
     guard let first = bad.first else { return }
     let reasons = bad.map { "service \($0[cell: "name"]) is \($0[cell: "state"]): \($0[cell: "reason"])" }
+    let name = first[cell: "name"]
+    let remedy =
+      first["previous_revision"] == nil
+      ? "correct the cause, and run `hero-supervisor service restart \(name)`"
+      : "correct the definition, or run `hero-supervisor service rollback \(name)`"
     let outlook =
       first[cell: "state"] == "halted"
-      ? "any other copies keep running; correct the definition, or run `hero-supervisor service rollback \(first[cell: "name"])`"
+      ? "the copies that were not replaced keep running; \(remedy)"
       : "the definition is stored, and the cluster keeps trying"
     throw .failed(
       reasons.joined(separator: "\n"),
-      hints: [outlook, "`hero-supervisor service logs \(first[cell: "name"])` shows its output"])
+      hints: [outlook, "`hero-supervisor service logs \(name)` shows its output"])
   }
 }

@@ -15,6 +15,9 @@ struct CopyEnd: Sendable {
     "it exited before it became healthy: if it daemonizes, keep it in the foreground; if it needs an open standard "
     + "input, run `tail -f /dev/null | PROGRAM`; if it ends after a short batch, run it in a loop or as a schedule"
 
+  /// Continues that for a script with a pipe.
+  static let pipeAdvice = "a pipe has the status of its last command, which hides a failure before it"
+
   init(reason: String) { self.reason = reason }
 
   init(_ ending: JobEnding, of program: CopyProgram, output: String = "") {

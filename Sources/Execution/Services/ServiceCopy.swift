@@ -112,7 +112,10 @@ package actor ServiceCopy {
       let isFenced = launcher.isFenced(program)
       if isFenced { policy.noteHealthy() }
       var cause = isFenced ? CopyEnd(reason: "the node's lease expired") : end
-      if cause.isSuccess, !policy.isHealthy { cause.advice = CopyEnd.earlyExitAdvice }
+      if cause.isSuccess, !policy.isHealthy {
+        let hasPipe = program.job.payload.contains(" | ")
+        cause.advice = CopyEnd.earlyExitAdvice + (hasPipe ? "; \(CopyEnd.pipeAdvice)" : "")
+      }
       let isFailure = !isFenced && !(end.isSuccess && policy.isHealthy)
       let delay = policy.noteEnd(isError: isFailure, hasLasted: lastRun >= program.healthyAfter, at: .now)
       if isFailure { facts.totalFailures += 1 }

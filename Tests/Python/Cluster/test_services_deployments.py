@@ -78,7 +78,7 @@ def test_the_old_copy_runs_until_an_update_has_its_resources(shared, node):
     pid = only_copy(node, "db")["pid"]
     occupy(shared, node, "large", memory="6GiB")
     # This one would fit into what the old copy frees, and into what the new one waits for.
-    shared.runner("small", node, resources={"memory": "2GiB"})
+    shared.runner("small", node, resources={"memory": "2GiB"}, require=["node=n1"])
     submit(node, shared.gates.job("small", "small"))
     node.call("service.update", name="db", resources={"memory": "7GiB"})
     problem = wait_for("the problem", lambda: problems(node).get(("service_unplaced", "db")))
@@ -124,7 +124,8 @@ def test_a_program_that_now_exits_early_with_status_0_halts_each_restart(shared,
     node.cli("service", "create", "piped", "-r", "r", "--count", "2", "--healthy-after", "8s", payload)
     broken.touch()
     for _ in range(2):
-        assert "before healthy_after" in fails(node, "service", "restart", "piped")
+        error = fails(node, "service", "restart", "piped")
+        assert "before healthy_after" in error and "rollback" not in error
         assert sorted(copy["revision"] for copy in node.call("service.get", name="piped")["copies"])[0] == 1
 
 
@@ -159,6 +160,7 @@ def test_a_rollback_restores_only_the_program(node):
     node.cli("service", "rollback", "web")
     assert node.call("service.get", name="web")["payload"] == IDLE
     node.cli("service", "restart", "web")
+    assert node.call("service.get", name="web")["revision"] == 6
     assert "no previous program" in node.cli("service", "rollback", "web", check=False).stderr
 
 
@@ -192,3 +194,12 @@ def test_a_crash_loop_stays_a_problem_through_a_restart_of_its_node(sandbox, new
     slow.touch()
     cluster.start(n1)
     wait_for("the problem", lambda: ("service_failing", "db") in problems(n1))
+
+
+def test_a_command_waits_for_processes_that_have_not_failed_yet(node):
+    fixed = node.sandbox.path / "fixed"
+    payload = f"[ -e {fixed} ] && exec sleep 600; sleep 1.5; exit 1"
+    fails(node, "service", "create", "x", "-r", "r", "--node", "n1", "--healthy-after", "8s", payload)
+    fixed.touch()
+    wait_for("a lasting process", lambda: (only_copy(node, "x")["uptime_seconds"] or 0) > 3)
+    node.cli("service", "start", "x")
