@@ -89,7 +89,7 @@ extension ChangePlanner {
     var isComplete = true
   }
 
-  /// How much older than its dependency a dependent may be. It bounds the search in a context such as `cli`.
+  /// How much older than its dependency a dependent may be in a large context, such as `cli`.
   private static var dependentLead: Int64 { 3_600_000 }
 
   /// Returns the jobs of a context that have dependencies.
@@ -97,13 +97,13 @@ extension ChangePlanner {
     // A shared store gathers such first pages.
     var query = JobQuery(limit: 100, parts: [])
     query.contextID = context.rawValue
-    query.createdFrom = time.map { Timestamp(milliseconds: $0.milliseconds - Self.dependentLead) }
     var (found, read) = (Dependents(), 0)
     repeat {
       let page = try await runs.lists.query(query)
       found.jobs += page.jobs.filter { !$0.dependencies.isEmpty && $0.job.steps == nil }
       found.unreachable += page.unreachable
       read += page.jobs.count
+      query.createdFrom = time.map { Timestamp(milliseconds: $0.milliseconds - Self.dependentLead) }
       (query.cursor, query.limit, query.needsOnlyDependents) = (page.next, 1000, true)
     } while query.cursor != nil && read < Self.maximumJobs
     found.isComplete = query.cursor == nil

@@ -62,7 +62,8 @@ struct ManyJobsTests {
     #expect(filtered.output == "JOB        RUNNER  STATUS\nfailed-1   r       failed\ntimeout-1  r       timeout\n")
     let named = try await CommandLineTool.run("job", "delete", "a", "b", "--dry-run", "--endpoint", node.endpoint)
     #expect(named.output == "JOB  RUNNER  STATUS\na    r       failed\nb    r       failed\n")
-    #expect(Set(node.calls.map(\.method)) == ["jobs.query", "job.get"])
+    let changes = node.calls.filter { $0.params["dry_run"] != true }
+    #expect(Set(changes.map(\.method)) == ["jobs.query", "job.get"])
     await node.stop()
   }
 

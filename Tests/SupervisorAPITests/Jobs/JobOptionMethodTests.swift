@@ -218,7 +218,8 @@ struct JobOptionMethodTests {
         try await node.call(method, ["secret": .string(Key.user), "filter": filter, "dry_run": .bool(dry)])
       }
       let all: JSON = ["ids": ["c", "b", "a"], "refused": [], "more": false]
-      #expect(try await act("jobs.stop", ["runner": "r"], dry: true) == all)
+      let planned = try await act("jobs.stop", ["runner": "r"], dry: true)
+      #expect(planned["ids"] == all["ids"] && planned["plan"]?.arrayValue?.map { $0["stage"] } == [0, 0, 1])
       #expect(try await node.status("c") == "queued")
       #expect(try await act("jobs.stop", ["runner": "r"]) == all)
       #expect(try await act("jobs.retry", ["status": "completed"])["ids"] == [])
