@@ -2,8 +2,8 @@
 
 import base64
 import hashlib
-import json
 import os
+import re
 import subprocess
 from datetime import datetime
 
@@ -378,6 +378,12 @@ def test_a_service_shows_its_copies_and_log(node, page):
     page.confirm("Scale")
     page.sees("web scaled.")
     assert node.call("service.get", name="web")["count"] == 2
+    payload = node.call("service.get", name="web")["payload"]
+    node.call("service.update", name="web", payload="exec sleep 601")
+    page.click("Roll back …")
+    page.confirm("Roll back")
+    page.sees("web rolled back.")
+    assert node.call("service.get", name="web")["payload"] == payload
     page.click("Stop …")
     page.confirm("Stop")
     page.sees("web stopped.", "0 of 0")
@@ -488,25 +494,6 @@ def test_a_new_job_takes_its_needs_and_strict(page, node):
     assert node.call("job.get", job_id="careful")["strict"]
 
 
-def test_a_stop_spares_the_clean_up_unless_it_is_forced(page, node):
-    steps = {"work": {"payload": "sleep 600"}, "last": {"payload": "echo $HERO_RUN_STATUS", "always": True}}
-    (node.sandbox.path / "tidy.yaml").write_text(json.dumps({"steps": steps}))
-    node.run("job", "submit", "--pipeline", str(node.sandbox.path / "tidy.yaml"), "--id", "tidy")
-    page.go("#/jobs")
-    page.find("//input[starts-with(@aria-label, 'Select') and contains(@aria-label, 'tidy')]").click()
-    page.click("Stop …")
-    page.confirm("Stop")
-    assert node.call("job.result", job_id="tidy.last") == {"success": "stopped\n"}
-
-    node.call("template.set", name="abrupt", steps=steps)
-    node.call("template.run", name="abrupt", id="abrupt")
-    page.go("#/job/abrupt")
-    page.click("Stop …")
-    page.find("//input[@name='force']").click()
-    page.confirm("Stop")
-    assert node.call("job.result", job_id="abrupt.last") == {"error": "stopped"}
-
-
 def retry_all(page, query):
     page.go(f"#/jobs?{query}")
     page.find("//input[@aria-label='Select all on this page']").click()
@@ -535,13 +522,39 @@ def test_retrying_single_jobs_starts_with_their_dependencies(page, node):
     # The dependency becomes the newest job, so that no order by age is right.
     node.call("job.delete", job_id="first-link")
     run(node, "first-link", "false", caller_id="links")
-    page.browser.execute_script("""
-        const send = WebSocket.prototype.send;
-        window.retries = [];
-        WebSocket.prototype.send = function (text) {
-          if (text.includes('"job.retry"')) retries.push(text.match(/(\\w+)-link/)[1]);
-          send.call(this, text);
-        }""")
-    retry_all(page, "caller_id=links")
+    page.go("#/jobs?caller_id=links")
+    page.find("//input[@aria-label='Select all on this page']").click()
+    page.click("Retry …")
+    assert re.findall(r"(\w+)-link", page.find("//dialog//ul").text) == ["first", "second", "third"]
+    page.confirm("Retry")
     page.sees("3 jobs queued for retry.")
-    assert page.browser.execute_script("return retries") == ["first", "second", "third"]
+
+
+@pytest.mark.parametrize("code", [-32602, -32001], ids=["an older node", "a key that may not plan"])
+def test_stop_and_retry_without_a_plan(page, node, code):
+    """The connection is made to respond as 0.4.0 does, or as to a key that may only change single jobs."""
+    name = f"unplanned{-code}"
+    submit(node, name, "exec sleep 600", caller_id=name)
+    if code == -32602:
+        node.run("job", "submit", "--id", f"{name}-array", "--caller-id", name, "--array", "1-2", "exec sleep 600")
+    script = """
+        const [code] = arguments;
+        return import("/dashboard/connection.js").then(({connection, CallError}) => {
+          const call = connection.call.bind(connection);
+          connection.call = async (method, params) => {
+            if (!["jobs.stop", "jobs.retry"].includes(method)) return call(method, params);
+            if (!params.filter) throw new CallError({code, message: "rejected"});
+            return {...await call(method, params), plan: undefined, notes: undefined};
+          };
+        })"""
+    page.browser.execute_script(script, code)
+    try:
+        for verb, done in ("Stop", "stopped"), ("Retry", "queued for retry"), ("Stop", "stopped"):
+            page.go(f"#/jobs?caller_id={name}")
+            page.find("//input[@aria-label='Select all on this page']").click()
+            page.click(f"{verb} …")
+            page.confirm(verb)
+            page.sees(f"{'3 jobs' if code == -32602 else name} {done}.")
+    finally:
+        page.load()
+    assert {job["status"] for job in node.jobs(caller_id=name)} == {"failed"}

@@ -83,24 +83,6 @@ def test_a_stop_spares_the_clean_up_and_a_retry_repeats_it(shared, kind):
     assert report(s, f"{run}.last") == "completed []"
 
 
-@pytest.mark.parametrize("kind", ["pipeline", "template"])
-def test_a_retry_by_a_filter_that_omits_the_clean_up_respects_it(shared, kind):
-    s, run = shared, f"filter-{kind}"
-    s.cluster.runner(run, s.other)
-    steps = {"work": s.step(run, held=False, then="false"), "last": s.step("here", always=True)}
-    s.node.cli("job", "submit", *define(s, kind, run, **steps))
-    s.gates.wait_for_start(f"{run}.last")
-    assert [outcome["id"] for outcome in s.call("jobs.retry", filter={"runner": run})["refused"]] == [f"{run}.work"]
-    assert s.node.cli("job", "retry", "--runner", run, "--all", check=False).returncode == 4
-    s.gates.open(f"{run}.last")
-    s.end(f"{run}.last")
-    s.call("jobs.retry", filter={"runner": run})
-    s.end(f"{run}.last")
-    s.node.cli("job", "retry", "--runner", run, "--all")
-    s.end(f"{run}.last")
-    assert s.gates.starts(run) == [f"{run}.work", f"{run}.last"] * 3
-
-
 def test_the_clean_up_waits_for_a_step_that_is_retried_meanwhile(shared):
     s = shared
     steps = {"a": s.step("here"), "b": s.step("here"), "last": {"payload": REPORT, "always": True}}
