@@ -56,8 +56,15 @@ package enum MessageText {
 
   // MARK: Waits
 
-  /// Returns what to do about a reason in `JobDetails.waiting`; `nil` if the wait is likely to end by itself.
-  package static func remedy(forWaiting reason: String) -> String? {
+  /// Returns a reason in `JobDetails.waiting` with what to do about it; `nil` if the wait is likely to end by itself.
+  package static func warning(forWaiting reason: String) -> String? {
+    // These include their remedy.
+    let complete = ["a job needs ", "a job requires ", "a job's ", "the store was imported with --paused"]
+    if complete.contains(where: reason.begins) { return reason }
+    return remedy(forWaiting: reason).map { "\(reason); \($0)" }
+  }
+
+  private static func remedy(forWaiting reason: String) -> String? {
     if reason.begins("no worker is connected") || reason.begins("no connected worker") { return "start a worker" }
     if reason.begins("waiting for capacity: no node with slots") { return "start such a node" }
     if reason.begins("waiting for job ") && reason.contains("which does not exist") { return "submit that job" }

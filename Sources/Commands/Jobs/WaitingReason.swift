@@ -33,8 +33,8 @@ struct WaitingReason {
     hasStarted = details?["started_at"]?.stringValue != nil
     if !StandardStreams.errorIsTerminal { pause = min(pause * 2, .seconds(60)) }
     guard since.duration(to: .now) >= Self.patience else { return reason }
-    if let reason, let remedy = MessageText.remedy(forWaiting: reason), reported.insert(reason).inserted {
-      console.notice("warning: job \(id) cannot start yet: \(reason); \(remedy)".printableBelow + "\n")
+    if let reason, let warning = MessageText.warning(forWaiting: reason), reported.insert(reason).inserted {
+      console.notice("warning: job \(id) cannot start yet: \(warning)".printableBelow + "\n")
     }
     return reason
   }

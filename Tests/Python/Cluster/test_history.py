@@ -124,9 +124,16 @@ def test_durations_and_hints(sandbox, new_store):
     cluster = Cluster(sandbox, new_store("sqlite"), 1, {"runners": [{"name": "default"}]})
     [node] = cluster.nodes
     cluster.runner("gpu", node, resources={"gpus": 99})
+    cluster.runner("any", node, workers="cluster")
     begun = time.monotonic()
-    for name, flags in ("one", []), ("many", ["--array", "1-2"]):
-        command = [BINARY, "job", "run", "-r", "gpu", *flags, "true"]
+    waits = {
+        "one": (["gpu"], "runner gpu needs"),
+        "many": (["gpu", "--array", "1-2"], "runner gpu needs"),
+        "size": (["any", "--resource", "gpus=99"], "a job needs gpus=99"),
+        "labels": (["any", "--require", "node=n9"], "a job requires node=n9"),
+    }
+    for name, (flags, _) in waits.items():
+        command = [BINARY, "job", "run", "-r", *flags, "true"]
         sandbox.spawn(name, command, HERO_SECRET=KEY, HERO_ENDPOINTS=node.address)
     node.call("schedule.create", name="s", cron="@yearly", job=dict(runner="default", payload="sleep 0.1"))
     node.call("job.result", job_id=node.call("schedule.trigger", name="s"))
@@ -143,6 +150,6 @@ def test_durations_and_hints(sandbox, new_store):
     node.call("template.set", name="t", runner="default", params={"DAY": {}}, steps={"a": {"payload": "true"}})
     refusal = node.cli("schedule", "create", "u", "--cron", "@daily", "--template", "t", check=False).stderr
     assert '--param DAY is required by template "t"' in refusal
-    logs = [sandbox.path / "one.log", sandbox.path / "many.log"]
-    wait_for("the warnings", lambda: all("cannot start yet: runner gpu needs" in log.read_text() for log in logs))
+    logs = {sandbox.path / f"{name}.log": f"cannot start yet: {reason}" for name, (_, reason) in waits.items()}
+    wait_for("the warnings", lambda: all(warning in log.read_text() for log, warning in logs.items()))
     assert time.monotonic() - begun >= 10, "a worker that is just starting would have caused a warning"
