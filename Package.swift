@@ -322,8 +322,8 @@ let package = Package(
     .testTarget(
       name: "QueueingTests",
       dependencies: [
-        "EventLoop", "ExactText", "Gossip", "JSON", "JobFixtures", "JobModel", "Queueing", "Runners", "Supervisor",
-        "TestKit",
+        "EventLoop", "ExactText", "Execution", "Gossip", "JSON", "JobFixtures", "JobModel", "Queueing", "Runners",
+        "Supervisor", "TestKit",
       ],
       swiftSettings: tests),
     .testTarget(

@@ -125,6 +125,13 @@ groups:
         annotations:
           summary: No node or worker can run a runner's jobs
           runbook: docs/operations/troubleshooting.md#a-job-does-not-start
+      - alert: HeroJobStarving
+        expr: max by (job, kind, subject) (hero_problem{kind="job_starving"})
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: A large job has held back smaller ones for an hour without getting its resources
+          runbook: docs/operations/troubleshooting.md#a-job-does-not-start
       - alert: HeroWorkNeedsAttention
         expr: max by (job, kind, subject) (hero_problem{kind=~"run_lost|run_out_of_order|dependency_missing"})
         for: 2m

@@ -1,3 +1,4 @@
+import DequeModule
 import JobModel
 
 /// The waiting jobs of one queue, ordered by priority and store position, and the slots of the queue's runners. A value
@@ -115,16 +116,28 @@ package struct Backlog: Sendable {
   mutating func setRoom(_ room: Room, of runner: RunnerName) { slots[runner]?.room = room }
 
   /// Returns the jobs among which a cluster runner's next start is chosen. It reads nothing from the store.
-  /// - Parameter size: what a job holds on its node; `nil` if its runner forbids it.
+  /// - Parameters:
+  ///   - evenAtLimit: whether to list jobs although the runner's concurrency or rate allows no start now.
+  ///   - size: what a job holds on its node; `nil` if its runner forbids it.
   mutating func candidates(
-    for runner: RunnerName, at now: ContinuousClock.Instant, size: @escaping @Sendable (Needs) -> ResourceAmounts?
+    for runner: RunnerName, evenAtLimit: Bool = false, at now: ContinuousClock.Instant,
+    size: @escaping @Sendable (Needs) -> ResourceAmounts?
   ) -> Candidates {
-    guard hasRoom(for: runner, at: now), let own = slots[runner] else { return Candidates() }
+    guard let own = slots[runner] else { return Candidates() }
     let limit = transfers.limit
     return Candidates(
-      heads: waiting.heads(at: now),
+      heads: evenAtLimit || hasRoom(for: runner, at: now) ? waiting.heads(at: now) : [],
       size: { $0.position <= limit && own.mayLease($0.lane.needs.executor) ? size($0.lane.needs) : nil },
       bars: waiting.ready.bars, mayPass: slots.free > 1)
+  }
+
+  /// Whether a runner is neither stopped nor paused.
+  func takesJobs(_ runner: RunnerName) -> Bool { slots[runner]?.takesJobs == true }
+
+  /// Whether a start now would bring a runner to its concurrency or rate limit.
+  func hasOneStartLeft(for runner: RunnerName, at now: ContinuousClock.Instant) -> Bool {
+    guard hasRoom(for: runner, at: now), let own = slots[runner] else { return false }
+    return min(own.free, slots.free) == 1 || own.rate.map { own.recentStarts.hasOneLeft(by: $0, at: now) } == true
   }
 
   /// Returns an upper bound on the jobs that a runner could start now.

@@ -31,7 +31,8 @@ package struct Candidates: Sendable {
   var bars = StartBars()
   /// See `Backlog.Taker`.
   var mayPass = true
-  var reservation: NodeReservation.Choice?
+  /// In queue order. A job that a limit blocks for a moment keeps its node, although it is not among the `heads`.
+  var reservations: [(head: Backlog.Head, site: WorkSite)] = []
 
   /// Lazy, since a start needs only the first few of what may be thousands.
   var jobs: some Sequence<Entry> { heads.lazy.compactMap { head in size(head).map { Entry(head: head, size: $0) } } }
@@ -47,9 +48,21 @@ package struct Candidates: Sendable {
     return suitable.prefix(isBlocked ? 0 : .max).lazy.filter { !isBarred || bars.allow(node.site, $0.head.lane) }
   }
 
-  /// Keeps the first jobs that a node may take, and the reservation if it is that node's.
+  /// Whether a node could take a job when it is idle.
+  func allows(_ node: WorkNode, _ head: Backlog.Head) -> Bool {
+    node.suits(head.lane.needs) && head.lane.avoided.value?.declined?.contains(node.site) != true
+      && bars.allow(node.site, head.lane)
+  }
+
+  /// Keeps the first jobs that a node may take, and its reservation.
   package func narrowed(to node: WorkNode) -> OfferedJobs {
-    OfferedJobs(jobs(for: node), reserved: reservation?.site == node.site ? reservation?.head : nil)
+    var (all, reserved) = (self, Backlog.Head?.none)
+    for (head, site) in reservations where site == node.site {
+      if !heads.has(head) { all.heads.insertInOrder(head) }
+      // An offer names the later of two. The node infers the earlier one (`Allocator.reserve`).
+      reserved = head
+    }
+    return OfferedJobs(all.jobs(for: node), reserved: reserved)
   }
 }
 

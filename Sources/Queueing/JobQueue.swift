@@ -46,9 +46,8 @@ public actor JobQueue {
   /// The labels that a node needs in order to execute jobs of this queue.
   package var demands: [RunnerName: NodeDemand] { traits.demands }
   package var hasUnequalSizes: Bool { traits.hasUnequalSizes }
-  private var reservation = NodeReservation()
-  /// The runner through which a node reserves.
-  private var reservingRunner: RunnerName?
+  package private(set) var reservations = Reservations()
+  private var isReviewDue = false
   /// This node, as it executes the jobs of each cluster runner.
   private var ownNodes: [RunnerName: WorkNode] = [:]
   /// What the cluster runners have last offered to this node.
@@ -373,9 +372,11 @@ public actor JobQueue {
     fetches[number] = Fetch(
       runner: request.runner, abilities: .init(executors: request.executors, features: request.features), signal: signal
     )
+    // A batch could include the start that is kept for a larger job.
+    let capacity = peer != nil && reservations.keepsStart ? 1 : request.limit
     backlog.add(
       Backlog.Fetcher(
-        number: number, runner: request.runner, executors: request.executors, capacity: request.limit,
+        number: number, runner: request.runner, executors: request.executors, capacity: capacity,
         features: request.features, site: peer.map { .peer($0) } ?? .worker(request.worker), room: room))
     pump()
     var hasWaited = false
@@ -430,45 +431,38 @@ public actor JobQueue {
   package var hasUnseenJobs: Bool { backlog.waiting.hasUnseenJobs }
 
   /// Whether a site's offer must come from `candidates`. Otherwise `hasJob` suffices.
-  package func offersSizes(to site: WorkSite) -> Bool { hasShapes || reservation.choice?.site == site }
+  package func offersSizes(to site: WorkSite) -> Bool { hasShapes || reservations.reserves(site) }
 
   package func candidates(for runner: RunnerName) -> Candidates {
-    var found = backlog.candidates(for: runner, at: .now) { [limits = traits.limits] in
-      limits[$0.runner ?? runner]?.size(of: $0.shape)
-    }
-    if reservingRunner == runner { found.reservation = reservation.choice }
-    return found
+    reservations.candidates(for: runner, of: traits.limits, in: &backlog, at: .now)
   }
+
+  /// This node, if it executes a cluster runner's jobs.
+  package func ownNode(for runner: RunnerName) -> WorkNode? { traits.foreign.isEmpty ? ownNodes[runner] : nil }
 
   /// Waits for the page that is being read, and returns whether there was one.
   package func awaitPage() async -> Bool { await pager.awaitPage() }
 
-  /// Decides which node reserves for which job.
-  /// - Parameter peers: the other nodes that execute a runner's jobs.
-  /// - Returns: whether the queue needs another review, even if it reports no more work.
-  package func reviewReservation(
-    ownRoom: NodeRoom, patience: Duration, peers: (RunnerName) -> [(node: WorkNode, room: NodeRoom)]
-  ) -> Bool {
-    let before = (reservation.choice, reservingRunner)
-    reservingRunner = traits.clustered.filter { hasRoom(for: $0) }.min()
-    if let runner = reservingRunner, hasShapes || traits.demands[runner]?.size.isEmpty == false {
-      let own = traits.foreign.isEmpty ? [(node: ownNodes[runner]!, room: ownRoom)] : []
-      reservation.review(candidates(for: runner), on: own + peers(runner), patience: patience, at: .now)
-    } else {
-      reservation = NodeReservation()
-    }
-    if before != (reservation.choice, reservingRunner) { pump() }
-    return !reservation.isIdle
+  /// Answers `QueueEvent.needsReview`; see `Reservations.review`.
+  package func reviewReservations(delay: Duration, on nodes: (RunnerName) -> [ReservableNode]) {
+    isReviewDue = false
+    if isClosed { return }
+    if reservations.review(&backlog, of: traits.limits, delay: delay, at: .now, on: nodes) { pump() }
+    requestReview()
   }
 
-  /// Returns the node that the queue has reserved, and whether it is for this job.
-  package func reservation(seenBy record: JobRecord) -> (site: WorkSite, isOwn: Bool)? {
-    reservation.choice.map { ($0.site, $0.head.position == record.position) }
+  private func requestReview() {
+    guard !isReviewDue, !isClosed,
+      reservations.hasLeaders || live.inspect({ $0.waiting.ready.hasSizes(ofRunners: traits.hasSizes) }),
+      let runner = traits.clustered.first(where: { reservations.hasLeaders || backlog.takesJobs($0) })
+    else { return }
+    isReviewDue = true
+    runners[runner]!.handle(.needsReview)
   }
 
   /// Whether this node has room for one of a runner's jobs. If not, it wakes the queue when it may have.
   private func findRoom(for runner: RunnerName) -> Bool {
-    guard offersSizes(to: .owner), traits.foreign.isEmpty, let node = ownNodes[runner] else {
+    guard offersSizes(to: .owner), let node = ownNode(for: runner) else {
       withdrawOwnOffer(of: runner)
       return startable(by: runner) == 0 || runners[runner]!.hasSlot(orWake: live.changed)
     }
@@ -602,6 +596,7 @@ public actor JobQueue {
     while let start = nextStart(at: now) {
       last = start.ticket.id
       record(start)
+      if isReviewDue { reservations.noteStart(by: start.runner) }
       guard let runner = runners[start.runner] else { preconditionFailure("the backlog chose an unknown runner") }
       if let fetcher = start.fetcher {
         runner.handle(.fetched(start.ticket))
@@ -613,6 +608,7 @@ public actor JobQueue {
     }
     prepareLaterStarts(at: now)
     for name in traits.clustered where startable(by: name) > 0 { runners[name]!.handle(.hasWork) }
+    if !traits.clustered.isEmpty { requestReview() }
     return last
   }
 

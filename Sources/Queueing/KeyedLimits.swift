@@ -49,6 +49,8 @@ package struct KeyedLimits: Sendable {
   private var openings = Heap<Opening>()
   /// The keys in `openings`, each once.
   private var scheduledKeys: Set<Key> = []
+  /// The jobs to which later ones must leave the last start that a key allows.
+  private var keepers: [Key: Backlog.Head] = [:]
 
   init(perCaller: Int? = nil) { self.perCaller = perCaller }
 
@@ -74,6 +76,9 @@ package struct KeyedLimits: Sendable {
     bound.rate.flatMap { recentStarts[bound.key]?.opening(by: $0, at: now) }
   }
 
+  /// Whether one of a job's keys is at its concurrency limit.
+  func isFull(for ticket: Backlog.Ticket) -> Bool { bounds(of: ticket).contains(where: isFull) }
+
   /// Whether a key is at its concurrency or rate limit. In the second case it gets an opening.
   private mutating func isReached(_ bound: Bound, at now: ContinuousClock.Instant) -> Bool {
     guard !isFull(bound) else { return true }
@@ -82,15 +87,44 @@ package struct KeyedLimits: Sendable {
     return true
   }
 
+  /// Also counts the start that a job must leave to the key's keeper.
+  /// - Parameter ticket: `nil` for jobs in the store, which count as later than any keeper.
+  private mutating func isReached(_ bound: Bound, for ticket: Backlog.Ticket?, at now: ContinuousClock.Instant) -> Bool
+  {
+    if isReached(bound, at: now) { return true }
+    guard !keepers.isEmpty, let keeper = keepers[bound.key], ticket.map({ $0.head.rank > keeper.rank }) ?? true else {
+      return false
+    }
+    if bound.rate?.starts == 1 { return true }
+    let rate = bound.rate.map { StartRate(starts: $0.starts - 1, seconds: $0.seconds) }
+    return isReached(Bound(key: bound.key, concurrency: bound.concurrency - 1, rate: rate), at: now)
+  }
+
+  /// Replaces the keepers. A job keeps no start of one key while another key holds it back.
+  /// - Parameter tickets: in queue order.
+  /// - Returns: the keys that may now admit another job.
+  mutating func keepLastStarts(for tickets: [Backlog.Ticket], at now: ContinuousClock.Instant) -> [Key] {
+    let former = keepers
+    keepers = [:]
+    for ticket in tickets {
+      let all = bounds(of: ticket)
+      let reached = all.filter { isFull($0) || opening(of: $0, at: now) != nil }
+      for bound in all where keepers[bound.key] == nil && reached.allSatisfy({ $0.key == bound.key }) {
+        keepers[bound.key] = ticket.head
+      }
+    }
+    return former.filter { keepers[$0.key] != $0.value }.map(\.key)
+  }
+
   /// Whether the jobs of a group would be set aside now. If a rate limit is the reason, their key gets an opening.
   mutating func holdsBack(_ group: Group, at now: ContinuousClock.Instant) -> Bool {
-    isReached(bound(of: group), at: now)
+    isReached(bound(of: group), for: nil, at: now)
   }
 
   /// Sets aside a job whose turn has come if one of its keys is at its concurrency or rate limit.
   /// - Returns: whether the job was set aside.
   mutating func holdsBack(_ ticket: Backlog.Ticket, at now: ContinuousClock.Instant) -> Bool {
-    for bound in bounds(of: ticket) where isReached(bound, at: now) {
+    for bound in bounds(of: ticket) where isReached(bound, for: ticket, at: now) {
       aside[bound.key, default: [:]][Backlog.Lane(ticket), default: TicketLane()].insert(ticket)
       return true
     }
@@ -103,11 +137,7 @@ package struct KeyedLimits: Sendable {
   /// job with the same key ends, and a job that does not start causes no such end.
   /// A key that only its rate holds back gets an opening instead.
   mutating func free(of ticket: Backlog.Ticket, at now: ContinuousClock.Instant) -> [Key] {
-    var keys: [Key] = []
-    for bound in bounds(of: ticket) where aside[bound.key] != nil && !isFull(bound) {
-      if let time = opening(of: bound, at: now) { scheduleOpening(bound.key, at: time) } else { keys.append(bound.key) }
-    }
-    return keys
+    bounds(of: ticket).filter { aside[$0.key] != nil && !isReached($0, for: ticket, at: now) }.map(\.key)
   }
 
   /// Whether jobs are set aside for one of this job's keys.
@@ -122,6 +152,7 @@ package struct KeyedLimits: Sendable {
     if isNew { running[ticket.id] = bounds.map(\.key) }
     for bound in bounds {
       if isNew { runningCounts[bound.key, default: 0] += 1 }
+      if !keepers.isEmpty, keepers[bound.key] == ticket.head { keepers[bound.key] = nil }
       guard let rate = bound.rate else { continue }
       evictExpired(at: now)
       recentStarts[bound.key, default: RecentStarts()].add(now, by: rate)

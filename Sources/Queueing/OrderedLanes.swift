@@ -63,6 +63,10 @@ struct OrderedLanes: Sendable {
 extension Deque<Backlog.Head> {
   mutating func insertInOrder(_ head: Backlog.Head) { insert(head, at: index(ofRank: head.rank)) }
 
+  func has(_ head: Backlog.Head) -> Bool {
+    self[index(ofRank: head.rank)...].prefix { $0.rank == head.rank }.contains(head)
+  }
+
   /// The index of the first head that does not precede this rank.
   fileprivate func index(ofRank rank: (Int, Int64)) -> Int { partitioningIndex { $0.rank >= rank } }
 }

@@ -33,4 +33,6 @@ package enum QueueEvent: Sendable {
   case fetched(Backlog.Ticket)
   /// Jobs remain that other nodes might execute for this cluster runner.
   case hasWork
+  /// Jobs with a size wait, so the queue needs one call of `JobQueue.reviewReservations`.
+  case needsReview
 }

@@ -30,6 +30,8 @@ struct ReadyJobs: Sendable {
   private(set) var (lacksFirst, lacksOldest) = (false, false)
   /// Set when a job with a shape enters a lane. `WaitingJobs` clears it when none is left.
   var hasShapes = false
+  /// The first job with a shape of each lane that its key has admitted since `takeReadmitted`.
+  private var readmitted: [Lane: Ticket] = [:]
 
   init(aging: Int, perCaller: Int?) {
     self.aging = aging
@@ -313,6 +315,8 @@ struct ReadyJobs: Sendable {
   /// Removes tickets that cannot start now from the head of each lane.
   private mutating func clearHeads(at now: ContinuousClock.Instant, where isAllowed: (Backlog.Needs) -> Bool) {
     var isDone = lanes.unchecked.isEmpty
+    // Two jobs with the same two keys, each held back by another one, must not readmit each other forever.
+    var readmitting: Set<JobID> = []
     while !isDone {
       isDone = true
       for lane in Array(lanes.unchecked) where isAllowed(lane.needs) {
@@ -326,7 +330,9 @@ struct ReadyJobs: Sendable {
           }
           lanes.change(lane) { $0.removeFirst() }
           // Readmit jobs set aside for its keys that have capacity, possibly into a lane that was already visited.
-          for key in limits.free(of: head, at: now) where readmit(key) { isDone = false }
+          let keys = limits.free(of: head, at: now)
+          guard !keys.isEmpty, isWithdrawn || readmitting.insert(head.id).inserted else { continue }
+          for key in keys where readmit(key) { isDone = false }
         }
       }
     }
@@ -338,7 +344,41 @@ struct ReadyJobs: Sendable {
   private mutating func readmit(_ key: KeyedLimits.Key) -> Bool {
     let tickets = limits.takeAside(key) { waiting[$0.id] == $0.position }
     for ticket in tickets { lanes.change(Lane(ticket)) { $0.insert(ticket) } }
-    if tickets.contains(where: { $0.shape != nil }) { hasShapes = true }
+    for ticket in tickets where ticket.shape != nil {
+      hasShapes = true
+      let earlier = readmitted[Lane(ticket)].flatMap { isWaiting($0) && $0.position < ticket.position ? $0 : nil }
+      if earlier == nil, !limits.isFull(for: ticket) { readmitted[Lane(ticket)] = ticket }
+    }
     return !tickets.isEmpty
+  }
+
+  // MARK: Reservations
+
+  /// Whether jobs with a size may be waiting.
+  /// - Parameter ofRunners: whether the runners give every job a size.
+  func hasSizes(ofRunners: Bool) -> Bool { !isEmpty && (ofRunners || hasShapes || !readmitted.isEmpty) }
+
+  /// Returns the waiting jobs with a shape that their key has admitted since the last call. A smaller job may have used
+  /// that start immediately, so that they are set aside again.
+  mutating func takeReadmitted() -> [Backlog.Head: Ticket] {
+    Dictionary(uniqueKeysWithValues: exchange(&readmitted, with: [:]).values.filter(isWaiting).map { ($0.head, $0) })
+  }
+
+  /// Returns the ticket of a lane's first job; `nil` if that is only in the store.
+  func ticket(at head: Backlog.Head) -> Ticket? {
+    lanes.all[head.lane]?.first.flatMap { $0.position == head.position ? $0 : nil }
+  }
+
+  /// Whether a job still waits in the same lane and place.
+  func isWaiting(_ ticket: Ticket) -> Bool {
+    waiting[ticket.id] == ticket.position && withBars(ticket).avoided == ticket.avoided
+  }
+
+  /// Makes later jobs leave these the last start that their keys allow, until the next call.
+  /// - Returns: whether other jobs may be able to start now.
+  mutating func keepLastStarts(for tickets: [Ticket], at now: ContinuousClock.Instant) -> Bool {
+    let keys = limits.keepLastStarts(for: tickets, at: now)
+    for key in keys { readmit(key) }
+    return !keys.isEmpty
   }
 }

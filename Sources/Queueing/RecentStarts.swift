@@ -14,6 +14,11 @@ struct RecentStarts: Sendable {
     return opening > now ? opening : nil
   }
 
+  /// Whether at most one more start is allowed now.
+  func hasOneLeft(by rate: StartRate, at now: ContinuousClock.Instant) -> Bool {
+    rate.starts == 1 || opening(by: StartRate(starts: rate.starts - 1, seconds: rate.seconds), at: now) != nil
+  }
+
   /// Merges another list of starts, which may contain these: the nth latest start becomes the later of the two lists'.
   mutating func merge(_ others: [ContinuousClock.Instant], until expiry: ContinuousClock.Instant) {
     for (rank, start) in others.sorted(by: >).enumerated() {

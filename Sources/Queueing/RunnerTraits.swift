@@ -24,6 +24,8 @@ struct RunnerTraits {
   /// If so, the queue starts no jobs, since one could run with less than it needs.
   var hasUnequalSizes: Bool { sizeCounts.count > 1 }
 
+  var hasSizes: Bool { sizeCounts.keys.contains { !$0.isEmpty } }
+
   private var common: [Bool] { [leasing.isEmpty, foreign.isEmpty, misplaced.isEmpty, hasUnequalSizes] }
 
   /// - Returns: whether the change concerns the other runners too.

@@ -49,6 +49,13 @@ struct WaitingJobs: Sendable {
     if case .limit(let group)? = window.gaps.gap(of: ticket)?.group { group.key } else { nil }
   }
 
+  /// Whether a job that was first in its lane is still ready, although a limit may hold it back.
+  /// - Parameter ticket: `nil` if the job was only in the store.
+  func isWaiting(_ head: Backlog.Head, _ ticket: Ticket?) -> Bool {
+    if let ticket { return ready.isWaiting(ticket) }
+    return !ready.hasLane(head.lane) && window.gaps.heads { _ in false }.contains(head)
+  }
+
   /// Returns the ticket of a job that waits for dependencies.
   func dependent(_ id: JobID) -> Ticket? { deferred.dependent[id] }
 

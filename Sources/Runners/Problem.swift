@@ -23,6 +23,7 @@ package struct Problem: Hashable, Sendable {
 
     package static let queueUnserved = Kind(rawValue: "queue_unserved")
     package static let jobStuck = Kind(rawValue: "job_stuck")
+    package static let jobStarving = Kind(rawValue: "job_starving")
     package static let resultsHeld = Kind(rawValue: "results_held")
     package static let scheduleFailing = Kind(rawValue: "schedule_failing")
     package static let scheduleBlocked = Kind(rawValue: "schedule_blocked")

@@ -8,6 +8,7 @@ import TestKit
 import Testing
 
 @testable import Cluster
+@testable import Execution
 @testable import Hosting
 @testable import JobModel
 @testable import Placement
@@ -384,6 +385,10 @@ private func callSizes(_ node: Peer, _ peer: PeerCallTests.Recorder, _ order: Wo
   try await peer.returning(WorkDelivery(floor: size, offer: offer)) {
     try await node.call(Calls.takeFittingWork, (order, [size], offer))
   }
+  let claim = SlotClaim(order.runner, clusterOwner: NodeName(trusted: "a"), size: size)
+  var shortfall = Shortfall(amounts: size, lacksSlot: true, holderCount: 2, reservation: claim)
+  shortfall.holders = [SlotHolder(name: "j", runner: order.runner, isService: false)]
+  try await peer.returning(shortfall) { try await node.call(Calls.shortfall, claim) }
 }
 
 private func callMove(_ node: Peer, _ peer: PeerCallTests.Recorder) async throws {

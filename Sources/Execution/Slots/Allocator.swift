@@ -261,21 +261,33 @@ package struct Allocator: Sendable {
   }
 
   /// Replaces what this node reserves for a cluster runner with what its offer says.
+  ///
+  /// An offer names one size. If that needs no named resource, the first size ahead of it that does is reserved too, so
+  /// that a job that waits for GPUs and a later one that waits for CPUs can share a node.
   /// - Returns: whether a reservation has ended.
   @discardableResult
   mutating func reserve(_ offer: SizeOffer, for runner: SlotClaim) -> Bool {
-    let claim = offer.reserved.map(runner.resized)
-    let ended = reserved.keys.first { $0.runner == runner.runner && $0.owner == runner.owner && $0 != claim }
-    if let ended {
-      reserved[ended] = nil
-      overdue.removeAll { $0 == ended }
+    var wanted: [(claim: SlotClaim, passing: [SlotClaim])] = []
+    if let size = offer.reserved {
+      let ahead = offer.passing.map(runner.resized)
+      if size.named.isEmpty, let index = ahead.firstIndex(where: { $0.size?.named.isEmpty == false && couldFit($0) }) {
+        wanted.append((ahead[index], Array(ahead[..<index])))
+      }
+      wanted.append((runner.resized(size), ahead))
     }
-    if let claim {
+    let ended = reserved.keys.filter { claim in
+      claim.runner == runner.runner && claim.owner == runner.owner && !wanted.contains { $0.claim == claim }
+    }
+    for claim in ended {
+      reserved[claim] = nil
+      overdue.removeAll { $0 == claim }
+    }
+    for (claim, passing) in wanted {
       if !overdue.contains(claim) { overdue.append(claim) }
       lastNumber += 1
-      reserved[claim] = (reserved[claim]?.number ?? lastNumber, offer.passing.map(runner.resized))
+      reserved[claim] = (reserved[claim]?.number ?? lastNumber, passing)
     }
-    return ended != nil
+    return !ended.isEmpty
   }
 
   /// The waiter whose turn it is.

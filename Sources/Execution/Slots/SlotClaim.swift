@@ -37,7 +37,9 @@ package struct SlotClaim: Hashable, Sendable {
 
 extension SlotClaim: WireValue {
   package func encode(into writer: inout WireWriter) { writer.add(each: runner, owner, size, copy) }
-  package init(from reader: inout WireReader) throws(MalformedWire) { (runner, owner, size, copy) = try reader.values() }
+  package init(from reader: inout WireReader) throws(MalformedWire) {
+    (runner, owner, size, copy) = try reader.values()
+  }
 }
 
 /// What one job or copy holds until it is released.

@@ -29,6 +29,9 @@ public struct JobScope: Hashable, Sendable, WireValue {
     return mark.generation >= generation
   }
 
+  /// Whether it includes all jobs of a runner.
+  package func includes(runner: RunnerName) -> Bool { runners?.contains(runner) ?? true }
+
   /// - Throws: `outOfScope` unless the scope includes the job.
   package func check(_ job: Job) throws(SupervisorError) {
     if !includes(job) { throw .outOfScope(job.id) }

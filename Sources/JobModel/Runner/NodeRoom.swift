@@ -8,6 +8,9 @@ package struct NodeRoom: Sendable {
 
   package init(attainable: ResourceAmounts, free: ResourceAmounts) { (self.attainable, self.free) = (attainable, free) }
 
+  /// Whether a size needs more of a named resource than is free.
+  package func lacksNamed(for size: ResourceAmounts) -> Bool { !size.named.fits(in: free) }
+
   /// Sums the shares of a size that are not free; 0 if it fits now.
   package func shortfall(for size: ResourceAmounts) -> Double {
     let lacking = size.subtracting(free)

@@ -23,6 +23,7 @@ final class ClusterWork: Sendable {
     events.observe { [weak offers, weak holders] event in
       switch event {
       case .hasWork(let runner): offers?.assumeIsolated { $0.noteWork(of: runner) }
+      case .needsReview(let queue): offers?.assumeIsolated { $0.scheduleReservations(of: queue) }
       case .leased(let work, let holder): holders?.assumeIsolated { $0.add(work, of: holder) }
       case .stopRequested(let work, let lease, let holder): holders?.assumeIsolated { $0.stop(work, lease, at: holder) }
       case .recalled(let work, let lease, let holder, let mayRestart):

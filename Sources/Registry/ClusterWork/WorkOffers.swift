@@ -18,9 +18,10 @@ actor WorkOffers {
   /// What each node could execute when it last called.
   private(set) var nodes: [NodeName: ExecutingNode] = [:]
   private var capacities: [NodeName: ResourceAmounts] = [:]
-  /// What the nodes that reserve on request have last reported, and until when that counts.
-  private var rooms: [NodeName: (room: NodeRoom, expiry: ContinuousClock.Instant)] = [:]
-  private var isReserving = false
+  /// What the nodes that reserve on request have last reported, and when.
+  private var rooms: [NodeName: (room: NodeRoom, time: ContinuousClock.Instant)] = [:]
+  /// The queues whose reservations are to be reviewed.
+  private var reserving: [JobQueue] = []
 
   private struct Wait {
     let node: ExecutingNode
@@ -49,7 +50,7 @@ actor WorkOffers {
     let offer = Promise<[RunnerOffer]>(on: loop)
     nodes[node.run.node] = node
     capacities[node.run.node] = capacity
-    rooms[node.run.node] = room.map { ($0, ContinuousClock.now + Self.roomInterval * 3) }
+    rooms[node.run.node] = room.map { ($0, ContinuousClock.now) }
     waits.append(Wait(node: node, known: Dictionary(known.map { ($0.runner, $0.offer) }) { $1 }, offer: offer))
     defer { waits.removeAll { $0.offer === offer } }
     scheduleReview()
@@ -122,7 +123,6 @@ actor WorkOffers {
   func noteWork(of runner: RunnerName) {
     candidates.insert(runner)
     scheduleReview()
-    if !exchange(&isReserving, with: true) { tasks.start { await self.reviewReservations() } }
   }
 
   /// Returns the peers that have the labels, the resources and the executor for a job.
@@ -197,37 +197,51 @@ actor WorkOffers {
 
   // MARK: Reservations
 
-  /// Lets the queues pick the nodes that reserve, for as long as jobs wait.
-  private func reviewReservations() async {
-    var queues: [QueueName: JobQueue] = [:]
-    while !candidates.isEmpty || !queues.isEmpty {
-      guard (try? await loop.sleep(for: NodeSlots.reviewInterval)) != nil else { return }
-      for name in candidates {
-        if let queue = clusterRunner(name)?.queue, await queue.startable(by: name) > 0 {
-          queues[queue.name] = queue
-        } else {
-          candidates.remove(name)
-        }
-      }
-      let room = local.execution.slots.allocator.room
-      queues = queues.filter { _, queue in
-        queue.assumeIsolated {
-          $0.reviewReservation(ownRoom: room, patience: Allocator.patience, peers: self.reservablePeers)
-        }
-      }
-    }
-    isReserving = false
+  func scheduleReservations(of queue: JobQueue) {
+    if reserving.isEmpty { tasks.start { await self.reviewReservations() } }
+    reserving.append(queue)
   }
 
-  private nonisolated func reservablePeers(for name: RunnerName) -> [(node: WorkNode, room: NodeRoom)] {
+  /// Lets the queues pick the nodes that reserve, and tells those nodes.
+  private func reviewReservations() async {
+    guard (try? await loop.sleep(for: NodeSlots.reviewInterval)) != nil else { return }
+    let all = exchange(&reserving, with: []).map { queue in
+      queue.assumeIsolated {
+        $0.reviewReservations(delay: Allocator.patience, on: self.reservableNodes)
+        return $0.reservations
+      }
+    }.filter(\.hasLeaders)
+    // A runner at its limit makes no offers, so a node would neither hear of a reservation nor report its room.
+    for wait in waits where !all.isEmpty {
+      let name = wait.node.run.node
+      let changed = all.filter { $0.reserves(.peer(name)) }.compactMap(\.runner)
+        .map { RunnerOffer(runner: $0, offer: currentOffer(of: $0, to: wait.node)) }
+        .filter { $0.offer.adds(to: wait.known[$0.runner] ?? SizeOffer()) }
+      let isOutdated = rooms[name].map { $0.time + Self.roomInterval <= .now } ?? false
+      if isOutdated || !changed.isEmpty { wait.offer.resolve(changed) }
+    }
+  }
+
+  /// Returns the node that could run a job, and lacks the least of its size.
+  func closestSite(for job: Backlog.Needs, size: ResourceAmounts, of runner: Runner) -> WorkSite? {
+    reservableNodes(for: runner.name).filter { $0.node.suits(job) && size.fits(in: $0.room.attainable) }
+      .min { $0.room.shortfall(for: size) < $1.room.shortfall(for: size) }?.node.site
+  }
+
+  /// This node comes first. A peer counts while it waits for offers, and briefly between two calls.
+  private nonisolated func reservableNodes(for name: RunnerName) -> [ReservableNode] {
     assumeIsolated { offers in
       guard let runner = offers.clusterRunner(name) else { return [] }
-      var peers: [(node: WorkNode, room: NodeRoom)] = []
-      for (peer, report) in offers.rooms.sorted(by: { $0.key < $1.key }) where ContinuousClock.now < report.expiry {
-        guard let node = offers.nodes[peer], offers.matches(node, runner) else { continue }
-        peers.append((offers.workNode(node, for: name), report.room))
+      let own = runner.queue.assumeIsolated { $0.ownNode(for: name) }
+      var found = own.map { [ReservableNode($0, room: offers.local.execution.slots.allocator.room)] } ?? []
+      let waiting = Set(offers.waits.map(\.node.run.node))
+      for (peer, report) in offers.rooms.sorted(by: { $0.key < $1.key }) {
+        guard waiting.contains(peer) || .now < report.time + Self.roomInterval * 3, let node = offers.nodes[peer],
+          offers.matches(node, runner)
+        else { continue }
+        found.append(ReservableNode(offers.workNode(node, for: name), room: report.room))
       }
-      return peers
+      return found
     }
   }
 }

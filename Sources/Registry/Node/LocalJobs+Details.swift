@@ -9,11 +9,15 @@ extension LocalJobs {
     try scope.check(record.job)
     let history = try await mappingStoreErrors(await services.store.history(id))
     return JobDetails(
-      record: record, history: history, node: services.node, waiting: await reasonForWaiting(record))
+      record: record, history: history, node: services.node, waiting: await reasonForWaiting(record, in: scope))
   }
 
-  /// - Parameter ignored: a limit key that does not count as a reason.
-  package func reasonForWaiting(_ record: JobRecord, besides ignored: ExactText? = nil) async -> String? {
+  /// - Parameters:
+  ///   - ignored: a limit key that does not count as a reason.
+  ///   - scope: whose jobs and services the reason may name; by default those of the job's runner.
+  package func reasonForWaiting(_ record: JobRecord, besides ignored: ExactText? = nil, in scope: JobScope? = nil) async
+    -> String?
+  {
     let name = record.job.runner
     switch record.status {
     case .created where record.job.runMark != nil:
@@ -73,15 +77,19 @@ extension LocalJobs {
     if let cause = await local.execution.detours.cause(for: record.job, of: runner) {
       return "waiting for another node or worker, since \(cause); \(place)"
     }
-    guard await runner.lacksCapacity else { return "\(place), \(limit)" }
+    let reserved = await reservationNote(for: record, of: runner)
+    guard await runner.lacksCapacity else { return "\(place), \(limit)\(reserved)" }
+    if await runner.queue.reservations.keepsStart(from: record) {
+      return "\(place), \(limit); the next start is kept for an earlier job that waits for resources\(reserved)"
+    }
     let size = runner.resources.union(needs.shape?.resources ?? ResourceAmounts())
+    let holders = await holdersNote(for: record, size: size, of: runner, in: scope ?? JobScope(runners: [name]))
     if !size.isEmpty {
       let site = runner.workers == .cluster ? "no suitable node has" : "node \(node) has no"
-      return "waiting for capacity: \(site) room for \(size); \(place)\(await reservationNote(for: record, of: runner))"
+      return "waiting for capacity: \(site) room for \(size); \(place)\(reserved)\(holders)"
     }
     let nodes = runner.workers == .cluster ? "no suitable node has a" : "node \(node) has no"
-    return
-      "waiting for capacity: \(nodes) free slot (jobs.slots); \(place)\(await reservationNote(for: record, of: runner))"
+    return "waiting for capacity: \(nodes) free slot (jobs.slots); \(place)\(reserved)\(holders)"
   }
 
   /// Explains why a runner's queue starts nothing on this node.

@@ -8,6 +8,7 @@ package actor LocalJobs: NodeActor {
   nonisolated let admission: ClusterAdmission?
   /// Knows which peers could execute a waiting job.
   let offers: WorkOffers?
+  nonisolated let shortfalls: Shortfalls
   package nonisolated let survey: JobSurvey
   var workerContacts = WorkerContacts()
   nonisolated var tail: EventLogTail { local.tail }
@@ -17,6 +18,7 @@ package actor LocalJobs: NodeActor {
     offers: WorkOffers? = nil
   ) {
     self.offers = offers
+    shortfalls = Shortfalls(services)
     survey = JobSurvey(services)
     self.services = services
     self.ownership = ownership

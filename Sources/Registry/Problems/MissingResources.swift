@@ -34,13 +34,6 @@ extension LocalJobs {
     return missingRoom(for: runner.resources.union(shape.resources), of: runner, on: nodes, isJob: true)
   }
 
-  /// Names the node that a waiting job's queue has reserved, to end its reason for waiting.
-  func reservationNote(for record: JobRecord, of runner: Runner) async -> String {
-    guard let (site, isOwn) = await runner.queue.reservation(seenBy: record) else { return "" }
-    let name = if case .peer(let peer) = site { peer } else { node }
-    return "; node \(name) is reserved for \(isOwn ? "this job" : "the first job that waits for resources")"
-  }
-
   /// The nodes that take jobs and have the labels of a runner's queue.
   private func availableNodes(for runner: Runner) async -> [NodeName] {
     let ownership = view.ownership

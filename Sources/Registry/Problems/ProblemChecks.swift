@@ -63,7 +63,7 @@ package actor ProblemChecks: NodeActor {
     findings += await services.serviceKeeper.problems()
     findings += await databaseProblems() + local.leaseLosses.withLock { $0.problems(at: .now) }
     findings += await localJobs.missingDependencies() + runProblems + schedules.problemsOfRuns
-    findings += await stuckJobs.problems()
+    findings += await stuckJobs.problems() + localJobs.starvingJobs(among: busyRunners)
     if let held = await worker.heldResults() { findings.append(held) }
     local.problemList.withLock { $0.update(findings, of: node, at: .now) }
   }

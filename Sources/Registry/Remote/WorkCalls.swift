@@ -41,6 +41,8 @@ extension Calls {
   static let reportAdvised = Call<(WorkLease, AttemptReport, FailureAdvice, MaskCounts?), Void>("work.reportAdvised")
   /// Like `reportWork`, with the times of the output and all else that the report's encoding lacks.
   static let reportTimedWork = Call<(WorkLease, TimedReport, WorkOrder?), [LeasedJob]>("work.reportTimed")
+  /// Tells what keeps a claim from starting on this node. A node of 0.4.0 responds with an error.
+  static let shortfall = Call<SlotClaim, Shortfall>("work.shortfall")
   /// Stops a job that this node executes for the caller. Returns whether it has the job.
   static let stopWork = Call<WorkLease, Bool>("work.stop")
 }
@@ -90,6 +92,7 @@ extension LocalJobs {
       try await jobs.finish(lease, report)
     }
     calls.serve(Calls.reportTimedWork) { lease, timed, next in try await finish(lease, timed.report, next: next) }
+    calls.serve(Calls.shortfall) { claim in await jobs.shortfalls.ownShortfall(of: claim) }
     calls.serve(Calls.stopWork) { lease in await clusterWork.stop(lease) }
   }
 }

@@ -10,6 +10,7 @@ extension Runner {
     case .fetched(let ticket): assumeIsolated { $0.take(ticket) }
     case .dequeued(let ticket): assumeIsolated { $0.execute(ticket) }
     case .hasWork: events.send(.hasWork(name))
+    case .needsReview: events.send(.needsReview(queue))
     }
   }
 

@@ -5,6 +5,8 @@ package final class RunnerEvents: Sendable {
   package enum Event: Sendable {
     /// A cluster runner has jobs that this node did not start.
     case hasWork(RunnerName)
+    /// See `QueueEvent.needsReview`.
+    case needsReview(JobQueue)
     case leased(LeasedWork, to: NodeRun)
     case stopRequested(LeasedWork, WorkLease, at: NodeRun)
     /// This node shuts down while another executes one of its jobs.

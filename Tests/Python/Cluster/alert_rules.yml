@@ -245,6 +245,19 @@ tests:
               runbook: docs/operations/troubleshooting.md#a-schedule-does-not-run
   - interval: 1m
     input_series:
+      - series: hero_problem{job="hero-supervisor",instance="n1",kind="job_starving",subject="q"}
+        values: _x10 1x30
+    alert_rule_test:
+      - {alertname: HeroJobStarving, eval_time: 10m, exp_alerts: []}
+      - alertname: HeroJobStarving
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: hero-supervisor, kind: job_starving, subject: q, severity: warning}
+            exp_annotations:
+              summary: A large job has held back smaller ones for an hour without getting its resources
+              runbook: docs/operations/troubleshooting.md#a-job-does-not-start
+  - interval: 1m
+    input_series:
       - series: hero_problem{job="hero-supervisor",instance="n1",kind="job_stuck",subject="j"}
         values: _x10 1x30
     alert_rule_test:

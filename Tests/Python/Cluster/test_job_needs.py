@@ -2,6 +2,7 @@
 
 import itertools
 import json
+import re
 import time
 
 import pytest
@@ -82,6 +83,58 @@ def test_only_higher_priorities_pass_a_reservation(node, gates, site):
     small = wait_for("the reservation to hold back a job", small_job_waits)
     settled(node, "job.stop", job_id=large)
     assert output(node, small) == small
+
+
+@on_sqlite
+@pytest.mark.parametrize("obstacle", ["concurrency", "limit key", "gpu job", "long job"])
+def test_a_large_job_starts_before_the_small_ones_run_out(node, gates, obstacle):
+    def named(name):
+        return f"{obstacle.split()[0]}-{name}"
+
+    common, large = {}, {"resources": {"cpus": 4}, "priority": 50}
+    if obstacle == "concurrency":
+        settled(node, "runner.update", name="default", concurrency=3)
+        large["require"] = ["node=n2"]
+    elif obstacle == "limit key":
+        common["limit"] = {"key": "k", "concurrency": 3}
+        large["require"] = ["node=n2"]
+    else:
+        size = {"gpus": 2} if obstacle == "gpu job" else {"cpus": 1}
+        fields = {"resources": size, "require": ["node=n1"], "priority": 100}
+        submit(node, gates.job(named("long"), "default", **fields))
+        gates.wait_for_start(named("long"))
+        if obstacle == "gpu job":
+            submit(node, job(named("next"), "default", **fields))
+    small = [job(named(n), "default", f"sleep 1.{n * 37 % 100:02}", **common) for n in range(500)]
+    submit(node, *small)
+    output(node, named(3))
+    submit(node, gates.job(named("large"), "default", **large, **common))
+    gates.wait_for_start(named("large"))
+    assert settled(node, "job.get", job_id=small[-1]["id"])["status"] == "queued"
+
+
+@on_sqlite
+def test_a_wait_names_what_holds_the_resources(shared, node, gates):
+    def starving():
+        return [row["cause"] for row in node.call("cluster.problems")["problems"] if row["kind"] == "job_starving"]
+
+    on_peer = {"require": ["node=n2"]}
+    shared.runner("other", node, workers="cluster")
+    submit(node, gates.job("holder", "other", resources={"cpus": 1}, **on_peer))
+    gates.wait_for_start("holder")
+    submit(node, job("whole", "default", resources={"cpus": 4}, **on_peer))
+    wait_for_reason(node, "whole", "node n2 is reserved for this job; node n2 lacks cpus=1, held by job holder")
+    key = node.call("key.create", name="restricted", scopes=["user"], runners=["default"])["key"]
+    with Client(node.address, key) as client:
+        wait_for("the reason", lambda: client.get("whole").waiting.endswith("held by another job or service"))
+
+    submit(node, job("passed", "other", **on_peer), job("behind", "default", **on_peer))
+    wait_for_reason(node, "passed", "node n2 keeps cpus=4 for a waiting job of runner default")
+    wait_for("the problem", lambda: re.match("job whole .* held by job holder", "".join(starving())))
+    gates.open("holder")
+    output(node, "passed")
+    wait_for("the problem to end", lambda: not starving())
+    settled(node, "remove_runner", actor_id="other")
 
 
 @on_sqlite
