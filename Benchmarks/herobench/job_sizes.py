@@ -5,14 +5,14 @@ import random
 import statistics
 import time
 
-from . import quick
+from . import large_jobs, quick
+from .large_jobs import Fields, submit
 from .load import job
 from .node import Node, until
 from .processor_time import clock
 
 CPUS = 8
 DISTINCT_TARGET, DISTINCT_SECONDS = 3, 30
-Fields = dict[str, object]
 ONE: list[Fields] = [{"resources": {"cpus": 2, "memory": "256MiB"}}]
 # The last fits nowhere.
 TWENTY: list[Fields] = [
@@ -68,11 +68,6 @@ def compare_distinct(options: argparse.Namespace) -> bool:
     return many / one <= DISTINCT_TARGET
 
 
-def submit(node: Node, jobs: list[Fields]) -> None:
-    if refused := [outcome for outcome in node.rpc("jobs.submit", {"jobs": jobs}) if "error" in outcome]:
-        raise SystemExit(f"no figure: {refused[0]}")
-
-
 def completed(node: Node) -> int:
     """Reads the hourly statistics, which do not count the queue."""
     return sum(node.rpc("node.history")["completed"])
@@ -92,12 +87,12 @@ def compare_backlogs(options: argparse.Namespace) -> bool:
     return max(ratios) <= target
 
 
-PARTS = {"distinct": compare_distinct, "backlog": compare_backlogs}
+PARTS = {"distinct": compare_distinct, "backlog": compare_backlogs, "large": large_jobs.compare}
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="Benchmarks/job-sizes")
-    parser.add_argument("parts", nargs="*", metavar="PART", help="distinct or backlog (default: both)")
+    parser.add_argument("parts", nargs="*", metavar="PART", help="distinct, backlog or large (default: all)")
     parser.add_argument("--binary", required=True, help=argparse.SUPPRESS)
     parser.add_argument("--jobs", type=int, default=1_000_000, help="how many are queued")
     parser.add_argument("--starts", type=int, default=20_000, help="how many of them run")
@@ -106,7 +101,7 @@ def main() -> None:
     parser.add_argument("--against", metavar="BINARY", help="for backlog: compare jobs without sizes with this build")
     options = quick.parse(parser, jobs=1000, starts=10, distinct=20, rounds=1)
     if unknown := [name for name in options.parts if name not in PARTS]:
-        parser.error(f"unknown part: {unknown[0]}; use distinct or backlog")
+        parser.error(f"unknown part: {unknown[0]}; use distinct, backlog or large")
     if not 0 < options.distinct <= 50_000:
         parser.error("--distinct must be from 1 to 50000")
     if not 0 < options.starts <= options.jobs // 2:
