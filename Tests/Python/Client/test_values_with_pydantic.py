@@ -1,89 +1,30 @@
-"""With `pydantic=True`, a value arrives equal or is refused. HERO_SEED chooses other generated types."""
+"""With `pydantic=True`, a value arrives equal or with a warning. Only an argument that loses content is refused."""
 
 import dataclasses
-import enum
 import json
-import os
-import random
 import unittest
 import uuid
-from datetime import date, datetime, timedelta, timezone
+from collections.abc import Iterable
+from datetime import datetime
 from decimal import Decimal
 from typing import Annotated, Any, Literal, Optional, Union
+from unittest import mock
 from zoneinfo import ZoneInfo
 
-import pydantic
-from pydantic import AfterValidator, BaseModel, Field
+from generated_values import SEED, Generator
+from pydantic import AfterValidator, BaseModel, Field, PrivateAttr, SecretStr
 
 from hero_supervisor import App, JobFailed, testing
 
-SEED = int(os.environ.get("HERO_SEED") or 1)
-Colour = enum.Enum("Colour", "RED GREEN")
-SCALARS = [
-    (int, [0, -7, 2**70]),
-    (float, [0.1, -2.5e30]),
-    (str, ["", 'a"\t:b', "é\0"]),
-    (bool, [True, False]),
-    (Decimal, [Decimal("0.10"), Decimal("-1E+3")]),
-    (uuid.UUID, [uuid.UUID(int=7)]),
-    (date, [date(2031, 5, 1)]),
-    (datetime, [datetime(2031, 5, 1, 1, 2, 3, 4), datetime(2031, 5, 1, tzinfo=timezone(timedelta(hours=2)))]),
-    (timedelta, [timedelta(days=-1, microseconds=5)]),
-    (Colour, list(Colour)),
-]
-#: JSON cannot carry some of these values.
-LOSSY = [(Any, [1, (1, 2), date(2031, 5, 1)]), (Union[str, date], ["x", date(2031, 5, 1)]), (bytes, [b"a", b"\xff"])]
+
+class Item(BaseModel):
+    token: Optional[str] = Field(None, exclude=True)
+    cents: Annotated[int, AfterValidator(lambda value: value * 100)] = 0
+    _cache: int = PrivateAttr(0)
 
 
-class Generator:
-    """Makes a hint and a function that returns values for it. `is_risky` says whether a refusal is acceptable."""
-
-    def __init__(self, seed):
-        self.random, self.is_risky = random.Random(seed), False
-
-    def risk(self, chance):
-        taken = self.random.random() < chance
-        self.is_risky |= taken
-        return taken
-
-    def hint(self, depth):
-        choose = self.random.choice
-        if not depth or self.random.random() < 0.4:
-            hint, values = choose(LOSSY if self.risk(0.03) else SCALARS)
-            return hint, lambda: choose(values)
-        if self.random.random() < 0.5:
-            return self.record(depth - 1)
-        hint, make = self.hint(depth - 1)
-        containers = [
-            (list[hint], lambda: [make() for _ in range(choose([0, 2]))]),
-            (dict[int, hint], lambda: {2: make(), 1: make()}),
-            (tuple[hint, int], lambda: (make(), 1)),
-            (Optional[hint], lambda: choose([None, make()])),
-        ]
-        return choose(containers)
-
-    def record(self, depth):
-        members = {f"f{number}": self.hint(depth) for number in range(self.random.randint(1, 3))}
-        if self.random.random() < 0.3:
-            kind = dataclasses.make_dataclass("Record", [(name, hint) for name, (hint, _) in members.items()])
-            return kind, lambda: kind(**{name: make() for name, (_, make) in members.items()})
-        fields, makers = {}, {}
-        for name, (hint, make) in members.items():
-            options = self.random.choice([{}, {"default": make()}, {"default_factory": make}])
-            is_required, key = not options, self.random.choice([name, name, name.upper()])
-            options.update(alias=key, exclude="default_factory" not in options and self.risk(0.03))
-            if hint is int and self.risk(0.3):
-                hint = Annotated[int, AfterValidator(lambda value: value * 2)]
-            fields[name], makers[key] = (hint, Field(**options)), (make, is_required)
-        declared = kind = pydantic.create_model("Model", **fields)
-        if self.risk(0.03):
-            kind = pydantic.create_model("Subclass", __base__=declared, more=(int, 1))
-
-        def make_model():
-            chosen = [key for key, (_, is_required) in makers.items() if is_required or self.random.random() < 0.5]
-            return kind(**{key: makers[key][0]() for key in chosen})
-
-        return declared, make_model
+class Special(Item):
+    colour: str = "red"
 
 
 def set_fields(value):
@@ -112,11 +53,7 @@ class ValueTests(unittest.TestCase):
             return value
 
         take.__annotations__, give.__annotations__ = {"value": hint}, {"return": hint}
-        try:
-            app.task(take).submit(value).result()
-        except TypeError:
-            self.assertRaisesRegex(JobFailed, "cannot convert the result", app.task(give).submit().result)
-            raise
+        app.task(take).submit(value).result()
         return received[0], app.task(give).submit().result()
 
     def test_generated_models_and_dataclasses(self):
@@ -125,32 +62,49 @@ class ValueTests(unittest.TestCase):
             generator = Generator(seed)
             hint, make = generator.record(3)
             value = make()
-            with self.subTest(seed=seed, value=value):
+            with self.subTest(seed=seed, value=value), mock.patch("hero_supervisor._task_hints.warn_worker") as warn:
                 try:
                     copies = self.send(hint, value)
                 except TypeError as error:
                     self.assertTrue(generator.is_risky, error)
                     refused += 1
                     continue
-                for copy in copies:
+                self.assertTrue(generator.is_risky or not warn.called, warn.call_args)
+                for copy in () if warn.called else copies:
                     self.assertEqual((copy, set_fields(copy)), (value, set_fields(value)))
         self.assertGreater(refused, 0)
 
     def test_a_refusal_names_the_field(self):
-        class Item(BaseModel):
-            token: str = Field("", exclude=True)
-            cents: Annotated[int, AfterValidator(lambda value: value * 100)] = 0
-
-        class Special(Item):
-            colour: str = "red"
-
-        class Stamped(BaseModel):
-            day: date = Field(default_factory=date.today, exclude=True)
-
-        self.assertRaisesRegex(TypeError, "field day is excluded", self.send, Stamped, Stamped())
         cases = {r"\[0\].token": Item(token="t"), r"\[0\].cents": Item(cents=2), "Special.*without colour": Special()}
         for message, item in cases.items():
             self.assertRaisesRegex(TypeError, f"argument 'value'.*{message}", self.send, list[Item], [item])
+        self.assertRaisesRegex(TypeError, "token is excluded", self.send, dict, {"item": Item(token="t")})
+
+    def test_a_finished_task_completes_with_one_warning(self):
+        @App("a", pydantic=True).task
+        def pay() -> tuple[dict, Item]:
+            return {"id": uuid.UUID(int=1)}, Special(token="t")
+
+        with self.assertLogs("hero_supervisor") as logs:
+            results = [pay.submit().result() for _ in range(2)]
+        self.assertEqual(results, [({"id": str(uuid.UUID(int=1))}, Item())] * 2)
+        (line,) = logs.output
+        self.assertRegex(line, r"the result of .*pay does not arrive equal: field \[0\]\['id'\] is a UUID")
+
+    def test_a_secret_is_no_result(self):
+        @App("a", pydantic=True).task
+        def reveal() -> dict:
+            return {"id": uuid.UUID(int=1), "password": SecretStr("hunter2")}
+
+        self.assertRaisesRegex(JobFailed, "secret_env", reveal.submit().result)
+
+    def test_an_argument_that_keeps_its_public_content_is_accepted(self):
+        cached = Item()
+        cached._cache = 1
+        self.assertEqual(self.send(Item, cached)[0], Item())
+        self.assertEqual(self.send(dict[str, Any], {"n": Decimal("sNaN")})[0], {"n": "sNaN"})
+        received, _ = self.send(tuple[Iterable[int], Item], ([1, 2], Item()))
+        self.assertEqual(list(received[0]), [1, 2])
 
     def test_a_hint_converts_once(self):
         self.assertEqual(self.send(Annotated[int, AfterValidator(lambda value: value * 100)], 2), (200, 200))
