@@ -12,7 +12,7 @@ from unittest import mock
 import django
 from cluster import eventually
 from database import Database
-from django.db import connection, connections, transaction
+from django.db import DatabaseError, connection, connections, transaction
 from django_setup import configured_django
 from task_app import add
 from task_case import TaskCase
@@ -23,6 +23,13 @@ MANAGE = """
 import os, sys
 os.environ.update(DJANGO_SETTINGS_MODULE="configured", DJANGO_CONFIGURATION="Site")
 from configurations.management import execute_from_command_line
+execute_from_command_line(sys.argv)
+"""
+EXCLUSIVE = """
+import socket, sys
+from django.core.management import execute_from_command_line
+server = socket.socket(socket.AF_UNIX)
+server.bind({address})
 execute_from_command_line(sys.argv)
 """
 CONFIGURED = """
@@ -172,14 +179,21 @@ class BackendCases:
         handled = finished(self.tasks.report.get_result(f"on-failure.{result.id}"))
         self.assertEqual(handled.return_value, ["django_site.tasks.limited", "error"])
 
-    def test_a_manual_transaction_with_writes_is_refused(self):
+    def test_a_manual_transaction_with_writes_causes_one_warning(self):
         manual = connections["manual"]
         self.addCleanup(manual.close)
         with manual.cursor() as cursor:
             cursor.execute("select 1")
             self.assertEqual(finished(self.double.enqueue(1)).return_value, 2)
             cursor.execute("insert into rows values ('uncommitted')")
-        self.assertRaisesRegex(transaction.TransactionManagementError, "autocommit is off", self.double.enqueue, 1)
+            self.assertRaises(DatabaseError, cursor.execute, "select 1 / 0")
+            self.assertEqual(finished(self.double.enqueue(1)).return_value, 2)
+            manual.rollback()
+            cursor.execute("insert into rows values ('uncommitted')")
+        with self.assertLogs("hero_supervisor.submission") as logs:
+            results = [self.double.enqueue(1) for _ in range(2)]
+        self.assertEqual([finished(result).return_value for result in results], [2, 2])
+        self.assertEqual(["autocommit is off" in line for line in logs.output], [True])
         manual.rollback()
         with transaction.atomic("manual"):
             self.assertRaises(transaction.TransactionManagementError, self.double.enqueue, 1)
@@ -201,6 +215,16 @@ class DjangoTests(*([BackendCases] if sys.version_info >= (3, 10) else []), Djan
         self.start("-m", "django", "hero_worker", "task_app:app", "-c", "1")
         self.connect(add.app)
         self.assertEqual(add.submit_on_commit(1, 2).result(60), 3)
+
+    def test_a_script_that_cannot_run_twice_still_starts_a_worker(self):
+        self.connect(add.app)
+        # A socket's file stays, so no child can bind it. An abstract address is free again for one of them.
+        for name, address in ("none", "taken.sock"), ("one", f"\0{self.directory}"):
+            (self.directory / f"{name}.py").write_text(EXCLUSIVE.format(address=repr(address)))
+            self.add_runner(name)
+            worker = self.start(f"{name}.py", "hero_worker", "task_app:app", "--runner", name, "-c", "2")
+            self.assertEqual(add.options(runner=name).submit(1, 2).result(60), 3)
+            self.assertEqual(worker.log().count(f"could not start through {name}.py"), 1)
 
     def test_a_rollback_discards_the_call(self):
         with testing.recording() as queue, transaction.atomic():

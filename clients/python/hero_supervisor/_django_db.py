@@ -5,11 +5,18 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import logging
 import sys
 import threading
 from typing import Any, Callable
 
 from .task_context import Resolver
+
+#: What libpq reports for a transaction that is open and has not failed.
+_IN_TRANSACTION = 2
+
+#: The databases whose uncommitted writes have been logged.
+_warned: set[str] = set()
 
 
 def before_task(resolve: Resolver) -> None:
@@ -74,7 +81,7 @@ def _close_broken() -> None:
 def defer(action: Callable[[], None]) -> bool:
     """Calls `action` once the open transactions of all databases have committed. Returns `False` if there are none.
 
-    :raise TransactionManagementError: if Django would not report the commit.
+    :raise TransactionManagementError: inside an `atomic` block whose commit Django would not report.
     """
     from django.db import connections, transaction
 
@@ -82,13 +89,16 @@ def defer(action: Callable[[], None]) -> bool:
     for connection in _connections():
         # The transaction in which `TestCase` wraps a test does not exist in production, and never commits.
         is_atomic = any(not getattr(block, "_from_testcase", False) for block in connection.atomic_blocks)
-        if _hides_its_commit(connection, is_atomic):
+        # Django runs the callbacks when autocommit is turned on again, which it never is with this setting.
+        if is_atomic and not connection.settings_dict["AUTOCOMMIT"]:
             raise transaction.TransactionManagementError(
                 f"cannot submit a task after the commit, because autocommit is off for database {connection.alias!r} "
                 "and Django does not report manual commits; submit it after commit(), or use atomic() with autocommit"
             )
         if is_atomic:
             pending.add(connection.alias)
+        else:
+            _warn_of_manual_transaction(connection)
 
     def committed(alias: str) -> None:
         pending.discard(alias)
@@ -100,15 +110,24 @@ def defer(action: Callable[[], None]) -> bool:
     return bool(pending)
 
 
-def _hides_its_commit(connection: Any, is_atomic: bool) -> bool:
-    if is_atomic:
-        # Django runs the callbacks when autocommit is turned on again, which it never is with this setting.
-        return not connection.settings_dict["AUTOCOMMIT"]
+def _warn_of_manual_transaction(connection: Any) -> None:
+    # A check that fails, as on a broken connection, must not stop a task that may not use this database.
+    with contextlib.suppress(Exception):
+        if connection.alias not in _warned and _has_manual_writes(connection):
+            _warned.add(connection.alias)
+            logging.getLogger("hero_supervisor.submission").warning(
+                "a task is submitted without waiting for the uncommitted writes to database %r, because autocommit "
+                "is off and Django does not report manual commits; if it needs them, submit it after commit()",
+                connection.alias,
+            )
+
+
+def _has_manual_writes(connection: Any) -> bool:
     if connection.connection is None or connection.autocommit or connection.in_atomic_block:
         return False
     if connection.vendor != "postgresql":
         return bool(getattr(connection.connection, "in_transaction", False))  # SQLite begins one with the first write.
-    if not connection.connection.info.transaction_status:
+    if connection.connection.info.transaction_status != _IN_TRANSACTION:
         return False
     with connection.cursor() as cursor:
         # A transaction gets an ID with its first write.

@@ -13,7 +13,7 @@ import sys
 from collections.abc import Mapping
 from typing import Any, Callable
 
-from . import _task_connection
+from . import _task_connection, _task_entry
 from ._durations import delay
 from ._outcome import log
 from ._task_child import import_app
@@ -93,7 +93,7 @@ def work(options: Mapping[str, Any]) -> None:
     logging.basicConfig(level=options["log_level"], format=LOG_FORMAT)
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)  # If it is ignored, which is inherited, children have no exit status.
     try:
-        app = asyncio.run(_describe_app(settings))
+        app = asyncio.run(_task_entry.start_with_fallback(_describe_app, settings))
         client_options = _task_connection.adopt(app["connection"])
         log.info("tasks: %s", ", ".join(app["tasks"]))
         arguments = {**client_options, "concurrency": options["concurrency"], "name": options["name"]}

@@ -8,8 +8,12 @@ from __future__ import annotations
 import os
 import runpy
 import sys
-from collections.abc import Mapping
-from typing import Any, Callable, Optional
+from collections.abc import Awaitable, Mapping
+from typing import Any, Callable, Optional, TypeVar
+
+from ._outcome import log
+
+T = TypeVar("T")
 
 #: Set in a child while the script runs. The command calls it instead of starting another worker.
 resume: Optional[Callable[[], None]] = None
@@ -25,6 +29,24 @@ def describe() -> Optional[dict[str, Any]]:
         return None if spec.name == "__main__" else {"module": spec.name, "arguments": arguments}
     path = getattr(main, "__file__", "")
     return {"path": os.path.abspath(path), "arguments": arguments} if os.path.isfile(path) else None
+
+
+async def start_with_fallback(start: Callable[[Mapping[str, Any]], Awaitable[T]], settings: dict[str, Any]) -> T:
+    """Starts one of a worker's first children. If that works only without the script, removes it from `settings`.
+
+    A script may be unable to run twice, for example because it opens a port.
+    """
+    entry = settings.get("entry")
+    try:
+        return await start(settings)
+    except ChildProcessError:
+        if not entry:
+            raise
+    started = await start({**settings, "entry": None})
+    if settings.pop("entry", None):
+        script = entry["arguments"][0]
+        log.warning("a process could not start through %s, so processes now start without that script's set-up", script)
+    return started
 
 
 def run(entry: Mapping[str, Any], serve: Callable[[], None]) -> None:

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from typing import Any, Callable, Optional
 
 from ._outcome import log
+from ._task_entry import start_with_fallback
 from ._task_process import TaskProcess
 
 #: The first and the longest delay after a process has failed to start.
@@ -16,7 +17,7 @@ _FIRST_DELAY, _MAX_DELAY = 0.5, 15.0
 class Pool:
     """Replaces processes in the background, so that no job waits for an import."""
 
-    def __init__(self, settings: Mapping[str, Any]) -> None:
+    def __init__(self, settings: dict[str, Any]) -> None:
         self._settings = settings
         self._processes: set[TaskProcess] = set()
         self._idle: list[TaskProcess] = []
@@ -29,7 +30,8 @@ class Pool:
     async def start(self, count: int, on_growth: Callable[[], None]) -> None:
         """:raise OSError: if one of the first processes cannot start."""
         self._on_growth = on_growth
-        for error in await asyncio.gather(*(self._grow() for _ in range(count)), return_exceptions=True):
+        starts = [start_with_fallback(self._grow, self._settings) for _ in range(count)]
+        for error in await asyncio.gather(*starts, return_exceptions=True):
             if error:
                 raise error
 
@@ -59,8 +61,8 @@ class Pool:
         await asyncio.gather(*self._replacements, return_exceptions=True)
         await asyncio.gather(*(process.close() for process in self._processes))
 
-    async def _grow(self) -> None:
-        process = TaskProcess(self._settings)
+    async def _grow(self, settings: Mapping[str, Any]) -> None:
+        process = TaskProcess(settings)
         self._processes.add(process)
         try:
             await process.start()
@@ -82,7 +84,7 @@ class Pool:
         delay = _FIRST_DELAY
         while not self.is_draining:
             try:
-                return await self._grow()
+                return await self._grow(self._settings)
             except (OSError, RuntimeError) as error:  # The second is for a thread that cannot start.
                 log.error("%s; retrying in %g s", error, delay)
             await asyncio.sleep(delay)
