@@ -46,7 +46,7 @@ package actor JobControl: NodeActor {
     }
     // If the lookup fails, the retry reports why.
     if !isPlanned, let record = try? await routing.details(id, of: scope).record,
-      let error = try await runControl.refusalsDuringCleanUp(of: [record])[id]
+      let error = try await runControl.refusalsDuringCleanUp(of: [record], scope)[id]
     {
       throw error
     }

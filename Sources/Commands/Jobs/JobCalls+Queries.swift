@@ -23,8 +23,10 @@ extension JobCalls {
       return (jobs, found.missing)
     }
     let result = try? await node.silent.call(method, ["filter": .object(filter.query()), "dry_run": true])
-    if result?["more"] != false {
-      StandardStreams.error("warning: the node has not listed the steps with always that follow these jobs\n")
+    // Version 0.4.0 recognises a step only by an id that begins with its context.
+    let hasOtherIDs = filter.contextID.map { context in jobs.contains { !$0[cell: "id"].hasPrefix("\(context).") } }
+    if result?["more"] != false || hasOtherIDs == true {
+      StandardStreams.error("warning: the node has not planned this retry, so it may leave out jobs with always\n")
     }
     let added = try await lookUp((result?["ids"]?.strings ?? []).filter { !seen.contains($0) })
     return (added + jobs, found.missing)

@@ -41,7 +41,7 @@ extension ChangePlanner {
         records.append(record)
       } catch { errors[entry.id] = error }
     }
-    errors.merge(try await runs.refusalsDuringCleanUp(of: records)) { $1 }
+    errors.merge(try await runs.refusalsDuringCleanUp(of: records, scope)) { $1 }
     plan.refused += entries.compactMap { entry in errors[entry.id].map { (entry.id, $0) } }
     plan.entries.removeAll { errors[$0.run ?? $0.id] != nil }
   }
@@ -128,7 +128,9 @@ extension JobQuery {
 
 extension RunControl {
   /// Returns an error for each job that a running clean-up follows. A retry would run beside it, and get no clean-up.
-  func refusalsDuringCleanUp(of jobs: [JobRecord]) async throws(SupervisorError) -> [JobID: SupervisorError] {
+  func refusalsDuringCleanUp(of jobs: [JobRecord], _ scope: JobScope) async throws(SupervisorError) -> [JobID:
+    SupervisorError]
+  {
     let ended = jobs.filter { $0.status.isFinal && $0.job.steps == nil }
     let contexts = Set(ended.map { ExactText($0.job.contextID) })
     let running = try await Array(contexts).concurrentMapUntilFailure(atOnce: 256, on: router.services.loop) {
@@ -142,6 +144,6 @@ extension RunControl {
       } while query.cursor != nil
       return found
     }
-    return RetryDraft.refusals(of: ended, beside: running.joined())
+    return RetryDraft.refusals(of: ended, beside: running.joined(), scope)
   }
 }

@@ -9,7 +9,11 @@ extension ChangePlanner {
       named = Set(ids)
       for (id, lookup) in await lookUp(ids) {
         switch lookup {
-        case .success(let record): selection.add([record])
+        case .success(let record):
+          selection.add([record])
+          if record.status.isFinal, record.job.steps == nil {
+            selection.refuse(id, .store(.wrongState(id, record.status)))
+          }
         case .failure(let error):
           selection.plan.listing.append(id)
           // The stop of a run whose node is down takes effect when that node returns.
@@ -31,6 +35,9 @@ extension ChangePlanner {
       // Without a snapshot, the call for the run reports why.
       guard case .success(let run)? = found[id] else { continue }
       let steps = run.stepsToStop(force: force)
+      if run.closing.status.isFinal, steps.stopped.isEmpty, steps.spared.isEmpty {
+        selection.refuse(id, .store(.wrongState(id, run.closing.status)))
+      }
       selection.add(steps.stopped.filter { !named.contains($0.job.id) }, coveredBy: id)
       spared += steps.spared.map(\.job.id)
       if run.closing.status == .created || runs.notes[id]?.state == .waiting { selection.waitingRuns.insert(id) }

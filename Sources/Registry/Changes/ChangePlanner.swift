@@ -48,8 +48,12 @@ package struct ChangePlanner: Sendable {
     if query.cursor != nil { selection.plan.hasMore = true }
   }
 
+  /// Leaves out repeated ids.
   func lookUp(_ ids: [JobID]) async -> [(id: JobID, record: Result<JobRecord, SupervisorError>)] {
-    await ids.concurrentMap(atOnce: Self.lookupsAtOnce, on: loop, yieldingEvery: 64) { id in
+    var seen: Set<JobID> = []
+    return await ids.filter { seen.insert($0).inserted }.concurrentMap(
+      atOnce: Self.lookupsAtOnce, on: loop, yieldingEvery: 64
+    ) { id in
       let record = await Result.of { () async throws(SupervisorError) -> JobRecord in
         var record = try await runs.routing.details(id, of: scope).record
         // Thousands of payloads and results would fill the memory.

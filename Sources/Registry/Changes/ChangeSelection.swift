@@ -2,6 +2,7 @@
 struct ChangeSelection: Sendable {
   private(set) var records: [JobRecord] = []
   private var ids: Set<JobID> = []
+  private(set) var refused: Set<JobID> = []
   /// The run that takes care of each step.
   private var runsByStep: [JobID: JobID] = [:]
   /// The scheduled runs that await their turn.
@@ -22,7 +23,9 @@ struct ChangeSelection: Sendable {
     for step in steps { runsByStep[step.job.id] = run }
   }
 
-  mutating func refuse(_ id: JobID, _ error: SupervisorError) { plan.refused.append((id, error)) }
+  mutating func refuse(_ id: JobID, _ error: SupervisorError) {
+    if refused.insert(id).inserted { plan.refused.append((id, error)) }
+  }
 
   mutating func note(_ kind: ChangeNote.Kind, _ ids: [JobID], retry: [JobID] = []) {
     if !ids.isEmpty { plan.notes.append(ChangeNote(kind: kind, ids: Set(ids).sorted(), retry: retry)) }
@@ -30,7 +33,6 @@ struct ChangeSelection: Sendable {
 
   /// Returns the plan for the first `limit` jobs. A run and its steps stay together.
   func plan(_ order: JobOrder, limit: Int) -> ChangePlan {
-    let refused = Set(plan.refused.map(\.id))
     let sorted = order == .dependenciesFirst ? records.reversed().sorted { $0.createdAt < $1.createdAt } : records
     let accepted = sorted.filter { !refused.contains($0.job.id) }
     let groups = Dictionary(grouping: accepted.filter { runsByStep[$0.job.id] != nil }) { runsByStep[$0.job.id]! }

@@ -19,12 +19,18 @@ struct RetryDraft: Sendable {
   private var snapshots: [RunControl.Snapshot] { runs.sorted { $0.key < $1.key }.compactMap { try? $0.value.get() } }
   var jobCount: Int { selection.records.count + neighbours.count + snapshots.reduce(0) { $0 + $1.steps.count } }
 
-  static func refusals(of jobs: [JobRecord], beside others: some Sequence<JobRecord>) -> [JobID: SupervisorError] {
+  /// Returns an error for each ended job that a running clean-up among `others` follows.
+  static func refusals(of jobs: [JobRecord], beside others: some Sequence<JobRecord>, _ scope: JobScope) -> [JobID:
+    SupervisorError]
+  {
     let ended = Set(jobs.filter(\.status.isFinal).map(\.job.id))
     var errors: [JobID: SupervisorError] = [:]
     for cleanUp in others where cleanUp.job.rules.always && cleanUp.status == .running {
       for id in cleanUp.dependencies where ended.contains(id) {
-        errors[id] = .store(.wrongState(cleanUp.job.id, .running))
+        errors[id] =
+          scope.includes(cleanUp.job)
+          ? .store(.wrongState(cleanUp.job.id, .running))
+          : .nodeUnavailable(nil, "the clean-up of job \"\(id)\" is running")
       }
     }
     return errors
@@ -40,8 +46,11 @@ struct RetryDraft: Sendable {
     let chosen = Set(selection.records.map(\.job.id))
     let others = neighbours + snapshots.flatMap(\.steps)
     selection.add(outdated.filter(mayRetry))
-    let errors = Self.refusals(of: selection.records, beside: others)
+    let errors = Self.refusals(of: selection.records, beside: others, scope)
     for record in selection.records { if let error = errors[record.job.id] { selection.refuse(record.job.id, error) } }
+    for record in selection.records where !record.status.isFinal && record.job.steps == nil {
+      selection.refuse(record.job.id, .store(.wrongState(record.job.id, record.status)))
+    }
     for record in selection.records where record.job.steps != nil { addSteps(of: record.job.id, except: chosen) }
     let affected = dependents(among: others)
     if isFiltered { selection.add(affected.filter { $0.job.rules.always && $0.status.isFinal && mayRetry($0) }) }
@@ -95,8 +104,7 @@ struct RetryDraft: Sendable {
 
   /// Returns the jobs that depend on a retried one, also indirectly.
   private func dependents(among others: [JobRecord]) -> [JobRecord] {
-    let refused = Set(selection.plan.refused.map(\.id))
-    var affected = Set(selection.records.filter(\.status.isFinal).map(\.job.id)).subtracting(refused)
+    var affected = Set(selection.records.filter(\.status.isFinal).map(\.job.id)).subtracting(selection.refused)
     var found: [JobRecord] = []
     for index in DependencyOrder(others.map { ($0.job.id, $0.dependencies) }).sorted {
       let job = others[index]

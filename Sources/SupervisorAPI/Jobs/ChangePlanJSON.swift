@@ -64,7 +64,8 @@ extension Params {
       guard seen.insert(entry.id).inserted else { throw .invalidField(fields.field("id"), "occurs twice") }
       plan.entries.append(entry)
     }
-    if let index = plan.entries.firstIndex(where: { $0.run.map { !seen.contains($0) } ?? false }) {
+    let called = Set(plan.entries.filter { $0.run == nil }.map(\.id))
+    if let index = plan.entries.firstIndex(where: { $0.run.map { !called.contains($0) } ?? false }) {
       throw .invalidField(field("plan[\(index)].run"), "names a run that is not in the plan; send both, or neither")
     }
     plan.listing = plan.entries.map(\.id)
