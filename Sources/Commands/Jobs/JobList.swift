@@ -116,27 +116,36 @@ struct JobList: AsyncParsableCommand {
     wide || lists.isWide ? Self.wideTable(jobs) : Self.narrowTable(jobs)
   }
 
+  /// In a pipe, the status is one word, so that scripts find their columns.
+  private static func status(of job: JSON) -> String {
+    Screen.isTerminal ? JobShow.status(of: job) : job[cell: "status"]
+  }
+
+  private static func remark(on job: JSON) -> String {
+    !Screen.isTerminal && job["not_run"] == true ? " (not run)" : ""
+  }
+
   /// Renders the compact table, meant for 80 columns.
   private static func narrowTable(_ jobs: [JSON]) -> String {
     let rows = jobs.map { job in
       job.cells("id", "runner")
         + [
-          JobShow.status(of: job), ShortTime.since(job["created_at"]),
+          status(of: job), ShortTime.since(job["created_at"]),
           ShortTime.between(job["started_at"], job["completed_at"]),
         ]
     }
     let header = ["JOB", "RUNNER", "STATUS", "AGE", "TOOK"]
     let used = Table(header, rightAligned: ["TOOK"], rows: rows).rendered.prefix { $0 != "\n" }.count + 2
     let room = max(12, (Screen.isTerminal ? Screen.size.columns : 80) - used)
-    let lines = zip(rows, jobs).map { $0 + [$1[cell: "command"].cut(toWidth: room)] }
+    let lines = zip(rows, jobs).map { $0 + [$1[cell: "command"].cut(toWidth: room) + remark(on: $1)] }
     return Table(header + ["COMMAND"], rightAligned: ["AGE", "TOOK"], rows: lines).rendered
   }
 
   private static func wideTable(_ jobs: [JSON]) -> String {
     let header = ["JOB", "RUNNER", "EXECUTOR", "STATUS", "ATTEMPT", "CREATED", "COMPLETED", "COMMAND"]
     let rows = jobs.map { job -> [String] in
-      job.cells("id", "runner", "executor") + [JobShow.status(of: job)]
-        + job.cells("attempt", "created_at", "completed_at", "command")
+      job.cells("id", "runner", "executor") + [status(of: job)]
+        + job.cells("attempt", "created_at", "completed_at") + [job[cell: "command"] + remark(on: job)]
     }
     return Table(header, rightAligned: ["ATTEMPT"], rows: rows).rendered
   }

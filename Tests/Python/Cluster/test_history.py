@@ -52,7 +52,9 @@ def test_the_failed_step_comes_first_and_counts_once(sandbox, store, inbox):  # 
     cause = [f"failed step {run}.load on n2", "error exit status 3: connecting", " no such table"]
     assert rows(n1.cli("job", "show", run))[2:6] == ["status failed", *cause]
     assert rows(n2.cli("job", "show", f"{run}.send"))[2:6] == ["status not run", *cause]
-    assert n1.cli("job", "list").stdout.count("not run") == 2
+    for flags, column in ([], 2), (["--wide"], 3):
+        skipped = [line.split() for line in n1.cli("job", "list", *flags).stdout.splitlines() if "not run" in line]
+        assert [(words[column], words[-2:]) for words in skipped] == [("failed", ["(not", "run)"])] * 2
     assert [(each["job_id"], each["count"]) for each in n1.call("jobs.overview")["failures"]] == [(f"{run}.load", 1)]
 
     assert n1.call("jobs.overview")["sampled"] == 1
