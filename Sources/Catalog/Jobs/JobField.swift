@@ -79,6 +79,8 @@ package struct JobField: Sendable {
   }
   package static func names(of form: Form) -> Set<String> { Set(all.filter { $0.form == form }.map(\.name)) }
 
+  fileprivate static let mappings = names(of: .names)
+
   private typealias Parser<Value> = @Sendable (Params) -> (String) throws(JSONRPCError) -> Value
 
   /// Binds the field to a property. The property's initial value is its default, which is not shown.
@@ -133,13 +135,22 @@ extension Job {
 }
 
 extension JSONObject {
-  /// Adds the omitted fields of a job that have a default.
+  /// Replaces the ways in which other languages write an empty mapping of a job: `null` in Go, and `[]` in PHP.
+  func withEmptyMappings() -> JSONObject {
+    var job = self
+    for (key, value) in members where value.isNull || value.arrayValue?.isEmpty == true {
+      if JobField.mappings.contains(key) { job[key] = key == "env_vars" ? .object([:]) : .null }
+    }
+    return job
+  }
+
+  /// Adds the fields of a job that have a default, and are omitted or null.
   /// - Parameter caller: replaces the default of `caller_id`.
   package func withJobDefaults(caller: String?) -> JSONObject {
-    var job = self
-    if let caller, job["caller_id"] == nil { job["caller_id"] = .string(caller) }
+    var job = withEmptyMappings()
+    if let caller, job["caller_id"]?.isNull != false { job["caller_id"] = .string(caller) }
     for field in JobField.contract {
-      if let value = field.defaultValue, job[field.name] == nil { job[field.name] = value }
+      if let value = field.defaultValue, job[field.name]?.isNull != false { job[field.name] = value }
     }
     return job
   }

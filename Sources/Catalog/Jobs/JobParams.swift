@@ -6,7 +6,10 @@ import JobModel
 extension Params {
   /// Parses the field `job`. All ten fields of the schema are required, although the node sets the timestamps itself.
   /// Our extensions (`JobOptions`) are optional.
-  package func job() throws(JSONRPCError) -> Job { try params("job").asJob() }
+  package func job() throws(JSONRPCError) -> Job {
+    let job = try params("job")
+    return try Params(job.object.withEmptyMappings(), path: job.path).asJob()
+  }
 
   /// Parses this object as a job.
   package func asJob() throws(JSONRPCError) -> Job {

@@ -86,7 +86,9 @@ extension Params {
     guard caller.utf8.count <= 1024, !caller.hasZeroByte else {
       throw invalid("caller_id", expected: "at most 1024 bytes without NUL")
     }
-    let values = try optional("params") == nil ? Params(JSONObject(), path: field("params")) : params("params")
+    // PHP writes an empty object as `[]`.
+    let isEmpty = optional("params") == nil || optional("params")?.arrayValue?.isEmpty == true
+    let values = try isEmpty ? Params(JSONObject(), path: field("params")) : params("params")
     return try await template.expand(
       id, given: values, caller: caller, trace: jobOptions().trace ?? header, options: RunOptions(self))
   }
