@@ -29,9 +29,11 @@ public struct Method<Context: Sendable>: Sendable {
   /// Whether the method's only parameter is an object that is itself named `params`. A client may then pass that
   /// object's fields directly, without the wrapper.
   private let wrapsObject: Bool
-  /// All accepted names: `parameters` plus the optional ones that this server adds (`byName`). The latter cannot be
-  /// passed by position, because the API contract (`openrpc.json`) fixes the positions.
+  /// All accepted names: `parameters` plus the optional ones that this server adds (`byName`). The latter have no
+  /// position, because the API contract (`openrpc.json`) fixes those.
   private let names: [String]
+  /// An optional parameter or field that may also follow the contract's parameters by position.
+  private var trailing: String?
   /// The field that receives a bare string passed instead of the `params` object.
   private let shorthandField: String?
   /// Advice for the client when the response exceeds the size limit.
@@ -89,6 +91,13 @@ public struct Method<Context: Sendable>: Sendable {
     return method
   }
 
+  /// Returns a copy that takes one more value by position, for clients that cannot pass names.
+  package func trailed(by name: String) -> Method {
+    var method = self
+    method.trailing = name
+    return method
+  }
+
   /// Returns a copy that reports each call to `afterCall`.
   public func observed(by afterCall: @escaping CallObserver) -> Method {
     var method = self
@@ -109,6 +118,15 @@ public struct Method<Context: Sendable>: Sendable {
     switch value {
     case nil, .null?: return wrapsObject ? Params(JSONObject(), path: "params") : Params(JSONObject())
     case .array(let values)?:
+      if let trailing, values.count == parameters.count + 1 {
+        let declared = try params(from: .array(Array(values.dropLast())))
+        var object = declared.object
+        guard object[trailing] == nil else {
+          throw .invalidParams(field: declared.field(trailing), expected: "one value, not two")
+        }
+        object[trailing] = values.last
+        return Params(object, path: declared.path)
+      }
       guard values.count <= parameters.count else {
         throw .invalidParams(
           field: "params",
@@ -120,7 +138,9 @@ public struct Method<Context: Sendable>: Sendable {
       }
       let named = JSONObject(members: zip(parameters, values).map { (key: $0, value: $1) })
       if !wrapsObject { return Params(named) }
-      return values.isEmpty ? Params(JSONObject(), path: "params") : try Params(named).params("params")
+      // PHP writes an empty object as `[]`.
+      return values.isEmpty || values[0].arrayValue?.isEmpty == true
+        ? Params(JSONObject(), path: "params") : try Params(named).params("params")
     case .object(let object)?:
       if wrapsObject {
         // `{"params": {…}}`, or the fields themselves.

@@ -276,10 +276,10 @@ package actor Node {
       await alerts?.stop()
       if restartsInPlace, stopRequests == 0, failure == nil, !restartsForMove {
         await webhooks?.stop()
-        await restart.execute(server, workers, audit) { self.assumeIsolated { $0.stopRequests > 0 } }
+        await restart.execute(server, api.waits, workers, audit) { self.assumeIsolated { $0.stopRequests > 0 } }
       }
       await restart.cancel()
-      await stop(server, registry)
+      await stop(server, api.waits, registry)
       await webhooks?.stop()
     } catch {
       if handover != nil { throw error }
@@ -534,7 +534,7 @@ package actor Node {
     stopWaiters.resumeAll()
   }
 
-  private func stop(_ server: HTTPServer, _ registry: RunnerRegistry) async {
+  private func stop(_ server: HTTPServer, _ waits: JobWaits, _ registry: RunnerRegistry) async {
     // `failure` means that this node's name is taken or its store is not its peers'. Close the cluster layer first, so
     // that it neither announces a leave under that name nor transfers runners.
     // In a move of the store, all peers stop too, and each copies the jobs that it has.
@@ -544,7 +544,12 @@ package actor Node {
     logger.info("node stopping, waiting for running jobs", metadata: ["drain_seconds": "\(timeout / .seconds(1))"])
     await registry.shutDown(within: timeout)
     // Callers that wait for jobs which ended just now still get their answer.
+    let interruption = Task(executorPreference: loop) { [loop] in
+      if (try? await loop.sleep(for: .milliseconds(500))) != nil { waits.interrupt(because: "the node is stopping") }
+    }
     await server.shutdown(grace: .seconds(1))
+    interruption.cancel()
+    await interruption.value
     await registry.end()
     stopWatching()
   }

@@ -53,8 +53,8 @@ extension JSONRPCError {
   /// Builds the error for nodes that cannot be reached (-32005).
   /// - Parameters:
   ///   - outcome: `not_done` or `unknown`, for a call that was routed to a single node.
-  ///   - job: a job that exists but is currently unreachable.
-  private static func unreachable(
+  ///   - job: the job that the call was about. It exists, unless the outcome is unknown.
+  static func unreachable(
     _ nodes: [NodeName], _ reason: String, outcome: String? = nil, job: JobID? = nil
   ) -> JSONRPCError {
     let names = nodes.map(\.rawValue)

@@ -23,8 +23,8 @@ public final class HTTPEndpoint: Sendable {
   private let notice: @Sendable () async -> String?
   /// Returns the members to which the dashboard may fail over.
   private let members: @Sendable () -> [MemberSite]
-  /// Serves `GET /artifacts`.
-  private let artifacts = Mutex<SupervisorAPI?>(nil)
+  /// Serves `GET /artifacts`, and knows whether the node is drained.
+  private let api = Mutex<SupervisorAPI?>(nil)
 
   /// Creates the router.
   /// - Parameters:
@@ -50,21 +50,21 @@ public final class HTTPEndpoint: Sendable {
     self.notice = notice
   }
 
-  package func serveArtifacts(of api: SupervisorAPI) { artifacts.withLock { $0 = api } }
+  package func serveArtifacts(of api: SupervisorAPI) { self.api.withLock { $0 = api } }
 
   /// Handles a request. An unknown path gets 404, an unsupported HTTP method 405.
   public func answer(_ request: HTTPRequest) async -> HTTPResponse {
     switch (request.method, ExactText(request.path)) {
     case (.post, "/"), (.post, "/rpc"): await rpc(request)
     case (.get, "/health"), (.head, "/health"): .text("alive\n")
-    case (.get, "/ready"), (.head, "/ready"): await readiness()
+    case (.get, "/ready"), (.head, "/ready"): await readiness(request)
     case (.get, "/metrics"), (.head, "/metrics"): await metricsResponse(request)
     case (.get, "/openrpc.json"), (.head, "/openrpc.json"): .json(SupervisorAPI.serializedDocument)
     case (.get, "/"), (.head, "/"): Self.dashboard.answer(to: request, members: members) ?? Self.notFound
     case (_, "/dashboard/login"), (_, "/dashboard/resume"), (_, "/dashboard/logout"):
       request.method == .post ? await logins?.answer(request) ?? Self.notFound : Self.wrongMethod(allowed: "POST")
     case (_, "/"): Self.wrongMethod(allowed: "GET, HEAD, POST")
-    case (.get, "/artifacts"): await artifacts.withLock { $0 }?.download(request) ?? Self.notFound
+    case (.get, "/artifacts"): await api.withLock { $0 }?.download(request) ?? Self.notFound
     case (_, "/artifacts"): Self.wrongMethod(allowed: "GET")
     case (_, "/rpc"): Self.wrongMethod(allowed: "POST")
     case (_, "/ws"): Self.webSocketOnly
@@ -173,8 +173,12 @@ public final class HTTPEndpoint: Sendable {
     return String(Substring(value.dropFirst(7).drop { $0 == 0x20 }))
   }
 
-  private func readiness() async -> HTTPResponse {
+  /// With `?drained=404`, a balancer learns to send no new calls, and to let those in flight finish.
+  private func readiness(_ request: HTTPRequest) async -> HTTPResponse {
+    let registry = SupervisorAPI.query(of: request.target)["drained"] == "404" ? api.withLock { $0?.registry } : nil
+    if let registry, registry.context.lifecycle.phase > .open { return .text("stopping\n", status: 404) }
     if let reason = await unreadiness() { return .text("not ready: \(reason)\n", status: 503) }
+    if registry?.view.ownership.isDrained == true { return .text("drained\n", status: 404) }
     guard let notice = await notice() else { return .text("ready\n") }
     return .text("ready; \(notice)\n")
   }

@@ -23,6 +23,7 @@ public struct SupervisorAPI: Sendable {
   package var secrets: SecretVault
   package var webhookTester: (any WebhookTester)?
   package var storeMover: (any StoreMover)?
+  package let waits: JobWaits
   var catalog: CatalogWriters {
     CatalogWriters(host: registry, records: RecordWriter(records), vault: secrets, keys: authenticator.created)
   }
@@ -42,6 +43,7 @@ public struct SupervisorAPI: Sendable {
     self.logger = logger
     self.registry = registry
     self.records = records
+    waits = JobWaits(registry)
     secrets = SecretVault(node: registry.node)
     self.authenticator = authenticator
     self.maximumResponseBytes = maximumResponseBytes

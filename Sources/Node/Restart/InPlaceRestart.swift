@@ -3,6 +3,7 @@ import Glibc
 import HTTPServer
 import Logging
 import Supervisor
+import SupervisorAPI
 import Terminal
 
 /// Replaces a node's program while its jobs and services keep running (docs/internals/restart.md).
@@ -69,10 +70,14 @@ actor InPlaceRestart: NodeRestarter {
   }
 
   /// Executes the installed program or, if that fails, the running one again.
-  func execute(_ server: HTTPServer, _ workers: NodeWorkerAccess, _ audit: AuditLog?, mustStop: @Sendable () -> Bool)
+  func execute(
+    _ server: HTTPServer, _ waits: JobWaits, _ workers: NodeWorkerAccess, _ audit: AuditLog?,
+    mustStop: @Sendable () -> Bool
+  )
     async -> Never
   {
     let sockets = loop.listeners.keep()
+    waits.interrupt(because: "the node is restarting")
     await server.shutdown(grace: Self.grace)
     await registry.restarts.announce(begins: true)
     await audit?.close()

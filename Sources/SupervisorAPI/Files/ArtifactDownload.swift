@@ -51,7 +51,7 @@ extension SupervisorAPI {
     return response
   }
 
-  private static func query(of target: String) -> [String: String] {
+  static func query(of target: String) -> [String: String] {
     var fields: [String: String] = [:]
     for (name, value) in String(target.drop { $0 != "?" }.dropFirst()).assignments(separatedBy: "&") {
       fields[name] = JobOptions.decoded(value.utf8.map { $0 == UInt8(ascii: "+") ? 0x20 : $0 })

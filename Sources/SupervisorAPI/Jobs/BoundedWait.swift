@@ -34,6 +34,16 @@ extension SupervisorAPI {
       data: ["job": .string(id.rawValue), "status": .string(job.status.rawValue)])
   }
 
+  /// Creates and starts a job, and returns the response with its result.
+  func run(_ job: Job, within seconds: Int64?, _ grant: Grant, _ call: APICall) async throws(JSONRPCError) -> JSON {
+    if let seconds {
+      try await start(job, grant, call)
+      return try await response(result(job.id, grant, within: seconds), of: job.id)
+    }
+    let result = try await creating(by: grant, call) { () async throws(SupervisorError) in try await registry.run(job) }
+    return try await response(result, of: job.id)
+  }
+
   /// Creates and starts a job, unless that was done before.
   func start(_ job: Job, _ grant: Grant, _ call: APICall) async throws(JSONRPCError) {
     try await creating(by: grant, call) { () async throws(SupervisorError) in

@@ -18,15 +18,14 @@ extension SupervisorAPI {
         let (job, grant) = try acceptJob(params, call)
         if job.options != nil { try await checkSupport(for: job) }
         audit?.accepted("job.run", params, call, authenticator)
-        if let seconds = try params.waitSeconds() {
-          try await start(job, grant, call)
-          return try await response(result(job.id, grant, within: seconds), of: job.id)
+        let seconds = try params.waitSeconds()
+        // A plain echo job does not wait, and would only pay for a further task.
+        if job.executor == .echo, job.options == nil { return try await run(job, within: seconds, grant, call) }
+        return try await waits.wait(for: job.id) { () async throws(JSONRPCError) in
+          try await run(job, within: seconds, grant, call)
         }
-        let result = try await creating(by: grant, call) { () async throws(SupervisorError) in
-          try await registry.run(job)
-        }
-        return try await response(result, of: job.id)
       }
+      .trailed(by: "wait_seconds")
       // A JSON-RPC notification (a call without an id) gets no result, so it starts the job without waiting for its
       // end. Waiting would only delay later responses.
       .notified { (params, call) async throws(JSONRPCError) in
@@ -77,10 +76,14 @@ extension SupervisorAPI {
         (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(params, call)
         let id: JobID = try params.name("job_id")
-        let result = try await result(id, grant, within: try params.waitSeconds())
-        try authenticator.recheck(params, call)
-        return try await response(result, of: id)
+        let seconds = try params.waitSeconds()
+        return try await waits.wait(for: id) { () async throws(JSONRPCError) in
+          let result = try await result(id, grant, within: seconds)
+          try authenticator.recheck(params, call)
+          return try await response(result, of: id)
+        }
       }
+      .trailed(by: "wait_seconds")
       .notified { (params, call) throws(JSONRPCError) in
         _ = try authenticator.admit(params, call)
         return .null
