@@ -148,7 +148,7 @@ let package = Package(
     .target(
       name: "Queueing",
       dependencies: [
-        "EventLoop", "ExactText", "JobModel", .product(name: "Logging", package: "swift-log"),
+        "EventLoop", "ExactText", "JobModel", "JSON", .product(name: "Logging", package: "swift-log"),
         .product(name: "HeapModule", package: "swift-collections"),
         .product(name: "DequeModule", package: "swift-collections"),
       ], swiftSettings: swift),
@@ -231,7 +231,7 @@ let package = Package(
         .product(name: "Logging", package: "swift-log"),
       ], swiftSettings: chained),
     .target(
-      name: "SupervisorClient", dependencies: ["EventLoop", "CLLHTTP", "JobFiles", "JSONRPC", "TLS"],
+      name: "SupervisorClient", dependencies: ["EventLoop", "CLLHTTP", "ExactText", "JobFiles", "JSONRPC", "TLS"],
       swiftSettings: swift),
     // Terminal output and command failures.
     .target(name: "Terminal", swiftSettings: swift),

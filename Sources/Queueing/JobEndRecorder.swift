@@ -27,12 +27,14 @@ package final class JobEndRecorder: Sendable {
     await end(id, by: .finish(.failed, .error(reason), nil, at: .now), reason, cause)
   }
 
+  /// Completes a job that no runner needs to execute.
+  func complete(_ id: JobID, with result: String) async {
+    await end(id, by: .finish(.completed, .success(result), nil, at: .now), nil, nil)
+  }
+
   /// Ends a closing job. Its error names the first unsuccessful step, which cannot have failed because of another.
   func closeRun(_ id: JobID, unsuccessful: Set<JobID>, isStopped: Bool) async {
-    guard let some = unsuccessful.min() else {
-      await end(id, by: .finish(.completed, .success(""), nil, at: .now), nil, nil)
-      return
-    }
+    guard let some = unsuccessful.min() else { return await complete(id, with: "") }
     let steps = (try? await store.jobs.record(id))?.job.steps ?? []
     let first = steps.first { unsuccessful.contains($0) } ?? some
     let reason = MessageText.failedRun(step: first, others: unsuccessful.count - 1)

@@ -141,6 +141,11 @@ actor OutcomeWriter {
       if unmet.isEmpty { return false }
     case .narrowed(_, let rest): unmet = rest
     case .met:
+      if ticket.mayHandleFailure, await isNeedless(handlerAt: place) {
+        live.backlog.withdraw(ticket.id)
+        if live.backlog.has(ticket.runner) { await ends.complete(ticket.id, with: "null") }
+        return false
+      }
       if isAlone { accepted = { [self] in assumeIsolated { $0.admitIfItStarts(at: place) } } }
     }
     while live.backlog.has(ticket.runner), dependent(at: place) != nil, !live.isClosed {
@@ -153,6 +158,15 @@ actor OutcomeWriter {
       }
     }
     return false
+  }
+
+  /// Whether a job only handles the failure of a call that is known to have completed.
+  private func isNeedless(handlerAt place: DependencyOutcomes.Place) async -> Bool {
+    let hasCompleted = await live.loop.withTimeout(.seconds(2)) { [dependencies, store] () async -> Bool in
+      guard let call = try? await store.record(place.id).job.handledCall else { return false }
+      return await dependencies.statuses(of: [call])[call] == .completed
+    }
+    return hasCompleted == true && dependent(at: place) != nil && !live.isClosed
   }
 
   /// Admits a job before its outcome is committed, so that the next job of a chain starts in the same commit. Such a job
