@@ -5,12 +5,12 @@ import TLS
 /// A JSON-RPC 2.0 client of Hero Supervisor that fails over between the nodes of a cluster.
 ///
 /// ```swift
-/// let client = SupervisorClient(endpoints: [try Endpoint(parsing: "127.0.0.1:8082")], secret: key, loop: loop)
-/// let runners = try await client.call("list_runners", .array([]), timeout: .seconds(10))
+/// let client = try SupervisorClient(["127.0.0.1:8082"], key: key)
+/// print(try await client.run(.init("echo hello")).get())
 /// await client.close()
 /// ```
-/// Calls may be made from any task, several at a time: each takes a connection of its own. `close` must be awaited
-/// before the loop is stopped.
+/// Calls may be made from any task, several at a time: each takes a connection of its own. With a loop of your own,
+/// `close` must be awaited before that is stopped.
 public actor SupervisorClient {
   /// The client's timeouts and size limit.
   public struct Limits: Sendable {
