@@ -30,7 +30,7 @@ PYTHON_PARTS = {
     "docs": "Tests/Python/Docs/",
     "model": "Tests/Python/Model/",
     "attacks": r"Tests/Python/Tools/test_attacks\.py",
-    "linter": r"Tests/Python/Tools/test_linter\.py",
+    "linter": r"Tests/Python/Tools/test_(linter|python_types)\.py",
     "reference": r"Tests/Python/Tools/test_reference\.py",
     "tools": "",
 }

@@ -1,5 +1,6 @@
 """Last attempts, `on_final_failure`, schedules from an application's data, and submissions during a restart."""
 
+import dataclasses
 import signal
 import threading
 import time
@@ -10,7 +11,7 @@ from cluster import Cluster, eventually, free_port
 from failing_app import app, attempt, report, yearly
 from task_case import TaskCase
 
-from hero_supervisor import App, CannotConnect, Client, Conflict, JobFailed, NotFound, testing
+from hero_supervisor import App, CannotConnect, Client, Conflict, ConnectionLost, Job, JobFailed, NotFound, testing
 
 
 def handled(call):
@@ -77,8 +78,83 @@ class FailureTests(Cases, TaskCase):
         with mock.patch.dict(self.environment, HERO_SECRET=self.client.create_key("plain", "worker").key):
             worker = self.start_worker("failing_app", "plain")
         self.assertIn("needs a worker whose key has the user scope", worker.log())
-        call = attempt.options(runner="plain", on_final_failure=report.options(runner="plain")).submit("succeed")
+        call = attempt.options(runner="plain", on_final_failure=report.options(runner="plain")).submit("kill")
         self.assertRaisesRegex(JobFailed, "cannot read the outcome.*user scope", handled, call)
+
+    def test_a_reused_id_is_handled_again(self):
+        def from_another_client(task, how):
+            return app.get(self.client.submit(task.job(how)))
+
+        for name, submit in ("own", lambda task, how: task.submit(how)), ("other", from_another_client):
+            self.assertIsNone(handled(submit(attempt.options(id=name), "succeed")))
+            self.client.delete(name)
+            call = submit(attempt.options(id=name, caller_id="new"), "kill")
+            self.assertRaises(JobFailed, call.result, 60)
+            self.assertEqual(handled(call)["cause"], "signal")
+
+    def test_a_repeated_or_retried_call_is_handled_once(self):
+        task, other = attempt.options(id="once"), attempt.job("kill")
+        for submit in lambda: task.submit("kill"), lambda: app.get(self.client.submit(other)):
+            handled(call := submit())
+            before = self.client.status(f"on-failure.{call.id}")
+            submit()
+            self.client.retry(call.id)
+            self.assertRaises(JobFailed, call.result, 60)
+            self.assertEqual(self.client.status(f"on-failure.{call.id}"), before)
+
+    def test_deleting_a_waiting_call_deletes_only_its_own_second_job(self):
+        self.client.delete((call := attempt.options(run_at="1h").submit("succeed")).id)
+        self.assertRaises(NotFound, self.client.get, f"on-failure.{call.id}")
+        self.client.submit_many([Job("failing", "true", id=name) for name in ("x", "on-failure.x")], start=False)
+        self.client.delete("x")
+        attempt.options(id="y", run_at="1h").submit("succeed")
+        self.assertEqual(self.client.status("on-failure.x").status, "created")
+        self.client.call("job.delete", {"job_id": "y"})
+        self.assertIsNone(handled(attempt.options(id="y", priority=1).submit("succeed")))
+
+    def test_a_deleted_call_is_not_blamed_on_the_key(self):
+        self.add_runner("later")
+        call = attempt.options(on_final_failure=report.options(runner="later")).submit("kill")
+        self.assertRaises(JobFailed, call.result, 60)
+        self.client.call("job.delete", {"job_id": call.id})
+        self.start_worker("failing_app", "later")
+        self.assertRaisesRegex(JobFailed, "cannot read the outcome(?!.*key)", handled, call)
+
+    def test_the_handler_takes_the_priority_of_its_call_unless_it_has_one(self):
+        urgent = attempt.options(priority=50)
+        own = urgent.options(on_final_failure=report.options(priority=-1))
+        calls = urgent.submit("kill"), app.get(self.client.submit(urgent.job("kill"))), own.submit("kill")
+        priorities = [handled(call) and self.client.get(f"on-failure.{call.id}").priority for call in calls]
+        self.assertEqual(priorities, [50, 50, -1])
+
+    def test_calls_whose_second_jobs_have_no_priority_can_be_repeated(self):
+        task, submit_many = attempt.options(id="old", priority=50), self.client.submit_many
+
+        def as_in_0_4_0(jobs, **options):
+            return submit_many([dataclasses.replace(j, priority=None) if j.after else j for j in jobs], **options)
+
+        with mock.patch.object(self.client, "submit_many", as_in_0_4_0):
+            task.map(["succeed"] * 2)
+        calls = task.map(["succeed"] * 3).calls
+        self.assertEqual([self.client.get(f"on-failure.{call.id}").priority or 0 for call in calls], [0, 0, 50])
+        self.assertRaises(Conflict, task.map, ["kill"])
+
+    def test_changes_with_a_final_result_outlast_a_lost_response(self):
+        lost, call = set(), self.client.call
+
+        def lose_first_response(method, *arguments, **options):
+            result = call(method, *arguments, **options)
+            if method not in lost:
+                lost.add(method)
+                raise ConnectionLost("lost")
+            return result
+
+        waiting = attempt.options(run_at="1h").submit("succeed")
+        with mock.patch.object(self.client, "call", lose_first_response):
+            app.set_schedule("lossy", attempt, ["succeed"], every="7d")
+            self.assertEqual([app.delete_schedule("lossy") for _ in range(2)], [True, False])
+            waiting.stop()
+        self.assertLessEqual({"schedule.create", "schedule.update", "schedule.delete", "job.stop"}, lost)
 
     def test_a_periodic_call_expires(self):
         app.apply_schedules()

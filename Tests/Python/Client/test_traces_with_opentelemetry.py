@@ -2,10 +2,13 @@
 
 import json
 
+from opentelemetry import baggage, context
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 from task_case import TaskCase
-from traced_app import Change, app, outer, patch
+from traced_app import Change, app, carried, outer, patch
+
+from hero_supervisor import testing
 
 REMOTE = {"traceparent": "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01", "tracestate": "vendor=1"}
 
@@ -31,6 +34,15 @@ class TraceTests(TaskCase):
         self.assertEqual((first["parent"], second["parent"]), (span.context.span_id, first["span"]))
         self.assertEqual((second["trace"], second["state"]), (span.context.trace_id, {"vendor": "1"}))
         self.assertEqual((first["status"], second["status"]), ("UNSET", "ERROR"))
+
+    def test_baggage_reaches_a_subtask_but_no_other_call_or_schedule(self):
+        token = context.attach(baggage.set_baggage("tenant", "a b"))
+        call = carried.submit(1)
+        with testing.recording() as queue:
+            app.set_schedule("a", carried, [0], every="1h")
+        context.detach(token)
+        self.assertEqual(app.get(call.result(60)).result(60), {"tenant": "a b"})
+        self.assertEqual((carried.submit(0).result(60), queue.schedules["a"]["job"]["env_vars"]), ({}, {}))
 
     def test_a_call_with_an_id_can_be_repeated_from_another_trace(self):
         for state in "vendor=1", "vendor=2":

@@ -5,7 +5,7 @@ import time
 from typing import Optional
 
 import pydantic
-from opentelemetry import trace
+from opentelemetry import baggage, trace
 from opentelemetry.sdk.trace import SpanProcessor, TracerProvider
 
 from hero_supervisor import App
@@ -36,6 +36,11 @@ async def outer(timeout):
 def inner():
     print("started")
     time.sleep(300)
+
+
+@app.task
+async def carried(depth):
+    return (await carried.asubmit(depth - 1)).id if depth else dict(baggage.get_all())
 
 
 class Change(pydantic.BaseModel):

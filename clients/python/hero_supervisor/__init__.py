@@ -58,6 +58,7 @@ from .types import (
     LogTime,
     Member,
     RunnerStatus,
+    Status,
 )
 from .worker import Worker
 
@@ -102,6 +103,7 @@ __all__ = [
     "ResponseTooBig",
     "Retry",
     "RunnerStatus",
+    "Status",
     "Task",
     "TaskContext",
     "TaskFailure",

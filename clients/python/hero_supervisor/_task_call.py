@@ -16,7 +16,7 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Any, Optional
 
-from . import _outcome, _task_failures, _task_json, _task_tracing
+from . import _outcome, _second_job, _task_failures, _task_json, _task_tracing
 from ._execution import _exit_child
 from ._outcome import Outcome
 from ._task_names import qualified_name
@@ -100,7 +100,7 @@ class Call:
         text = "null"  # If a hook suppresses an exception.
         with contextlib.ExitStack() as hooks:
             if is_traced:
-                hooks.enter_context(_task_tracing.span(context, self._request["env"].get(_task_tracing.STATE_VARIABLE)))
+                hooks.enter_context(_task_tracing.span(context, self._request["env"]))
             for hook in self._app._task_hooks:
                 hooks.enter_context(hook(context))
             text = self._encode(task, context, self._invoke(task, context, failure))
@@ -127,7 +127,7 @@ class Call:
         try:
             call = json.loads(request["payload"])
             name, args, kwargs = call.pop("task"), call.pop("args", []), call.pop("kwargs", {})
-            self._failed_id = call.pop(_task_failures.PAYLOAD_KEY, None)
+            self._failed_id = call.pop(_second_job.PAYLOAD_KEY, None)
             if call or (type(name), type(args), type(kwargs)) != (str, list, dict):
                 raise ValueError
         except (ValueError, TypeError, KeyError, AttributeError):

@@ -6,14 +6,13 @@ The caller submits the two jobs together. For any other call, such as a schedule
 from __future__ import annotations
 
 import dataclasses
-import hashlib
 import json
 import time
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any, Optional
+from typing import TYPE_CHECKING, Any, Optional, Union
 
-from . import _rpc, _task_json
-from .errors import Conflict, HeroError, JobFailed
+from . import _rpc, _second_job, _task_json, _task_reused_ids
+from .errors import Conflict, HeroError, JobFailed, Unauthorized
 from .task_context import TaskContext, TaskFailure, warn_worker
 from .task_options import HANDLER_VARIABLE, handler_name, job_fields
 from .types import Job
@@ -21,11 +20,8 @@ from .types import Job
 if TYPE_CHECKING:
     from .tasks import App, Task
 
-#: The key with which a dependent's payload names its call. Workers that do not know it refuse the payload.
-PAYLOAD_KEY = "on_failure_of"
 KEY_ADVICE = "on_final_failure needs a worker whose key has the user scope for the runners of both tasks"
 
-_MAX_ID_BYTES = 256
 #: The handler's options that would delay or refuse a dependent, or be shared by all of them.
 _IGNORED = ("run_at", "start_before", "unique")
 _PAUSE_SECONDS = 1
@@ -38,17 +34,18 @@ def find_handler(task: Task[Any, Any, Any], name: str) -> Optional[Task[Any, Any
     return given if getattr(given, "name", None) == name else found  # The given one may have other options.
 
 
-def dependent(task: Task[Any, Any, Any], name: str, call: Any) -> tuple[Task[Any, Any, Any], Job]:
-    """Returns the handler and its job for a call, which is a `Job` or a `TaskContext`."""
+def dependent(
+    task: Task[Any, Any, Any], name: str, call: Union[Job, TaskContext], priority: Optional[int]
+) -> tuple[Task[Any, Any, Any], Job]:
+    """Returns the handler and its job, which takes the call's priority unless the handler has its own."""
     if not (handler := find_handler(task, name)):
         raise ValueError(f"the on_final_failure of {task.name} is {name!r}, but there is no such task")
-    job_id = f"on-failure.{call.id}"
-    if len(job_id.encode()) > _MAX_ID_BYTES:
-        job_id = f"on-failure.{hashlib.sha256(call.id.encode()).hexdigest()}"
     options = {key: value for key, value in handler._options.items() if key not in _IGNORED}
-    options.update(id=job_id, after=[call.id], on_failure="run", on_final_failure=None)
+    options.update(id=_second_job.id_for(call.id), after=[call.id], on_failure="run", on_final_failure=None)
     options.update(caller_id=call.caller_id, traceparent=call.traceparent)
-    payload = _task_json.encode({"task": name, PAYLOAD_KEY: call.id}, "the job's ID")
+    if options.get("priority") is None:
+        options["priority"] = priority or None
+    payload = _task_json.encode({"task": name, _second_job.PAYLOAD_KEY: call.id}, "the job's ID")
     return handler, Job(payload=payload, executor=_task_json.EXECUTOR, **job_fields(options))
 
 
@@ -56,7 +53,8 @@ def split(task: Task[Any, Any, Any], job: Job) -> tuple[Job, Optional[tuple[Task
     """Returns the job to submit, and the result of `dependent` if it needs one."""
     if not (name := job.env_vars.get(HANDLER_VARIABLE)):
         return job, None
-    return dataclasses.replace(job, env_vars={**job.env_vars, HANDLER_VARIABLE: ""}), dependent(task, name, job)
+    call = dataclasses.replace(job, env_vars={**job.env_vars, HANDLER_VARIABLE: ""})
+    return call, dependent(task, name, job, job.priority)
 
 
 def ensure_dependent(task: Task[Any, Any, Any], context: TaskContext, variables: Mapping[str, str]) -> None:
@@ -64,12 +62,20 @@ def ensure_dependent(task: Task[Any, Any, Any], context: TaskContext, variables:
     if not (name := variables.get(HANDLER_VARIABLE, handler_name(task._options))):
         return
     try:
-        handler, job = dependent(task, name, context)
+        # A leased job does not have its priority.
+        details = task.app.client._calls.try_once("job.get", {"job_id": context.id}) or {}
+        handler, job = dependent(task, name, context, details.get("priority"))
+        if context.created_at:
+            _task_reused_ids.clear_before_attempt(task.app.client, context.id, context.created_at)
         task.app._destination()._submit(handler, [job])
     except Conflict:
         pass  # An earlier attempt has submitted it, with the options of another deployment.
     except (HeroError, ValueError) as error:
-        warn_worker(f"{name} will not run if job {context.id} fails: {error}; {KEY_ADVICE}")
+        warn_worker(f"{name} will not run if job {context.id} fails: {_with_advice(error)}")
+
+
+def _with_advice(error: Exception) -> str:
+    return f"{error}; {KEY_ADVICE}" if isinstance(error, Unauthorized) else str(error)
 
 
 def failure_of(app: App, job_id: str) -> Optional[TaskFailure]:
@@ -80,7 +86,7 @@ def failure_of(app: App, job_id: str) -> Optional[TaskFailure]:
             break
         except HeroError as error:
             if not _rpc.can_fail_over(error, True):
-                raise JobFailed(f"cannot read the outcome of job {job_id}: {error}; {KEY_ADVICE}") from None
+                raise JobFailed(f"cannot read the outcome of job {job_id}: {_with_advice(error)}") from None
         time.sleep(_PAUSE_SECONDS)
     if job.status == "completed":
         return None

@@ -10,7 +10,8 @@ from typing import Any, Optional
 
 from ._sync.client import Client
 from ._task_json import EXECUTOR
-from ._task_tracing import STATE_VARIABLE
+from ._task_sending import patiently
+from ._task_tracing import VARIABLES
 from .errors import Conflict, NotFound, rpc_error
 from .types import SINGLE_JOB_FIELDS, Job
 
@@ -45,8 +46,8 @@ def schedule(
     if refused := sorted(given.intersection(SINGLE_JOB_FIELDS) - {"start_before"}):
         raise TypeError(f"{name}: a periodic task cannot have {', '.join(refused)}")
     fields = {key: value for key, value in job.to_json().items() if key not in SINGLE_JOB_FIELDS and value != ""}
-    if STATE_VARIABLE not in (options.get("env_vars") or ()):
-        fields["env_vars"].pop(STATE_VARIABLE, None)
+    for variable in set(VARIABLES.values()).difference(options.get("env_vars") or ()):
+        fields["env_vars"].pop(variable, None)
     if (expiry := options.get("start_before")) is not None:
         if not isinstance(expiry, timedelta):
             raise TypeError(f'{name}: the start_before of a periodic task must be a duration, such as "10m"')
@@ -58,6 +59,10 @@ def schedule(
 
 def save(client: Client, definition: Mapping[str, Any]) -> None:
     """Creates a schedule, or replaces its whole definition. It stays paused if it is."""
+    patiently(client, lambda: _save(client, definition), is_slow=True)
+
+
+def _save(client: Client, definition: Mapping[str, Any]) -> None:
     if not (present := _own(client, definition["name"])):
         with contextlib.suppress(Conflict):
             client.create_schedule(**definition)
@@ -70,11 +75,18 @@ def save(client: Client, definition: Mapping[str, Any]) -> None:
 
 
 def delete(client: Client, name: str) -> bool:
-    with contextlib.suppress(NotFound):
+    """Returns whether the schedule existed, also if the response to its deletion was lost."""
+    existed = False
+
+    def attempt() -> None:
+        nonlocal existed
         if _own(client, name):
-            client.delete_schedule(name)
-            return True
-    return False
+            existed = True
+            with contextlib.suppress(NotFound):
+                client.delete_schedule(name)
+
+    patiently(client, attempt, is_slow=True)
+    return existed
 
 
 def _own(client: Client, name: str) -> Optional[Mapping[str, Any]]:

@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+import dataclasses
+import functools
 import time
 import weakref
 from collections.abc import Iterator, Sequence
+from typing import Callable, TypeVar
 
-from . import _rpc
+from . import _rpc, _task_reused_ids
 from ._sync.client import Client
 from ._sync.transport import _more_informative
 from .errors import HeroError, RequestTooBig, RPCError, rpc_error
 from .types import Job
+
+T = TypeVar("T")
 
 #: A call's job, followed by its dependent if it has one.
 Unit = Sequence[Job]
@@ -24,9 +29,16 @@ _FIRST_PAUSE, _MAX_PAUSE = 0.05, 0.5
 _outages: weakref.WeakKeyDictionary[Client, float] = weakref.WeakKeyDictionary()
 
 
-def send(client: Client, units: Sequence[Unit]) -> None:
+def send(client: Client, units: Sequence[Unit], may_reuse_ids: bool) -> None:
+    """The jobs' IDs make it safe to repeat a submission whose outcome is unknown."""
+
+    def send_batch(batch: Sequence[Unit]) -> None:
+        if may_reuse_ids:
+            _task_reused_ids.clear_before_submission(client, [unit[0].id for unit in batch if len(unit) > 1])
+        _send(client, batch)
+
     for batch in _batches(units):
-        _send_patiently(client, batch)
+        patiently(client, functools.partial(send_batch, batch))
 
 
 def _batches(units: Sequence[Unit]) -> Iterator[Sequence[Unit]]:
@@ -38,19 +50,25 @@ def _batches(units: Sequence[Unit]) -> Iterator[Sequence[Unit]]:
             start, count, size = end, 0, 0
 
 
-def _send_patiently(client: Client, units: Sequence[Unit]) -> None:
-    """Outlasts the restart of a node. The jobs' IDs make it safe to repeat a submission whose outcome is unknown."""
+def patiently(client: Client, action: Callable[[], T], *, is_slow: bool = False) -> T:
+    """Repeats an action that is safe to repeat, to outlast the restart of a node.
+
+    :param is_slow: whether the client's patience counts from the first failure. A call that the transport does not
+        repeat may use it up on one silent node.
+    """
     patience, start = client._calls._transport.timeout, time.monotonic()
     pause, failure = _FIRST_PAUSE, None
     while True:
         try:
-            _send(client, units)
+            result = action()
             if _outages:
                 _outages.pop(client, None)
-            return
+            return result
         except HeroError as error:
             if not _rpc.can_fail_over(error, True):
                 raise
+            if is_slow and not failure:
+                start = time.monotonic()
             failure = _more_informative(failure, error)
         is_known_outage = start - _outages.get(client, -patience) < patience
         if is_known_outage or time.monotonic() + pause > start + patience:
@@ -72,10 +90,20 @@ def _send(client: Client, units: Sequence[Unit]) -> None:
         _send(client, units[: len(units) // 2])
         _send(client, units[len(units) // 2 :])
         return
-    errors = [
-        rpc_error(error["code"], f"job {outcome['id']}: {error['message']}", error.get("data"))
+    errors = {
+        outcome["id"]: rpc_error(error["code"], f"job {outcome['id']}: {error['message']}", error.get("data"))
         for outcome in outcomes
         if (error := outcome.get("error"))
-    ]
-    if errors:
-        raise min(errors, key=lambda error: error.cause == "refused_with_others")
+    }
+    if not errors:
+        return
+    # Release 0.4.0 may have submitted the same call, with a dependent that did not inherit its priority.
+    taken = {job_id for job_id, error in errors.items() if error.cause == "duplicate_id"}
+    earlier = [(call, *(_without_priority(job) if job.id in taken else job for job in rest)) for call, *rest in units]
+    if earlier == list(map(tuple, units)):
+        raise min(errors.values(), key=lambda error: error.cause == "refused_with_others")
+    _send(client, earlier)
+
+
+def _without_priority(job: Job) -> Job:
+    return dataclasses.replace(job, priority=None)

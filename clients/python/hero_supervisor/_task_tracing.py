@@ -5,14 +5,14 @@ from __future__ import annotations
 
 import contextlib
 import sys
-from collections.abc import Iterator
-from typing import Any, Optional
+from collections.abc import Iterator, Mapping
+from typing import Any
 
 from ._version import __version__
 from .task_context import Retry, TaskContext
 
-#: The job's variable for the `tracestate` of W3C Trace Context, for which nodes have no field.
-STATE_VARIABLE = "TRACESTATE"
+#: The job's variables for the W3C headers for which nodes have no field.
+VARIABLES = {"tracestate": "TRACESTATE", "baggage": "BAGGAGE"}
 
 
 def is_in_use() -> bool:
@@ -20,13 +20,15 @@ def is_in_use() -> bool:
 
 
 def _propagator() -> Any:
+    from opentelemetry.baggage.propagation import W3CBaggagePropagator
+    from opentelemetry.propagators.composite import CompositePropagator
     from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
-    return TraceContextTextMapPropagator()
+    return CompositePropagator([TraceContextTextMapPropagator(), W3CBaggagePropagator()])
 
 
 def current_headers() -> dict[str, str]:
-    """Returns the `traceparent` and any `tracestate` of the current span, or nothing if there is none."""
+    """Returns whichever of `traceparent`, `tracestate` and `baggage` the current context has."""
     headers: dict[str, str] = {}
     if is_in_use():
         _propagator().inject(headers)
@@ -34,11 +36,24 @@ def current_headers() -> dict[str, str]:
 
 
 @contextlib.contextmanager
-def span(task: TaskContext, state: Optional[str]) -> Iterator[None]:
-    """Makes one attempt the current span, as a child of the span in which the call was submitted."""
+def span(task: TaskContext, variables: Mapping[str, str]) -> Iterator[None]:
+    """Makes one attempt the current span, as a child of the span in which the call was submitted, with its baggage."""
+    from opentelemetry import context
+
+    headers = {"traceparent": task.traceparent, **{name: variables.get(key) for name, key in VARIABLES.items()}}
+    present = {name: text for name, text in headers.items() if text}
+    token = context.attach(_propagator().extract(present, context.Context()))
+    try:
+        with _attempt_span(task):
+            yield
+    finally:
+        context.detach(token)
+
+
+@contextlib.contextmanager
+def _attempt_span(task: TaskContext) -> Iterator[None]:
     from opentelemetry import trace
 
-    headers = {name: text for name, text in (("traceparent", task.traceparent), ("tracestate", state)) if text}
     attributes = {
         "messaging.system": "hero_supervisor",
         "messaging.operation.type": "process",
@@ -48,9 +63,8 @@ def span(task: TaskContext, state: Optional[str]) -> Iterator[None]:
     }
     with trace.get_tracer("hero_supervisor", __version__).start_as_current_span(
         task.name,
-        _propagator().extract(headers),
-        trace.SpanKind.CONSUMER,
-        attributes,
+        kind=trace.SpanKind.CONSUMER,
+        attributes=attributes,
         record_exception=False,
         set_status_on_exception=False,
     ) as current:

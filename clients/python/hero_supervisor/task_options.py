@@ -13,7 +13,7 @@ from typing import Any, Callable, Optional, TypedDict, Union
 from . import _task_tracing
 from ._durations import YEAR, Duration, delay, seconds
 from ._task_names import qualified_name
-from .task_context import current_task
+from .task_context import TaskFailure, current_task
 from .task_results import TaskGroup, TaskResult
 from .types import FileSet, LocalPath
 
@@ -60,7 +60,7 @@ class TaskOptions(TypedDict, total=False):
     input_from: Optional[Mapping[str, Union[str, TaskResult[Any]]]]
     secret_env: Optional[Mapping[str, str]]
     #: A task of the same app, or its name. It receives a `TaskFailure` once the call has failed for good.
-    on_final_failure: Union[Callable[..., Any], str, None]
+    on_final_failure: Union[Callable[[TaskFailure], Any], str, None]
 
 
 class TimingOptions(TypedDict, total=False):
@@ -292,10 +292,12 @@ def job_fields(options: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _continue_trace(fields: dict[str, Any]) -> None:
-    if headers := _task_tracing.current_headers():
+    headers = _task_tracing.current_headers()
+    variables = {variable: headers[name] for name, variable in _task_tracing.VARIABLES.items() if name in headers}
+    # Unlike the trace, variables are part of a job's identity, and a repeated call may come from another trace.
+    if variables and "id" not in fields:
+        fields["env_vars"] = {**variables, **fields.get("env_vars", {})}
+    if "traceparent" in headers:
         fields["traceparent"] = headers["traceparent"]
-        # Unlike the trace, variables are part of a job's identity, and a repeated call may come from another trace.
-        if "tracestate" in headers and "id" not in fields:
-            fields["env_vars"] = {_task_tracing.STATE_VARIABLE: headers["tracestate"], **fields.get("env_vars", {})}
     elif (parent := current_task()) and _TRACEPARENT.match(parent.traceparent or ""):
         fields["traceparent"] = parent.traceparent

@@ -16,9 +16,10 @@ from ._async.calls import AsyncCalls
 from ._async.transport import AsyncTransport
 from ._sync.client import Client
 from ._task_hints import Hints
+from ._task_sending import patiently
 from .errors import HeroError, NotFinished, WrongState
 from .task_context import waiting_for
-from .types import JobDetails, LocalPath
+from .types import JobDetails, LocalPath, Status
 
 R = TypeVar("R")
 
@@ -75,7 +76,7 @@ class TaskResult(Generic[R]):
         """Returns the job with its attempts."""
         return self._client.get(self.id)
 
-    def status(self) -> str:
+    def status(self) -> Status:
         return self._client.status(self.id).status
 
     def done(self) -> bool:
@@ -84,7 +85,7 @@ class TaskResult(Generic[R]):
     def stop(self) -> None:
         """Stops the task unless it has ended."""
         with contextlib.suppress(WrongState):
-            self._client.stop(self.id)
+            patiently(self._client, lambda: self._client.stop(self.id), is_slow=True)
 
     def logs(self, stream: str = "stdout", *, attempt: Optional[int] = None) -> str:
         """Returns the output so far. Logging and tracebacks are in `stderr`."""
@@ -93,7 +94,7 @@ class TaskResult(Generic[R]):
     def download_artifacts(self, directory: LocalPath = ".", *, force: bool = False) -> list[Path]:
         return self._client.download_artifacts(self.id, directory, force=force)
 
-    async def astatus(self) -> str:
+    async def astatus(self) -> Status:
         return await asyncio.to_thread(self.status)
 
     async def adone(self) -> bool:

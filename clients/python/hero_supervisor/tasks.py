@@ -371,7 +371,8 @@ class _Cluster:
 
     def _submit(self, task: Task[Any, Any, Any], jobs: list[Job]) -> None:
         parts = (_task_failures.split(task, job) for job in jobs)
-        _task_sending.send(self._client, [(job, handling[1]) if handling else (job,) for job, handling in parts])
+        units = [(job, handling[1]) if handling else (job,) for job, handling in parts]
+        _task_sending.send(self._client, units, may_reuse_ids=bool(task._options.get("id")))
 
     async def _asubmit(self, task: Task[Any, Any, Any], jobs: list[Job]) -> None:
         await asyncio.to_thread(self._submit, task, jobs)

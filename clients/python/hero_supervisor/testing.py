@@ -24,7 +24,7 @@ from ._task_inline import WORKER, InlineWorker
 from .errors import JobFailed, Unsupported, rpc_error
 from .task_results import TaskGroup, TaskResult
 from .tasks import App, Task, _test_modes
-from .types import ENDED, Attempt, Job, JobDetails, LocalPath
+from .types import ENDED, Attempt, Job, JobDetails, LocalPath, Status
 
 __all__ = ["RecordedCall", "TaskQueue", "eager", "recording"]
 
@@ -65,7 +65,7 @@ class RecordedCall:
         self.args, self.kwargs = call.get("args", []), call.get("kwargs", {})
         if task._hints:
             self.args, self.kwargs = task._hints.load_call(job.payload, (self.args, self.kwargs))
-        self.status = "queued"
+        self.status: Status = "queued"
         self.attempts: list[Attempt] = []
         #: What each attempt raised.
         self._errors: list[Optional[BaseException]] = []
@@ -237,7 +237,7 @@ class _Result(TaskResult[Any]):
             completed_at=attempts[-1].ended_at if attempts and self.done() else None,
         )
 
-    def status(self) -> str:
+    def status(self) -> Status:
         return self._call.status
 
     def done(self) -> bool:

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, fields
 from datetime import datetime, timezone
 from pathlib import Path
-from typing import Any, Optional, TypeVar, Union
+from typing import Any, Literal, Optional, TypeVar, Union
 
 from ._output import Output
 
@@ -20,6 +20,7 @@ LocalPath = Union[str, os.PathLike[str]]
 
 #: The states of jobs that have ended.
 ENDED = ("completed", "failed", "timeout")
+Status = Literal["created", "queued", "running", "completed", "failed", "timeout"]
 #: The fields of `Job` that only make sense for a single job, and not for a schedule's.
 SINGLE_JOB_FIELDS = frozenset(
     "id run_at start_before after on_failure traceparent stdin inputs input_from always allow_failure".split()
@@ -195,7 +196,7 @@ class JobDetails(Record):
 
     id: str
     #: `created`, `queued`, `running`, `completed`, `failed` or `timeout`.
-    status: Optional[str] = None
+    status: Optional[Status] = None
     runner: Optional[str] = None
     executor: Optional[str] = None
     payload: Optional[str] = None
@@ -263,8 +264,7 @@ class JobPage:
 @dataclass(frozen=True)
 class JobStatus(Record):
     job_id: str
-    #: `created`, `queued`, `running`, `completed`, `failed` or `timeout`.
-    status: str
+    status: Status
     created_at: Optional[datetime] = _time()
     started_at: Optional[datetime] = _time()
     completed_at: Optional[datetime] = _time()

@@ -11,7 +11,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Optional, Union
 
-from .. import _files, _profiles, _rpc, endpoints
+from .. import _files, _profiles, _rpc, _second_job, endpoints
 from ..errors import CannotConnect, ConnectionLost, HeroError, OwnerUnreachable, TimedOut, Unavailable, WrongState
 from ..types import (
     ENDED,
@@ -247,8 +247,12 @@ class Client:
             log.warning("retry of %s: %s%s", job_id, note["message"], remedy)
 
     def delete(self, job_id: str) -> None:
-        """Deletes a job that is not running."""
+        """Deletes a job that is not running, and any job that still waits to run its `on_final_failure` task."""
         self.call("job.delete", {"job_id": job_id})
+        second = {"job_id": _second_job.id_for(job_id)}
+        details = self._calls.try_once("job.get", second)
+        if details and _second_job.belongs_to(job_id, details) and details["status"] not in ENDED:
+            self._calls.try_once("job.delete", second)
 
     def status(self, job_id: str) -> JobStatus:
         return JobStatus.read(self.call("job.status", {"job_id": job_id}))
