@@ -24,6 +24,7 @@ PARTS = {
     "workers": workers.measure,
     "bulk": bulk.measure,
     "tasks": tasks.measure,
+    "tasks-handlers": tasks.measure_handlers,
     "tasks-stops": tasks.measure_stops,
     "tasks-runners": tasks.measure_idle_runners,
     "tasks-package": tasks.compare_packages,

@@ -3,7 +3,7 @@ import sys
 import time
 from collections.abc import Callable
 
-from hero_supervisor import App, TaskResult
+from hero_supervisor import App, TaskFailure, TaskResult
 
 app = App("bench")
 
@@ -18,6 +18,11 @@ def sleep(seconds: float) -> None:
     time.sleep(seconds)
 
 
+@app.task
+def give_up(failure: TaskFailure) -> None:
+    pass
+
+
 def rate(way: Callable[[int], None], count: int) -> float:
     started = time.monotonic()
     way(count)
@@ -26,6 +31,13 @@ def rate(way: Callable[[int], None], count: int) -> float:
 
 def with_map(count: int) -> None:
     empty.map(range(count)).result(120)
+
+
+def with_handler(count: int) -> None:
+    """Also waits for the last second job, so that no work is left for the next measurement."""
+    group = empty.options(on_final_failure=give_up).map(range(count))
+    group.result(120)
+    app.get(f"on-failure.{group.calls[-1].id}").result(120)
 
 
 def with_submit(count: int) -> None:

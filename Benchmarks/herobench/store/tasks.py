@@ -19,7 +19,7 @@ from .. import processes, processor_time
 from ..figures import row
 from ..node import Node, resident_mib, until
 from . import nodes, queues
-from .task_app import app, rate, sleep, with_map, with_submit
+from .task_app import app, rate, sleep, with_handler, with_map, with_submit
 
 
 def measure(run: Any, stack: contextlib.ExitStack) -> None:
@@ -39,6 +39,20 @@ def measure(run: Any, stack: contextlib.ExitStack) -> None:
     for way, rates in ours.items():
         row(way, rates, "-", " /s")
         row(f"{way} / Celery", [a / b for a, b in zip(rates, theirs, strict=True)], "at least 2")
+
+
+def measure_handlers(run: Any, stack: contextlib.ExitStack) -> None:
+    """Successful tasks with `on_final_failure` beside those without."""
+    node = nodes.start(run.binary, nodes.sqlite(os.path.join(run.home, "handlers.db")), stack, workers="remote")
+    app.client = stack.enter_context(Client(f"{node.address}:{node.port}", node.secret))
+    count, ratios = 20 if run.is_quick else 1500, []
+    with worker(node, 2):
+        with_handler(queues.IN_FLIGHT)
+        for number in range(run.rounds):
+            order = (with_map, with_handler) if number % 2 else (with_handler, with_map)
+            rates = {way: rate(way, count) for way in order}
+            ratios.append(rates[with_handler] / rates[with_map])
+    row("map with on_final_failure / without", ratios, "at least 0.8")
 
 
 def measure_stops(run: Any, stack: contextlib.ExitStack) -> None:
