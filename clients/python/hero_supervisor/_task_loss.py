@@ -49,14 +49,15 @@ def _loss_in_record(sent: Any, fields: Mapping[str, Any], received: Any, path: s
     excluded = [name for name in fields if name in declared and declared[name].exclude]
     if (arrived := _public_fields(received)) is None:
         # Under a hint such as `Any`, it arrives as its serializer has written it.
-        lost = (name for name in excluded if name in sent.__pydantic_fields_set__)
-        return _first(f"field {f'{path}.{name}'.lstrip('.')} is excluded, so it would be lost" for name in lost)
+        return _first(_exclusion(path, name) for name in excluded if name in sent.__pydantic_fields_set__)
     if fields.keys() - arrived.keys():
         return difference(sent, received, path)
-    return _first(
-        (difference if name in excluded else loss)(item, arrived[name], f"{path}.{name}")
-        for name, item in fields.items()
-    )
+    replaced = (_exclusion(path, name) for name in excluded if _content(fields[name]) != _content(arrived[name]))
+    return _first(replaced) or _first(loss(item, arrived[name], f"{path}.{name}") for name, item in fields.items())
+
+
+def _exclusion(path: str, name: str) -> str:
+    return f"field {f'{path}.{name}'.lstrip('.')} is excluded, so it would be lost"
 
 
 def _content(value: Any) -> Any:
@@ -64,6 +65,6 @@ def _content(value: Any) -> Any:
 
     if isinstance(value, (set, frozenset)):
         return sorted(repr(_content(item)) for item in value)
-    if isinstance(value, (bytes, Iterator)):  # Bytes need not be text, and an iterator can be read only once.
+    if isinstance(value, Iterator):  # It can be read only once.
         return value
-    return to_jsonable_python(value, fallback=lambda unknown: type(unknown).__name__)
+    return to_jsonable_python(value, bytes_mode="base64", fallback=lambda unknown: type(unknown).__name__)
