@@ -238,7 +238,8 @@ class RestartInPlace(Event):
 
     def pids(self):
         services = self.scene.call("service.list")
-        running = [self.scene.call("service.get", name=each["name"]) for each in services if each["state"] == "running"]
+        names = [each["name"] for each in services if each["state"] in ("running", "halted")]
+        running = [self.scene.call("service.get", name=name) for name in names]
         return {(service["name"], copy["pid"]) for service in running for copy in service["copies"]}
 
     def recover(self):

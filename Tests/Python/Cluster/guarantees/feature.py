@@ -1,11 +1,27 @@
 """What all features of docs/guarantees.md have in common."""
 
+import traceback
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 
 from live_nodes import job, wait_for
 
 CALLER_LIMIT = 2
 ON_OWNER, ON_PEERS = "Jobs that run on the owner", "Jobs that run on peers"
+
+
+def for_all(features, step):
+    """Runs a step of all features or cases concurrently, and reports all failures."""
+
+    def attempt(feature):
+        try:
+            step(feature)
+        except Exception:
+            return f"{feature.title}: {traceback.format_exc(-3)}"
+
+    with ThreadPoolExecutor(len(features) or 1) as pool:
+        failures = list(filter(None, pool.map(attempt, features)))
+    assert not failures, "\n".join(failures)
 
 
 class Feature:

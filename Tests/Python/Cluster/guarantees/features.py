@@ -6,14 +6,12 @@ import http.server
 import itertools
 import json
 import threading
-import traceback
-from concurrent.futures import ThreadPoolExecutor
 
 from harness import Gates
 from live_nodes import ROOT, wait_for
 
 from . import jobs, queues, settings
-from .feature import CALLER_LIMIT, Feature
+from .feature import CALLER_LIMIT, Feature, for_all
 
 FEATURES = {
     value.title: value
@@ -64,20 +62,6 @@ def reruns(kind, event):
     return {title for store, title, events, _ in rows if kind in KINDS[store] and event in events.split("; ")}
 
 
-def each(features, step):
-    """Runs a step of all features concurrently, and reports all failures."""
-
-    def attempt(feature):
-        try:
-            step(feature)
-        except Exception:
-            return f"{feature.title}: {traceback.format_exc(-3)}"
-
-    with ThreadPoolExecutor(len(FEATURES)) as pool:
-        failures = list(filter(None, pool.map(attempt, features)))
-    assert not failures, "\n".join(failures)
-
-
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
         message = json.loads(self.rfile.read(int(self.headers["content-length"])))
@@ -122,7 +106,7 @@ class Features:
     def arrange(self):
         self.promised = {FEATURES[title](self.scene): cell for title, cell in self.cells.items()}
         self.unchecked = list(self.promised)
-        each(self.promised, lambda feature: feature.arrange())
+        for_all(self.promised, lambda feature: feature.arrange())
         self.firings, self.finished = self.find(settings.Firings), self.find(jobs.Finished)
 
     def find(self, kind):
@@ -155,7 +139,7 @@ class Features:
         if features:
             # The cluster works again, and a job that should wait has had the time to start wrongly.
             self.firings.wait_for_more()
-        each(features, lambda feature: getattr(feature, CHECKS[self.promised[feature]])())
+        for_all(features, lambda feature: getattr(feature, CHECKS[self.promised[feature]])())
         self.unchecked = [feature for feature in self.unchecked if feature not in features]
 
     def end_running_jobs(self):
@@ -169,5 +153,6 @@ class Features:
         self.check_some(self.unchecked)
         if waiting := [feature for feature, cell in self.promised.items() if cell == "Waits"]:
             self.firings.wait_for_more()
-            each(waiting, lambda feature: feature.check())
-        each([feature for feature, cell in self.promised.items() if cell != "Lost"], lambda each: each.check_starts())
+            for_all(waiting, lambda feature: feature.check())
+        kept = [feature for feature, cell in self.promised.items() if cell != "Lost"]
+        for_all(kept, lambda feature: feature.check_starts())

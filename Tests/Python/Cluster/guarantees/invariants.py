@@ -7,6 +7,7 @@ from datetime import datetime
 import ledger
 from live_nodes import RPCError, wait_for
 
+from .feature import for_all
 from .scene import EVERYWHERE
 
 NOT_FOUND = -32002
@@ -16,11 +17,13 @@ AFTERMATH = {"lease_too_short", "run_lost", "run_out_of_order"}
 
 def check(scene, work, events):
     drains_last(scene)
+    for_all(work.cases, lambda case: case.check())
     work.end_running_jobs()
     for event in events:
         event.verify()
     for node in filter(scene.is_drained, scene.cluster.nodes):
         scene.call("node.drain", node=node.name, undo=True)
+    for_all(work.cases, lambda case: case.check_after_jobs())
     jobs_end_with_whole_logs(scene, work)
     every_firing_runs(scene, work)
     attempts_are_excused(scene, work)
@@ -104,7 +107,13 @@ def attempts_are_excused(scene, work):
                 place in (earlier.node, EVERYWHERE) and earlier.time < end and start < later.time
                 for place, start, end in scene.interruptions
             )
-            assert is_excused, f"a job ran again: {own}: {scene.peek('job.history', job_id=name)}"
+            is_retried = earlier.time < work.retries.get(name, 0) < later.time
+            assert is_excused or is_retried, f"a job ran again: {own}: {scene.peek('job.history', job_id=name)}"
+
+
+def has_copy(probe):
+    # A copy that has overlapped another holds no lock.
+    return probe.is_running() or "overlap" in probe.starts()
 
 
 def services_run(scene, work):
@@ -112,8 +121,7 @@ def services_run(scene, work):
 
         def runs_or_is_reported(name=name, probe=probe):
             if scene.call("service.get", name=name)["state"] == "running":
-                # A copy that has overlapped another holds no lock.
-                return probe.is_running() or "overlap" in probe.starts()
+                return has_copy(probe)
             is_reported = name in [problem["subject"] for problem in scene.call("cluster.problems")["problems"]]
             return is_reported and name == "pinned" and scene.first not in scene.cluster.nodes
 

@@ -1,15 +1,18 @@
-"""Work that spans the events: long jobs on the owner, its peers and a worker, a pipeline, and two services."""
+"""Work that spans the events: long jobs on the owner, its peers and a worker, a pipeline, services, and the cases."""
 
 import contextlib
 import fcntl
 import itertools
 import threading
+import time
 
 import ledger
 from live_nodes import job, wait_for
 from service_probes import Probe, wait_for_state
 
 from . import invariants
+from .cases import CASES
+from .feature import for_all
 
 
 class Gate:
@@ -24,9 +27,8 @@ class Gate:
 
 
 class Work:
-    runners = ("own", "default", "remote")
     # A small job takes two of a node's three GPUs, so each node runs one.
-    config = {"jobs": {"slots": 16, "resources": {"gpus": 3}}}
+    config = {"jobs": {"slots": 16, "resources": {"cpus": 16, "gpus": 3, "licenses": 2, "devices": 2}}}
     is_confined, firing_seconds = True, 10
 
     def __init__(self, scene):
@@ -36,6 +38,12 @@ class Work:
         # The acknowledged jobs, each with whether it prints, and those that an order may have ended.
         self.jobs, self.may_fail = {}, set()
         self.rounds, self.gates, self.seen_problems = itertools.count(), [], {}
+        self.runners, self.services = ["own", "default", "remote"], {}
+        # When an operator has retried a job.
+        self.retries = {}
+        # It holds the long jobs of the cases, which are not replaced once they have ended.
+        self.first_gate = self.gate("cases")
+        self.cases = [case(self) for case in CASES]
 
     def arrange(self):
         scene, first = self.scene, self.scene.first
@@ -50,17 +58,10 @@ class Work:
         scene.call("template.set", name="pipeline", runner="own", steps=steps)
         schedule = {"every_seconds": self.firing_seconds, "catch_up": "all", "overlap": "allow", "template": "pipeline"}
         scene.call("schedule.create", name="pipeline", **schedule)
-        self.services = {name: Probe(scene.sandbox, f"app/{name}") for name in ("pinned", "movable")}
-        for name, probe in self.services.items():
-            pin = {"node": first.name} if name == "pinned" else {}
-            scene.call(
-                "service.create",
-                name=name,
-                runner="own",
-                payload=probe.payload.replace("flock -n", "flock -w 2"),
-                **pin,
-            )
-        for name in self.services:
+        self.add_service("pinned", "own", node=first.name)
+        self.add_service("movable", "own")
+        for_all(self.cases, lambda case: case.arrange())
+        for name in ("pinned", "movable"):
             wait_for_state(first, name)
         done = threading.Event()
         watcher = threading.Thread(target=self.watch_problems, args=[done], daemon=True)
@@ -71,6 +72,12 @@ class Work:
         while not done.wait(3):
             for problem in (self.scene.peek("cluster.problems") or {}).get("problems", []):
                 self.seen_problems[problem["kind"], problem["subject"]] = problem
+
+    def add_service(self, name, runner, **fields):
+        probe = self.services[name] = Probe(self.scene.sandbox, f"app/{name}")
+        payload = probe.payload.replace("flock -n", "flock -w 2")
+        self.scene.call("service.create", name=name, runner=runner, payload=payload, **fields)
+        return probe
 
     # Jobs
 
@@ -96,6 +103,9 @@ class Work:
         self.jobs[name] = prints
         return name
 
+    def note_retry(self, name):
+        self.retries[name] = time.time()
+
     def starts(self, name):
         return [entry for entry in ledger.entries(self.app) if (entry.word, entry.job) == ("start", name)]
 
@@ -108,7 +118,7 @@ class Work:
         """Submits new long jobs if the last ones have ended, and waits until each kind of holder has one."""
         scene = self.scene
         if not self.gates or scene.loses_jobs:
-            self.end_running_jobs()
+            self.end_round()
             number = next(self.rounds)
             self.gates.append(gate := self.gate(number))
             for runner, prints in itertools.product(("own", "remote"), (False, True)):
@@ -134,6 +144,10 @@ class Work:
         )
 
     def end_running_jobs(self):
+        self.first_gate.open()
+        self.end_round()
+
+    def end_round(self):
         while self.gates:
             self.gates.pop().open()
 
