@@ -54,7 +54,10 @@ extension Grant {
 
   /// Names what a script would not take literally in a path or a command. It may also strip the template's prefix.
   private static func hazard(in id: String) -> String? {
-    for scalar in id.unicodeScalars {
+    for (previous, scalar) in zip(" \(id)".unicodeScalars, id.unicodeScalars) {
+      // Only at the start of a word does a shell take these for a comment or a home directory.
+      let isInWord = previous.isASCII && (previous.properties.isAlphabetic || ("0"..."9").contains(previous))
+      if isInWord, scalar == "#" || scalar == "~" { continue }
       if scalar.properties.isWhitespace { return "white space" }
       if ##"!"#$&'()*;<>?[\]`{|}~"##.unicodeScalars.contains(scalar) { return "the character \(scalar)" }
     }
