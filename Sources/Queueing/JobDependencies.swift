@@ -252,6 +252,9 @@ package actor JobDependencies {
     return zip(ids, statuses).reduce(into: [:]) { $0[$1.0] = $1.1 }
   }
 
+  /// Waits until a job's end is committed, which its dependents may have heard of earlier; `nil` if the lookup fails.
+  func finalStatus(of id: JobID) async -> JobStatus? { try? await lookups.status(of: id, waits: true) }
+
   // MARK: Lookups
 
   private func removeWatch(_ id: JobID) {

@@ -164,7 +164,7 @@ actor OutcomeWriter {
   private func isNeedless(handlerAt place: DependencyOutcomes.Place) async -> Bool {
     let hasCompleted = await live.loop.withTimeout(.seconds(2)) { [dependencies, store] () async -> Bool in
       guard let call = try? await store.record(place.id).job.handledCall else { return false }
-      return await dependencies.statuses(of: [call])[call] == .completed
+      return await dependencies.finalStatus(of: call) == .completed
     }
     return hasCompleted == true && dependent(at: place) != nil && !live.isClosed
   }
