@@ -79,7 +79,7 @@ package struct JobField: Sendable {
   }
   package static func names(of form: Form) -> Set<String> { Set(all.filter { $0.form == form }.map(\.name)) }
 
-  fileprivate static let mappings = names(of: .names)
+  static let mappings = names(of: .names)
 
   private typealias Parser<Value> = @Sendable (Params) -> (String) throws(JSONRPCError) -> Value
 

@@ -26,7 +26,8 @@ extension Template {
   }
 
   /// Parses and checks the fields of `template.set`.
-  static func validated(_ given: Params) throws(JSONRPCError) -> Template {
+  static func validated(_ written: Params) throws(JSONRPCError) -> Template {
+    let given = Params(withoutEmptyFields(written.object), path: written.path)
     let name: TemplateName = try given.name("name")
     guard name.rawValue.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "_-".contains($0)) }),
       name.rawValue.first != "-"
@@ -88,6 +89,24 @@ extension Template {
       jobs.append(try Params(member.job, path: place).asJob())
     }
     return jobs
+  }
+
+  /// Omits the fields of the job or steps that other languages write for nothing, which 0.4.0 could not run.
+  private static func withoutEmptyFields(_ template: JSONObject) -> JSONObject {
+    func cleaned(_ job: JSON) -> JSON {
+      guard let fields = job.objectValue else { return job }
+      // A null `strict` is stored, because it overrides the template's.
+      let kept = fields.members.filter { key, value in
+        !(value.isNull && key != "strict") && !(value.arrayValue?.isEmpty == true && JobField.mappings.contains(key))
+      }
+      return .object(JSONObject(members: kept))
+    }
+    var result = template
+    if let job = template["job"] { result["job"] = cleaned(job) }
+    if let steps = template["steps"]?.objectValue {
+      result["steps"] = .object(JSONObject(members: steps.members.map { ($0.key, cleaned($0.value)) }))
+    }
+    return result
   }
 
   private static func writtenJobs(in params: Params) -> [Params] {
