@@ -17,9 +17,10 @@ package final class AlertDirectory: Sendable {
   /// Events come first.
   var all: [StoredAlert] { Array(events.all.values) + notices.all.values }
 
-  /// The subjects of the problems of one kind that webhooks know as open.
-  package func subjects(ofOpen kind: Problem.Kind) -> Set<String> {
-    Set(notices.all.values.compactMap(\.notice).filter { $0.kind == kind && !$0.isResolved }.map(\.subject))
+  /// The subjects of the problems that webhooks know as open.
+  package var openSubjects: [Problem.Kind: Set<String>] {
+    let open = notices.all.values.compactMap(\.notice).filter { !$0.isResolved }
+    return Dictionary(grouping: open, by: \.kind).mapValues { Set($0.map(\.subject)) }
   }
 
   /// Returns, once, the open notices that another opening of the same problem has overwritten.

@@ -84,8 +84,10 @@ package actor ServiceControl: NodeActor {
     if names.isEmpty { return }
     _ = await view.ownership.present(with: .services).concurrentMap { [router, services] node -> Void in
       do {
-        try await router.ask(node, within: nil, "stopping services") {
-          try await $0.call(Calls.awaitServiceStops, names)
+        try await router.outlastingRestarts { () async throws(SupervisorError) in
+          try await router.ask(node, within: nil, "stopping services") {
+            try await $0.call(Calls.awaitServiceStops, names)
+          }
         }
       } catch {
         services.logger.warning(

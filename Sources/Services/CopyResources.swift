@@ -25,8 +25,15 @@ final class CopyResources: @unchecked Sendable {
   /// Whether they would be free if all jobs ended.
   var couldFit: Bool { slots.allocator.couldFit(claim) }
 
-  /// Names the jobs and services that hold what it waits for.
-  var holders: String? { isWaiting ? slots.allocator.shortfall(of: claim).holderList() : nil }
+  /// Names the jobs and the other services that hold what it waits for.
+  var holders: String? {
+    guard isWaiting else { return nil }
+    var shortfall = slots.allocator.shortfall(of: claim)
+    let others = shortfall.holders.filter { !($0.isService && $0.name == name.rawValue) }
+    shortfall.holderCount -= shortfall.holders.count - others.count
+    shortfall.holders = others
+    return shortfall.holderList()
+  }
 
   /// Takes the resources as soon as they are free, and then calls `granted`.
   func acquire(then granted: @escaping (NodeResources?) -> Void = { _ in }) {

@@ -30,9 +30,14 @@ extension LocalService {
     return reports.sorted(by: CopyReport.isOrdered)
   }
 
+  /// A rollback or a further update ends the wait of a change before its next step notices.
+  private var pendingReplacement: Replacement? {
+    replacement?.revisionID == records.directory[service.name]?.current.id ? replacement : nil
+  }
+
   /// The longest wait of a copy or of a rolling change.
   private var oldestWait: CopyResources? {
-    (replicas.values.map(\.resources) + [replacement?.extra]).compactMap(\.self).filter(\.isWaiting)
+    (replicas.values.map(\.resources) + [pendingReplacement?.extra]).compactMap(\.self).filter(\.isWaiting)
       .max { $0.waitingTime ?? .zero < $1.waitingTime ?? .zero }
   }
 
@@ -51,7 +56,7 @@ extension LocalService {
   }
 
   private var waitingReason: String? {
-    guard let wait = oldestWait else { return replacement?.obstacle.map { "on \(node): \($0.reason)" } }
+    guard let wait = oldestWait else { return pendingReplacement?.obstacle.map { "on \(node): \($0.reason)" } }
     guard wait.couldFit else { return reason(forWaiting: wait) }
     let size = wait.claim.size ?? ResourceAmounts()
     return wait === replacement?.extra
@@ -59,13 +64,14 @@ extension LocalService {
   }
 
   /// The delay, if it needs an operator.
-  var lastingDelay: String? {
+  /// - Parameter isAnnounced: whether it was a problem before this node restarted, and so needs no further patience.
+  func lastingDelay(isAnnounced: Bool) -> String? {
     if let permitDelay { return permitDelay.reason }
     if let hopeless = replicas.values.compactMap(\.resources).first(where: { $0.isWaiting && !$0.couldFit }) {
       return reason(forWaiting: hopeless)
     }
     let time = oldestWait?.waitingTime ?? replacement?.obstacle?.since.duration(to: .now) ?? .zero
-    return time >= Self.longestWait && obstructedRevision != service.current.id ? waitingReason : nil
+    return (isAnnounced || time >= Self.longestWait) && obstructedRevision != service.current.id ? waitingReason : nil
   }
 
   private func reason(forWaiting resources: CopyResources) -> String {

@@ -43,7 +43,10 @@ extension LocalService {
     // A peer that is slow to respond must not cost the place among those that wait for resources.
     if case .replace = step {} else if others.isComplete || rollout.halt != nil { abandonReplacement() }
     switch step {
-    case .wait: if let halt = rollout.halt, halt.node == node { await resumeIfUnobstructed(halt, of: service) }
+    case .wait:
+      // A `one` service may have moved since its halt.
+      guard let halt = rollout.halt, halt.node == node || service.nodes == .one else { break }
+      await resumeIfUnobstructed(halt, of: service)
     case .replace(let number): await replace(number, with: service, canHalt: rollout.previous != nil)
     case .halt(let halt): await self.halt(halt, of: service)
     case .resume: await records.setHalt(nil, of: service)

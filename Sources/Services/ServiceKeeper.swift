@@ -56,8 +56,9 @@ package actor ServiceKeeper {
     self.factory = factory
     let records = RolloutRecords(keeper: keeper, directory: directory)
     self.records = records
-    let resumed = exchange(&adopted, with: [])
+    let resumed = adopted
     for (replica, copy) in resumed { await copies(of: replica.service, factory, records).resume(replica, copy) }
+    adopted = []
     if wasFenced { await fence() }
     if !resumed.isEmpty { await reconcile() }
     directory.observe { [loop, view] _ in loop.execute { view.changed() } }
@@ -186,6 +187,8 @@ package actor ServiceKeeper {
   /// Waits for the end of the copies that should no longer run here.
   /// - Parameter names: `nil` for all services.
   package func waitForStops(of names: [ServiceName]?) async {
+    // After a restart in place, peers may call before the copies are resumed.
+    while !adopted.isEmpty, (try? await loop.sleep(for: .milliseconds(50))) != nil {}
     // On a drained node, the other services stop only after the workers.
     for _ in 0..<(names == nil ? 2 : 1) {
       await reconcile()

@@ -41,6 +41,7 @@ export function describeProblem({kind, subject, since, cause, remedy, reported_b
     database_unavailable: {text: `The database is unavailable to ${someOf(nodes)}`, isSevere: true},
     dependency_missing: {text: `Jobs of ${subject} wait for a job that does not exist`},
     disk_low: {text: `Disk space is low on ${subject}`},
+    job_starving: {text: `A job in queue ${subject} has long waited for resources`},
     job_stuck: {text: `Job ${subject} is still running long after its timeout`},
     lease_too_short: {text: "Running work was killed when a node lost the database"},
     node_alone: {text: `${subject} has no peers`},

@@ -22,7 +22,9 @@ package struct SlotClaim: Hashable, Sendable {
 
   var milliCPUs: Int { size?.milliCPUs ?? 0 }
 
-  package func resized(_ size: ResourceAmounts) -> SlotClaim { SlotClaim(runner, clusterOwner: owner, size: size) }
+  package func resized(_ size: ResourceAmounts) -> SlotClaim {
+    SlotClaim(runner, clusterOwner: owner, size: size, copy: copy)
+  }
 
   /// The claim that keeps room for one job of any of these sizes.
   package func covering(_ sizes: [ResourceAmounts]) -> SlotClaim {

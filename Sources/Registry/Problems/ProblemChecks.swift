@@ -57,11 +57,11 @@ package actor ProblemChecks: NodeActor {
 
   /// Checks members, queues and schedules, and updates this node's problems. Call it every second.
   /// - Parameter others: the current findings of the node's other parts.
-  /// - Parameter failingServices: those that webhooks know as failing.
-  package func checkProblems(besides others: [Problem], failingServices: Set<String> = []) async {
+  /// - Parameter announced: the subjects of the problems that webhooks know as open.
+  package func checkProblems(besides others: [Problem], announced: [Problem.Kind: Set<String>] = [:]) async {
     let common = await commonProblems(among: Array(view.ownership.members.values))
     var findings = await others + unservedQueues() + common
-    findings += await services.serviceKeeper.problems(announced: failingServices)
+    findings += await services.serviceKeeper.problems(announced: announced)
     findings += await databaseProblems() + local.leaseLosses.withLock { $0.problems(at: .now) }
     findings += await localJobs.missingDependencies() + runProblems + schedules.problemsOfRuns
     findings += await stuckJobs.problems() + localJobs.starvingJobs(among: busyRunners)

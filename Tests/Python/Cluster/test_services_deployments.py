@@ -75,6 +75,7 @@ def test_a_service_without_room_is_a_problem_that_names_the_jobs(shared, node):
 
 def test_the_old_copy_runs_until_an_update_has_its_resources(shared, node):
     node.cli("service", "create", "db", "-r", "r", "--node", "n1", "--resource", "memory=2GiB", IDLE)
+    node.cli("service", "restart", "db")
     pid = only_copy(node, "db")["pid"]
     occupy(shared, node, "large", memory="6GiB")
     # This one would fit into what the old copy frees, and into what the new one waits for.
@@ -82,10 +83,10 @@ def test_the_old_copy_runs_until_an_update_has_its_resources(shared, node):
     submit(node, shared.gates.job("small", "small"))
     node.call("service.update", name="db", resources={"memory": "7GiB"})
     problem = wait_for("the problem", lambda: problems(node).get(("service_unplaced", "db")))
-    assert "memory=5.0 GiB" in problem["cause"] and "job large" in problem["remedy"]
+    assert "memory=5.0 GiB" in problem["cause"] and "for job large, or" in problem["remedy"]
     assert only_copy(node, "db")["pid"] == pid
     shared.gates.open("large")
-    assert wait_for_state(node, "db")["copies"][0]["revision"] == 2
+    assert wait_for_state(node, "db")["copies"][0]["revision"] == 3
     assert shared.gates.starts("small") == []
     node.cli("service", "rollback", "db")
     shared.gates.wait_for_start("small")
@@ -114,6 +115,8 @@ def test_an_update_that_cannot_start_halts_with_the_old_copy_running(node, flags
 def test_a_halted_update_continues_once_its_secret_exists(node):
     node.cli("service", "create", "db", "-r", "r", IDLE)
     fails(node, "service", "update", "db", "--secret-env", "A=late")
+    node.call("runner.move", name="r", node="n2")
+    wait_for("the move", lambda: "healthy" in str(wait_for_state(node, "db", "halted", nodes=["n2"])["copies"]))
     node.call("secret.set", runner="r", name="late", value="a value")
     assert wait_for_state(node, "db")["copies"][0]["revision"] == 2
 
@@ -168,13 +171,15 @@ def test_a_runner_stops_its_pinned_services_last(shared, node):
     log, gate = shared.sandbox.path / "stops", shared.sandbox.path / "stops.open"
     log.touch()
     worker = f"trap 'echo stopping >>{log}; until [ -e {gate} ]; do sleep 0.1; done; exit' TERM; sleep 600 & wait"
+    shared.move("r", shared.nodes[2])
     node.cli("service", "create", "worker", "-r", "r", "--stop-grace", "10m", worker)
     node.cli("service", "create", "db", "-r", "r", "--node", "n2", IDLE)
     with ThreadPoolExecutor() as pool:
         stop = pool.submit(node.cli, "runner", "stop", "r")
         try:
             wait_for("the worker's signal", log.read_text)
-            assert node.call("service.get", name="db")["state"] == "running"
+            shared.nodes[2].cli("cluster", "restart", "--local")
+            assert settled(node, "service.get", name="db")["state"] == "running"
         finally:
             gate.touch()
         stop.result()
