@@ -52,7 +52,7 @@ let package = Package(
     .library(name: "Cluster", targets: ["Cluster"]),
     .library(name: "Supervisor", targets: ["Supervisor"]),
     .library(name: "SupervisorAPI", targets: ["SupervisorAPI"]),
-    .library(name: "Configuration", targets: ["Configuration"]),
+    .library(name: "Configuration", targets: ["NodeSettings", "CConfiguration"]),
   ],
   dependencies: [
     .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
@@ -82,6 +82,7 @@ let package = Package(
     // Debian's libcctz-dev, which has no file for pkg-config.
     .target(name: "CTimeZone", path: "Sources/C/CTimeZone", linkerSettings: [.linkedLibrary("cctz")]),
     .target(name: "CPattern", path: "Sources/C/CPattern", linkerSettings: [.linkedLibrary("pcre2-8")]),
+    .target(name: "CConfiguration", path: "Sources/C/CConfiguration"),
     .target(name: "CDirectories", path: "Sources/C/CDirectories"),
     .target(name: "CSpawn", path: "Sources/C/CSpawn"),
     .target(name: "CCurl", path: "Sources/C/CCurl", cSettings: [.unsafeFlags(["-std=c23"])]),
@@ -236,7 +237,7 @@ let package = Package(
     // Terminal output and command failures.
     .target(name: "Terminal", swiftSettings: swift),
     .target(
-      name: "Configuration",
+      name: "NodeSettings",
       dependencies: [
         "Catalog", "Cluster", "EventLoop", "ExactText", "Execution", "Gossip", "HTTPServer", "JSONRPC", "JobModel",
         "JobStoreSupport", "PostgresJobStore", "Supervisor", "SupervisorAPI", "TLS", "Terminal", "Webhooks",
@@ -246,7 +247,7 @@ let package = Package(
     .target(
       name: "StoreTransfer",
       dependencies: [
-        "COpenSSL", "Cluster", "Configuration", "EventLoop", "ExactText", "Gossip", "JobStoreSupport", "JobFiles",
+        "COpenSSL", "Cluster", "NodeSettings", "EventLoop", "ExactText", "Gossip", "JobStoreSupport", "JobFiles",
         "JSONRPC",
         "PostgresJobStore", "SQLiteJobStore", "Supervisor", "SupervisorAPI", "TLS", "Terminal",
         .product(name: "Logging", package: "swift-log"),
@@ -269,7 +270,7 @@ let package = Package(
     .target(
       name: "Node",
       dependencies: [
-        "Alerts", "Cluster", "Configuration", "EventLoop", "ExactText", "Gossip", "HTTPServer", "JobStoreSupport",
+        "Alerts", "Cluster", "NodeSettings", "EventLoop", "ExactText", "Gossip", "HTTPServer", "JobStoreSupport",
         "JSONRPC",
         "PostgresJobStore", "StoreTransfer",
         "Supervisor", "SQLiteJobStore", "SupervisorAPI", "TLS", "Terminal", "Webhooks",
@@ -278,7 +279,7 @@ let package = Package(
     .target(
       name: "Commands",
       dependencies: [
-        "COpenSSL", "CYAML", "Cluster", "Configuration", "EventLoop", "ExactText", "JobFiles", "JSONRPC", "Node",
+        "COpenSSL", "CYAML", "Cluster", "NodeSettings", "EventLoop", "ExactText", "JobFiles", "JSONRPC", "Node",
         "PostgresJobStore", "StoreTransfer",
         "Supervisor", "SupervisorAPI",
         "SupervisorClient", "TLS", "Terminal", .product(name: "ArgumentParser", package: "swift-argument-parser"),
@@ -375,12 +376,12 @@ let package = Package(
       swiftSettings: tests),
     .testTarget(name: "TerminalTests", dependencies: ["JSONRPC", "Terminal"], swiftSettings: tests),
     .testTarget(
-      name: "ConfigurationTests", dependencies: ["Configuration", "EventLoop", "TLSFixtures", "TestKit"],
+      name: "ConfigurationTests", dependencies: ["NodeSettings", "EventLoop", "TLSFixtures", "TestKit"],
       swiftSettings: tests),
     .testTarget(
       name: "HeroSupervisorTests",
       dependencies: [
-        "Alerts", "Commands", "Configuration", "EventLoop", "ExactText", "Execution", "Gossip", "HTTPServer", "JSONRPC",
+        "Alerts", "Commands", "NodeSettings", "EventLoop", "ExactText", "Execution", "Gossip", "HTTPServer", "JSONRPC",
         "JobModel", "JobStoreConformance", "Node", "PostgresJobStore", "PostgresServer", "SQLiteJobStore",
         "StoreTransfer", "Supervisor", "SupervisorAPI", "SupervisorClient", "TLS", "TLSFixtures", "Terminal", "TestKit",
         "hero-supervisor",
@@ -390,7 +391,7 @@ let package = Package(
     .testTarget(
       name: "FuzzTests",
       dependencies: [
-        "Catalog", "Cluster", "Configuration", "Gossip", "Hosting", "JSONRPC", "JobModel", "Registry", "Runners",
+        "Catalog", "Cluster", "NodeSettings", "Gossip", "Hosting", "JSONRPC", "JobModel", "Registry", "Runners",
         "Supervisor", "SupervisorAPI", "TLS", "TestKit", "Webhooks",
       ], exclude: ["Corpus"],
       swiftSettings: tests),

@@ -1,7 +1,7 @@
-import Configuration
 import EventLoop
 import Glibc
 import Logging
+import NodeSettings
 import TLS
 
 /// The API's current TLS certificate, reloaded on SIGHUP and checked daily for expiry. Use it only on the loop.

@@ -1,7 +1,7 @@
-import Configuration
 import EventLoop
 import Glibc
 import Logging
+import NodeSettings
 import TLS
 
 /// Keeps the certificate of a node with `cluster.tls.ca_key` valid. It needs no peer.

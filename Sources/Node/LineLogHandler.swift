@@ -1,6 +1,6 @@
-import Configuration
 import Glibc
 import Logging
+import NodeSettings
 import Supervisor
 
 /// Writes each event to standard error as one line with one write(2), so that lines from different threads never mix

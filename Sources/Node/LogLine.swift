@@ -1,6 +1,6 @@
-import Configuration
 import ExactText
 import Logging
+import NodeSettings
 import Supervisor
 import Terminal
 

@@ -1,7 +1,7 @@
 import Cluster
-import Configuration
 import Gossip
 import HTTPServer
+import NodeSettings
 import Supervisor
 import SupervisorAPI
 

@@ -1,11 +1,11 @@
 import Alerts
 import Cluster
-import Configuration
 import EventLoop
 import Glibc
 import HTTPServer
 import JSONRPC
 import Logging
+import NodeSettings
 import PostgresJobStore
 import StoreTransfer
 import Supervisor
@@ -264,7 +264,7 @@ package actor Node {
         await self.loop.repeating(every: .seconds(1)) {
           await registry.problemChecks.checkProblems(
             besides: await self.findProblems(store, registry, records),
-            failingServices: records.alerts.subjects(ofOpen: .serviceFailing))
+            announced: records.alerts.openSubjects)
         }
       }
       await stopWaiters.wait(while: { stopRequests == 0 && failure == nil && !restartsForMove && !restartsInPlace })

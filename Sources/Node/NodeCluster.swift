@@ -1,9 +1,9 @@
 import Cluster
-import Configuration
 import EventLoop
 import Glibc
 import Gossip
 import Logging
+import NodeSettings
 import PostgresJobStore
 import Supervisor
 import Terminal

@@ -1,5 +1,5 @@
-import Configuration
 import Logging
+import NodeSettings
 import Supervisor
 import Terminal
 

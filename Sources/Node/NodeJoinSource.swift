@@ -1,6 +1,6 @@
-import Configuration
 import EventLoop
 import JSONRPC
+import NodeSettings
 import Supervisor
 import SupervisorAPI
 import TLS

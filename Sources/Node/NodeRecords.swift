@@ -1,10 +1,10 @@
 import Alerts
 import Cluster
-import Configuration
 import EventLoop
 import ExactText
 import Gossip
 import Logging
+import NodeSettings
 import PostgresJobStore
 import Supervisor
 import SupervisorAPI

@@ -1,6 +1,6 @@
-import Configuration
 import EventLoop
 import Logging
+import NodeSettings
 import SupervisorAPI
 import Terminal
 

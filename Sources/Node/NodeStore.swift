@@ -1,7 +1,7 @@
-import Configuration
 import EventLoop
 import JobStoreSupport
 import Logging
+import NodeSettings
 import PostgresJobStore
 import SQLiteJobStore
 import Supervisor

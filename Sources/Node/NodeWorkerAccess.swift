@@ -1,8 +1,8 @@
 import Cluster
-import Configuration
 import EventLoop
 import HTTPServer
 import Logging
+import NodeSettings
 import Supervisor
 import SupervisorAPI
 import TLS

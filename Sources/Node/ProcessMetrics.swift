@@ -1,5 +1,5 @@
-import Configuration
 import Glibc
+import NodeSettings
 import Supervisor
 import SupervisorAPI
 import Terminal

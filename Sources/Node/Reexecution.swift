@@ -1,5 +1,5 @@
-import Configuration
 import Glibc
+import NodeSettings
 import Terminal
 
 /// Replaces this process with a new run of the program that is installed at its path. The process id, the arguments and

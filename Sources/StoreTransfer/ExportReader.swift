@@ -1,5 +1,5 @@
-import Configuration
 import Glibc
+import NodeSettings
 
 /// Why the rest of an export cannot be read.
 package enum ExportDamage: Error, Equatable, CustomStringConvertible {

@@ -1,5 +1,5 @@
 import Cluster
-import Configuration
+import NodeSettings
 import Supervisor
 import Terminal
 

@@ -1,7 +1,7 @@
 import Cluster
-import Configuration
 import EventLoop
 import Logging
+import NodeSettings
 import SQLiteJobStore
 import Supervisor
 import Terminal

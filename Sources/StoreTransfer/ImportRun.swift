@@ -1,5 +1,5 @@
-import Configuration
 import Gossip
+import NodeSettings
 import Supervisor
 import Terminal
 

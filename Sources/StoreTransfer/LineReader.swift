@@ -1,5 +1,5 @@
-import Configuration
 import Glibc
+import NodeSettings
 import Terminal
 
 /// Reads lines from a file or pipe, buffering one line and one chunk of what follows.

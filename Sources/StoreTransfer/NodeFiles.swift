@@ -1,8 +1,8 @@
 import Cluster
-import Configuration
 import Glibc
 import Gossip
 import JSONRPC
+import NodeSettings
 import Terminal
 
 /// What a node with SQLite keeps beside its store. With PostgreSQL it is in the database, and this is empty.

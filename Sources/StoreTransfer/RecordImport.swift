@@ -1,7 +1,7 @@
 import Cluster
-import Configuration
 import EventLoop
 import Gossip
+import NodeSettings
 import PostgresJobStore
 import Supervisor
 import SupervisorAPI

@@ -1,6 +1,6 @@
-import Configuration
 import Gossip
 import JobStoreSupport
+import NodeSettings
 import PostgresJobStore
 import SQLiteJobStore
 import Supervisor

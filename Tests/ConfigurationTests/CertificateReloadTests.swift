@@ -4,7 +4,7 @@ import TLS
 import TLSFixtures
 import Testing
 
-@testable import Configuration
+@testable import NodeSettings
 
 /// Files of certificates that are read again while a node runs: of each that is of no use, what was in force stays in force.
 @Suite("Files of certificates, read again", .timeLimit(.minutes(5)))

@@ -1,7 +1,7 @@
 import TLSFixtures
 import Testing
 
-@testable import Configuration
+@testable import NodeSettings
 
 @Suite(.timeLimit(.minutes(5)))
 struct CertificateUsageTests {

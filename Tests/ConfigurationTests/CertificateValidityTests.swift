@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Configuration
+@testable import NodeSettings
 
 /// When a certificate is warned of.
 @Suite("The validity of a certificate", .timeLimit(.minutes(5)))

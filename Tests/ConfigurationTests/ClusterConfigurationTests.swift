@@ -2,7 +2,7 @@ import JobModel
 import TestKit
 import Testing
 
-@testable import Configuration
+@testable import NodeSettings
 
 @Suite("The cluster part of a configuration", .timeLimit(.minutes(5)))
 struct ClusterConfigurationTests {

@@ -1,7 +1,7 @@
 import TestKit
 import Testing
 
-@testable import Configuration
+@testable import NodeSettings
 
 @Suite("The keys of a cluster", .timeLimit(.minutes(5)))
 struct ClusterKeyTests {

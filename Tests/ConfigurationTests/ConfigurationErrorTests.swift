@@ -1,7 +1,7 @@
 import TestKit
 import Testing
 
-@testable import Configuration
+@testable import NodeSettings
 
 /// Every class of mistake, as an operator sees it.
 @Suite("A wrong configuration", .timeLimit(.minutes(5)))

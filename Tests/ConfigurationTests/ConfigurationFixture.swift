@@ -1,6 +1,6 @@
 import TestKit
 
-@testable import Configuration
+@testable import NodeSettings
 
 extension TemporaryDirectory {
   /// Loads a configuration from a file in this directory.

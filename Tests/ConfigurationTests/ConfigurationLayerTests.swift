@@ -5,7 +5,7 @@ import SupervisorAPI
 import TestKit
 import Testing
 
-@testable import Configuration
+@testable import NodeSettings
 
 @Suite("The layers of a configuration", .timeLimit(.minutes(5)))
 struct ConfigurationLayerTests {

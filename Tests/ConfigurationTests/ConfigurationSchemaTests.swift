@@ -1,7 +1,7 @@
 import Terminal
 import Testing
 
-@testable import Configuration
+@testable import NodeSettings
 
 @Suite("The schema of the configuration", .timeLimit(.minutes(5)))
 struct ConfigurationSchemaTests {

@@ -5,7 +5,7 @@ import TestKit
 import Testing
 
 @testable import Catalog
-@testable import Configuration
+@testable import NodeSettings
 @testable import SupervisorAPI
 
 struct ConfigurationTextTests {

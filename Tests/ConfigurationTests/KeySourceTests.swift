@@ -3,7 +3,7 @@ import Execution
 import TestKit
 import Testing
 
-@testable import Configuration
+@testable import NodeSettings
 
 struct KeySourceTests {
   private let key = String(repeating: "0123456789abcdef", count: 4)

@@ -4,7 +4,7 @@ import JSONRPC
 import TestKit
 import Testing
 
-@testable import Configuration
+@testable import NodeSettings
 
 @Suite("A secret", .timeLimit(.minutes(5)))
 struct SecretTests {

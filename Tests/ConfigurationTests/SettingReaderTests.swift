@@ -1,7 +1,7 @@
 import JSONRPC
 import Testing
 
-@testable import Configuration
+@testable import NodeSettings
 
 @Suite("The setting reader")
 struct SettingReaderTests {

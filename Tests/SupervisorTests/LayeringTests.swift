@@ -19,7 +19,7 @@ struct LayeringTests {
       "Runners", "Placement", "Services", "Hosting", "Registry", "Scheduling", "Supervisor", "SupervisorAPI",
     ]
     for (index, layer) in layers.dropLast().enumerated() { try expect(layer, lacks: Array(layers[(index + 1)...])) }
-    try expect("Alerts", lacks: ["Node", "Configuration"])
+    try expect("Alerts", lacks: ["Node", "NodeSettings"])
     try expect("JobModel", lacks: ["Cluster"])
   }
 

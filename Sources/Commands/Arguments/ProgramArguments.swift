@@ -1,7 +1,7 @@
 import ArgumentParser
-import Configuration
 import ExactText
 import Glibc
+import NodeSettings
 import Terminal
 
 /// Validates arguments and environment variables as raw bytes. Conversion to `String` would silently replace invalid

@@ -1,7 +1,7 @@
 import ArgumentParser
-import Configuration
 import JSON
 import JSONRPC
+import NodeSettings
 import Terminal
 
 struct ClusterRestart: AsyncParsableCommand {

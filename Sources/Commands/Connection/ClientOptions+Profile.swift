@@ -1,4 +1,4 @@
-import Configuration
+import NodeSettings
 import SupervisorClient
 import Terminal
 

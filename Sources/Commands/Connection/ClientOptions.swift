@@ -1,6 +1,6 @@
 import ArgumentParser
-import Configuration
 import Glibc
+import NodeSettings
 import Terminal
 
 /// The options of every command that talks to a node. No flag takes a key, because ps(1) would show it.

@@ -1,6 +1,6 @@
 import ArgumentParser
-import Configuration
 import JSONRPC
+import NodeSettings
 import SupervisorClient
 import TLS
 import Terminal

@@ -1,7 +1,7 @@
 import ArgumentParser
-import Configuration
 import Glibc
 import JSONRPC
+import NodeSettings
 import SupervisorClient
 import Terminal
 

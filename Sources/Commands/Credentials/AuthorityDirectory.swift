@@ -1,6 +1,6 @@
-import Configuration
 import EventLoop
 import Glibc
+import NodeSettings
 import TLS
 import Terminal
 

@@ -1,8 +1,8 @@
 import ArgumentParser
-import Configuration
 import EventLoop
 import ExactText
 import JSONRPC
+import NodeSettings
 import TLS
 import Terminal
 

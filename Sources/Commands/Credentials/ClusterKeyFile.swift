@@ -1,5 +1,5 @@
-import Configuration
 import Glibc
+import NodeSettings
 import Terminal
 
 /// A key file for `cluster.keys`: one key per line, in hexadecimal.

@@ -1,6 +1,6 @@
 import ArgumentParser
-import Configuration
 import JSONRPC
+import NodeSettings
 import Terminal
 
 /// `hero-supervisor cluster keygen`: generates a key for `cluster.keys`, without contacting a node.

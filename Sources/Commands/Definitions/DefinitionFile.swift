@@ -1,5 +1,5 @@
-import Configuration
 import JSONRPC
+import NodeSettings
 import Supervisor
 import Terminal
 

@@ -1,5 +1,5 @@
-import Configuration
 import Glibc
+import NodeSettings
 import Terminal
 
 /// A text file that is named on the command line; `-` is standard input.

@@ -1,6 +1,6 @@
 import ArgumentParser
-import Configuration
 import Glibc
+import NodeSettings
 import Supervisor
 import Terminal
 

@@ -1,5 +1,5 @@
-import Configuration
 import JSONRPC
+import NodeSettings
 import Terminal
 
 /// Turns a webhook as users write it into API parameters. Files and variables are read here, never by a node.

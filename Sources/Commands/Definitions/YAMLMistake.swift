@@ -2,14 +2,16 @@ import Terminal
 
 /// Recognizes valid YAML that loses what its author wrote, because an entry without a value counts as omitted.
 enum YAMLMistake {
-  typealias Entry = (key: String, value: YAMLValue)
-
   /// Explains a key that has no colon, as in `{cpus: 1,5}`.
-  /// - Parameter parent: the key of the mapping.
-  static func warning(aboutLone key: String, after previous: Entry?, in parent: String?) -> String? {
+  /// - Parameters:
+  ///   - previous: the entry before it, if its value is unquoted text.
+  ///   - parent: the key of the mapping.
+  static func warning(aboutLone key: String, after previous: (key: String, text: String)?, in parent: String?)
+    -> String?
+  {
     // The key may be the rest of a secret, so it is not quoted.
-    if let previous, case .scalar(let text, true) = previous.value, !text.isEmpty {
-      let isNumber = (text + key).allSatisfy(\.isNumber)
+    if let previous, !previous.text.isEmpty {
+      let isNumber = (previous.text + key).allSatisfy(\.isNumber)
       return
         "the value of \(quoted(previous.key)) ends at the comma, and what follows is read as a key without a value; "
         + (isNumber ? "write a decimal point, or quote the value" : "quote the value")
@@ -19,8 +21,8 @@ enum YAMLMistake {
   }
 
   /// Explains an entry whose value means something else in a shell.
-  static func warning(about entry: Entry, in parent: String?) -> String? {
-    guard entry.key == "directory", case .scalar("~", true) = entry.value,
+  static func warning(about key: String, unquoted text: String?, in parent: String?) -> String? {
+    guard key == "directory", text == "~",
       !["env", "env_vars", "params"].contains(parent)
     else { return nil }
     return "directory is omitted, because ~ means null in YAML; write an absolute path"

@@ -3,7 +3,7 @@ import ExactText
 import Terminal
 
 /// A YAML value whose scalars have no type yet.
-enum YAMLValue {
+enum YAMLValue: Sendable {
   case scalar(String, isPlain: Bool)
   case list([YAMLValue])
   case mapping([(key: String, value: YAMLValue)])
@@ -135,15 +135,17 @@ struct YAMLParser {
     var inherited = members
     var keys: Set<ExactText> = []
     var followsLoneKey = false
+    var previous: (key: String, text: String)?
     while let first = try next(depth: depth) {
       guard case .scalar(let key, let isPlain) = first else { throw problem("a key must be text") }
       guard keys.insert(ExactText(key)).inserted else { throw problem("duplicate key \(quoted(key))") }
       // The events of `{a}` and `{a: }` are the same.
       let isLone = parser.pointee.state == YAML_PARSE_FLOW_MAPPING_EMPTY_VALUE_STATE
-      if isLone, !followsLoneKey { warn(YAMLMistake.warning(aboutLone: key, after: members.last, in: parent)) }
+      if isLone, !followsLoneKey { warn(YAMLMistake.warning(aboutLone: key, after: previous, in: parent)) }
       followsLoneKey = isLone
       guard let value = try next(depth: depth, key: key) else { throw problem("\(quoted(key)) has no value") }
-      warn(YAMLMistake.warning(about: (key, value), in: parent))
+      previous = if case .scalar(let text, true) = value { (key, text) } else { nil }
+      warn(YAMLMistake.warning(about: key, unquoted: previous?.text, in: parent))
       guard isPlain, key == "<<" else {
         members.append((key, value))
         continue

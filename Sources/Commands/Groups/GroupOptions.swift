@@ -1,7 +1,7 @@
 import ArgumentParser
-import Configuration
 import ExactText
 import JSONRPC
+import NodeSettings
 import Supervisor
 import Terminal
 

@@ -1,6 +1,6 @@
-import Configuration
 import ExactText
 import JSONRPC
+import NodeSettings
 import Supervisor
 import SupervisorClient
 import Terminal

@@ -1,4 +1,4 @@
-import Configuration
+import NodeSettings
 import Supervisor
 import SupervisorAPI
 import Terminal

@@ -1,8 +1,8 @@
 import ArgumentParser
-import Configuration
 import ExactText
 import Glibc
 import JSONRPC
+import NodeSettings
 import Supervisor
 import Terminal
 

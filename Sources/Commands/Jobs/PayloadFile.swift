@@ -1,5 +1,5 @@
-import Configuration
 import Glibc
+import NodeSettings
 import Terminal
 
 /// Reads a job's payload from a file or standard input.

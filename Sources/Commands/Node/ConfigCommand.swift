@@ -1,6 +1,6 @@
 import ArgumentParser
-import Configuration
 import JSONRPC
+import NodeSettings
 import Terminal
 
 /// `hero-supervisor config …`: looks at a configuration without starting anything.

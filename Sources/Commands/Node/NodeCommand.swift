@@ -1,7 +1,7 @@
 import ArgumentParser
-import Configuration
 import Logging
 import Node
+import NodeSettings
 import Terminal
 
 /// `hero-supervisor node`: runs a node until it is told to stop.

@@ -1,5 +1,5 @@
 import ArgumentParser
-import Configuration
+import NodeSettings
 import Terminal
 
 /// The flags that configure a node; `node` and `config show` take the same.

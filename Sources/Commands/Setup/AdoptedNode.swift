@@ -1,8 +1,8 @@
 import Cluster
-import Configuration
 import ExactText
 import Gossip
 import JSONRPC
+import NodeSettings
 import Supervisor
 import SupervisorAPI
 import Terminal

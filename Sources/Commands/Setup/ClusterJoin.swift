@@ -1,7 +1,7 @@
 import ArgumentParser
-import Configuration
 import Glibc
 import JSONRPC
+import NodeSettings
 import Supervisor
 import SupervisorAPI
 import Terminal

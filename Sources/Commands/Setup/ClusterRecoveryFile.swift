@@ -1,7 +1,7 @@
 import ArgumentParser
-import Configuration
 import EventLoop
 import JSONRPC
+import NodeSettings
 import Terminal
 
 /// `hero-supervisor cluster recovery-file`

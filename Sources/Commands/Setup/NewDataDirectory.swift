@@ -1,8 +1,8 @@
 import Cluster
-import Configuration
 import EventLoop
 import Glibc
 import Gossip
+import NodeSettings
 import Terminal
 
 /// A data directory that is being set up. If that fails, every change is undone.

@@ -1,5 +1,5 @@
-import Configuration
 import JSONRPC
+import NodeSettings
 import SupervisorAPI
 import TLS
 import Terminal

@@ -1,5 +1,5 @@
 import ArgumentParser
-import Configuration
+import NodeSettings
 import Supervisor
 import TLS
 import Terminal

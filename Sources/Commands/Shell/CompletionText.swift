@@ -1,5 +1,5 @@
 import ArgumentParser
-import Configuration
+import NodeSettings
 import Terminal
 
 /// Encodes names, which any submitter may have chosen, so that a shell's completion script takes them as text.

@@ -1,8 +1,8 @@
 import ArgumentParser
-import Configuration
 import EventLoop
 import Logging
 import Node
+import NodeSettings
 import StoreTransfer
 import Terminal
 

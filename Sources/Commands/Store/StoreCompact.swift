@@ -1,6 +1,6 @@
 import ArgumentParser
-import Configuration
 import JSONRPC
+import NodeSettings
 import StoreTransfer
 import Supervisor
 import Terminal

@@ -1,10 +1,10 @@
 import ArgumentParser
-import Configuration
 import EventLoop
 import ExactText
 import Glibc
 import Logging
 import Node
+import NodeSettings
 import Supervisor
 import TLS
 import Terminal

@@ -1,6 +1,6 @@
 import Cluster
-import Configuration
 import Glibc
+import NodeSettings
 import Supervisor
 import Webhooks
 

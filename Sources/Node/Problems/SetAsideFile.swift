@@ -1,10 +1,10 @@
 import Cluster
-import Configuration
 import EventLoop
 import ExactText
 import Gossip
 import JSONRPC
 import Logging
+import NodeSettings
 import Supervisor
 
 /// `set-aside.jsonl`: the definitions that this node still had, long after the cluster had deleted them. It is a

@@ -1,7 +1,7 @@
 import Cluster
-import Configuration
 import EventLoop
 import Glibc
+import NodeSettings
 import Supervisor
 import Terminal
 

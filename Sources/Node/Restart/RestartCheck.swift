@@ -1,10 +1,10 @@
 import Cluster
-import Configuration
 import EventLoop
 import Glibc
 import JSON
 import JobStoreSupport
 import Logging
+import NodeSettings
 import PostgresJobStore
 import SQLiteJobStore
 import Supervisor

@@ -1,6 +1,6 @@
-import Configuration
 import ExactText
 import JSON
+import NodeSettings
 import Supervisor
 import TLS
 import Terminal

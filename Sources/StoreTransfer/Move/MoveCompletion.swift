@@ -1,7 +1,7 @@
-import Configuration
 import EventLoop
 import Glibc
 import Logging
+import NodeSettings
 import PostgresJobStore
 import Supervisor
 import Terminal

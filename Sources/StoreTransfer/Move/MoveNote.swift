@@ -1,7 +1,7 @@
-import Configuration
 import EventLoop
 import Glibc
 import JSONRPC
+import NodeSettings
 import Supervisor
 import Terminal
 

@@ -1,8 +1,8 @@
 import Cluster
-import Configuration
 import EventLoop
 import JSONRPC
 import Logging
+import NodeSettings
 import PostgresJobStore
 import SQLiteJobStore
 import Supervisor

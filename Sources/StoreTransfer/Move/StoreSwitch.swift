@@ -1,7 +1,7 @@
-import Configuration
 import EventLoop
 import Glibc
 import JSONRPC
+import NodeSettings
 import Terminal
 
 /// Changes a node's files so that it starts with PostgreSQL. All functions block.

@@ -6,10 +6,10 @@ import Supervisor
 
 @testable import Catalog
 @testable import Cluster
-@testable import Configuration
 @testable import Gossip
 @testable import Hosting
 @testable import JobModel
+@testable import NodeSettings
 @testable import Registry
 @testable import Runners
 @testable import SupervisorAPI

@@ -1,6 +1,6 @@
-import Configuration
 import Glibc
 import JSONRPC
+import NodeSettings
 import TLSFixtures
 import TestKit
 import Testing

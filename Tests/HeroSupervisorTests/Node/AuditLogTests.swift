@@ -8,8 +8,8 @@ import Synchronization
 import TestKit
 import Testing
 
-@testable import Configuration
 @testable import Node
+@testable import NodeSettings
 
 /// The record of who did what, as a node writes it.
 @Suite("Who did it", .timeLimit(.minutes(5)))

@@ -4,8 +4,8 @@ import Supervisor
 import Synchronization
 import Testing
 
-@testable import Configuration
 @testable import Node
+@testable import NodeSettings
 
 @Suite("A log line", .timeLimit(.minutes(5)))
 struct LogLineTests {

@@ -9,8 +9,8 @@ import TLSFixtures
 import TestKit
 import Testing
 
-@testable import Configuration
 @testable import Node
+@testable import NodeSettings
 
 /// A node whose API speaks HTTPS, as its operators meet it.
 @Suite("A node with api.tls", .timeLimit(.minutes(5)))

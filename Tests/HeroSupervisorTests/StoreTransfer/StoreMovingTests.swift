@@ -1,6 +1,6 @@
-import Configuration
 import Foundation
 import JobStoreConformance
+import NodeSettings
 import PostgresServer
 import Supervisor
 import Testing

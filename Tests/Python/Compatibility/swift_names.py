@@ -24,7 +24,8 @@ def collect(build, source):
     products = re.findall(r'\.library\(\s*name: "(\w+)"', (source / "Package.swift").read_text())
     description = json.loads((build / "description.json").read_text())
     commands = {command["moduleName"]: command for command in description["swiftCommands"].values()}
-    for module in products + CLIENT_MODULES:
+    # Since 0.5.0, the product Configuration has an empty C module of that name. It never had public declarations.
+    for module in [name for name in products if name != "Configuration" or name in commands] + CLIENT_MODULES:
         compiler = commands[module]
         pairs = itertools.pairwise(compiler["otherArguments"])
         flags = [word for pair in pairs if pair[0] in ("-Xcc", "-target") for word in pair]

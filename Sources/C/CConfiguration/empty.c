@@ -1,0 +1,2 @@
+// SwiftPM needs a source file. The module is in include/module.modulemap.
+typedef int hero_configuration_placeholder;
