@@ -2,6 +2,8 @@
 
 A method lists its `errors` by their names in `components/errors`, and they are written out in place, because client
 generators follow no references there. Its `x-traits` are the fields of `Traits`.
+A named schema's `x-includes` lists other schemas, or single fields as `Schema.field`. Those fields are copied into it,
+because generators turn `allOf` into a union, or drop it.
 """
 
 import json
@@ -59,8 +61,20 @@ def traits_of(method: Object) -> Traits:
     return traits
 
 
+def include_fields(schemas: Object) -> None:
+    for name, schema in schemas.items():
+        for included in schema.get("x-includes", []):
+            source, _, field = included.partition(".")
+            try:
+                fields = schemas[source]["properties"]
+                schema["properties"] |= {field: fields[field]} if field else fields
+            except KeyError:
+                raise ValueError(f"x-includes of {name}: {included} is not in components/schemas") from None
+
+
 def completed(document: Object) -> str:
-    """Writes out the errors in `document` and returns its text, with one line for each error and for the traits."""
+    """Writes out errors and included fields in `document`. Returns its text, with a line for each error and traits."""
+    include_fields(document["components"]["schemas"])
     named = document["components"]["errors"]
     known = named | {error["code"]: error for error in named.values()}
     lines: list[str] = []

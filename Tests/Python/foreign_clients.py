@@ -60,11 +60,26 @@ def openrpcclientgenerator():
         imported = re.search(r"^from (\w+)\.models import", (package / "client.py").read_text(), re.MULTILINE)[1]
         package.rename(package.with_name(imported))
         sys.path.insert(0, str(package.parent))
-        client = __import__(f"{imported}.client").client
-    asyncio.run(generated(client.HeroSupervisorOpenRPCAPIClient({"Authorization": f"Bearer {key}"})))
+        package = __import__(f"{imported}.client")
+    node = package.client.HeroSupervisorOpenRPCAPIClient({"Authorization": f"Bearer {key}"})
+    asyncio.run(generated(node, package.models))
 
 
-async def generated(node):
+async def typed_worker(node, models):
+    """The models send every optional field, most of them as null."""
+    await node.runner.update({"secret": key, "name": "demo", "workers": "remote"})
+    submitted = models.SubmittedJob(id="typed", runner="demo", payload="true", args=["a"], unique={"key": "k"})
+    assert await node.jobs.submit(models.JobsSubmitParams(jobs=[submitted])) == [{"id": "typed"}]
+    request = models.WorkFetchParams(runner="demo", worker="w", features=["args"], wait_seconds=60)
+    [leased] = await node.work.fetch(request)
+    assert leased.job.args == ["a"] and leased.job.timeout > 0
+    assert (await node.work.renew(models.WorkRenewParams(leases=[leased.lease])))[0]["state"] == "active"
+    assert await node.work.output(models.WorkOutputParams(lease=leased.lease, stdout="line"))
+    await node.work.finish(models.WorkFinishParams(lease=leased.lease, success="done"))
+    assert await node.job.result("typed") == {"success": "done"}
+
+
+async def generated(node, models):
     assert (await node.rpc.discover())["openrpc"] == "1.3.2"
     await node.register_runner({"secret": key, "name": "demo", "queue": "demo"})
     assert await node.list_runners() == ["demo"]
@@ -102,6 +117,8 @@ async def generated(node):
     assert [schedule.name for schedule in await node.schedule.list()] == ["s"]
     made = await node.key.create({"secret": key, "name": "k", "scopes": ["user"]})
     assert len(made["key"]) == 64 and made["runners"] is None
+    assert await node.job.result("j3") == {"success": "hello\n"}
+    await typed_worker(node, models)
     await node.remove_runner("demo")
     assert await node.list_runners() == []
 

@@ -36,6 +36,15 @@ def fields(method):
     return {"properties": {param["name"]: param["schema"] for param in params}}
 
 
+def type_of(schema):
+    """Returns a schema's type other than null, or None if it has several."""
+    types = schema.get("type")
+    if isinstance(types, list):
+        others = [name for name in types if name != "null"]
+        return others[0] if len(others) == 1 else None
+    return types
+
+
 def entries(method):
     return {"items": fields(method)}
 
@@ -121,7 +130,7 @@ class LargeRequests:
             inner = schema.get("additionalProperties")
             first = next(iter(value.values()), None) if isinstance(value, dict) else None
             yield from self.grown_mapping(inner if isinstance(inner, dict) else {}, first, label)
-        elif not parts and schema.get("type") not in ("boolean", "null"):
+        elif not parts and type_of(schema) not in ("boolean", "null"):
             # Many numbers may also be given as durations.
             yield from self.long_texts(label)
 
@@ -169,7 +178,7 @@ class LargeRequests:
         if parts := schema.get("allOf") or schema.get("anyOf") or schema.get("oneOf"):
             return self.least(parts[0])
         values = {"integer": 1, "number": 1, "boolean": False, "array": [], "object": {}}
-        return values.get(str(schema.get("type")), "x")
+        return values.get(type_of(schema), "x")
 
     def combinations(self):
         """Yields requests whose cost is the product of two sizes."""
