@@ -1,13 +1,19 @@
 """A client of only the 19 core methods follows docs/guides/core-clients.md. Operators learn what a failure costs."""
 
 import contextlib
+import copy
+import functools
 import http.client
 import json
 import re
 import shlex
+import ssl
+from concurrent.futures import ThreadPoolExecutor
 
-from harness import TRAITS, TRANSIENT, merged, members
-from live_nodes import BINARY, KEY, PATIENCE, ROOT, Node, job, wait_for
+import pytest
+from balancer import Balancer
+from harness import TRAITS, TRANSIENT, Cluster, links, members, merged, paused, settled
+from live_nodes import BINARY, KEY, PATIENCE, ROOT, Node, RPCError, job, wait_for
 from test_join import Machine, store_flags
 
 GUIDE = (ROOT / "docs/guides/core-clients.md").read_text()
@@ -44,9 +50,9 @@ class CoreClient:
         return answer["result"]
 
 
-def configure(machine):
+def configure(machine, **jobs):
     path = machine.data / "node.json"
-    settings = merged(json.loads(path.read_text()), {"jobs": {"slots": 1}})
+    settings = merged(json.loads(path.read_text()), {"jobs": {"slots": 1} | jobs})
     for block in blocks("json"):
         settings = merged(settings, json.loads(re.sub(r"10\.0\.0\.\d", "127.0.0.1", block)))
     path.write_text(json.dumps(settings))
@@ -54,20 +60,204 @@ def configure(machine):
 
 
 def start_balancer(sandbox, nodes):
-    address, first = f"127.0.0.1:{sandbox.port()}", nodes[0].data
-    (sandbox.path / "both.pem").write_text((first / "node.pem").read_text() + (first / "node.key").read_text())
-    text = "".join((ROOT / "deploy/haproxy-https.cfg").read_text().splitlines(True)[:-1] + blocks("text"))
-    replacements = {f"10.0.0.{number}:8082": node.address for number, node in enumerate(nodes, 1)} | {
-        "bind :443": f"bind {address}",
-        "/etc/haproxy/hero.example.pem": sandbox.path / "both.pem",
-        "/etc/ssl/hero-cluster-ca.pem": first / "ca.pem",
-    }
-    for old, new in replacements.items():
-        assert old in text
-        text = text.replace(old, str(new))
-    (sandbox.path / "haproxy.cfg").write_text(text)
-    sandbox.spawn("haproxy", ["/usr/sbin/haproxy", "-db", "-n", "100", "-f", "haproxy.cfg"])
-    return address
+    first, both = nodes[0].data, sandbox.path / "both.pem"
+    both.write_text((first / "node.pem").read_text() + (first / "node.key").read_text())
+    return Balancer(sandbox, "haproxy-https.cfg", nodes, both, first / "ca.pem")
+
+
+class GuideClient:
+    """A process of guide_client.py."""
+
+    def __init__(self, sandbox, name, url, key, jobs, **variables):
+        self.log = sandbox.path / f"{name}.log"
+        command = [ROOT / ".build/pypi/bin/python", ROOT / "Tests/Python/Cluster/guide_client.py"]
+        sandbox.spawn(name, [*command, url, key, json.dumps(jobs)], no_proxy="*", **variables)
+
+    def outcomes(self, ids):
+        """Waits for the outcomes of these jobs."""
+
+        def printed():
+            lines = re.findall(r"^\{.*\n", self.log.read_text(), re.M)
+            return {job_id: outcome for line in lines for job_id, outcome in json.loads(line).items()}
+
+        wait_for(lambda: f"the calls for {set(ids) - set(printed())}", lambda: set(ids) <= set(printed()))
+        return {job_id: printed()[job_id] for job_id in ids}
+
+
+def successes(ids):
+    return {job_id: {"success": f"{job_id}\n"} for job_id in ids}
+
+
+class Scene:
+    """Three nodes behind HAProxy. Each event hits n3, which owns the runner `hit`, while n1 owns `spared`."""
+
+    def __init__(self, sandbox, store, gates):
+        self.sandbox, self.gates = sandbox, gates
+        self.nodes = self.n1, n2, self.n3 = [Machine(sandbox, f"n{number}") for number in (1, 2, 3)]
+        token = self.n1.init(*store_flags(store))
+        for node in self.nodes:
+            configure(node if node is self.n1 else node.join(token), slots=50, drain_seconds=0).start()
+        self.balancer = start_balancer(sandbox, self.nodes)
+        self.wait_until_whole()
+        for runner in "hit", "spared":
+            settled(n2, "register_runner", name=runner, queue=runner)
+            settled(n2, "runner.update", name=runner, concurrency=20)
+
+    def wait_until_whole(self):
+        for node in self.nodes:
+            wait_for("peers", lambda node=node: list(members(node).values()) == ["alive"] * 3 and links(node) == 2)
+        self.balancer.wait_for(n1="UP", n2="UP", n3="UP")
+
+    def start_calls(self, name, ids, runner):
+        """Starts a client, and waits until its jobs run. HAProxy spreads the calls evenly."""
+        key, url = (self.n1.data / "admin.secret").read_text().strip(), f"https://{self.balancer.address}/"
+        jobs = [self.gates.job(job_id, runner) for job_id in ids]
+        client = GuideClient(self.sandbox, name, url, key, jobs, REQUESTS_CA_BUNDLE=str(self.n1.data / "ca.pem"))
+        for job_id in ids:
+            self.gates.wait_for_start(job_id)
+        return client
+
+    def begin(self, event):
+        """Makes each node hold a call of each kind."""
+        self.wait_until_whole()
+        self.calls = {}
+        for runner, owner in ("spared", self.n1), ("hit", self.n3):
+            settled(owner, "runner.move", name=runner, node=owner.name)
+            for kind in "plain", "loop":
+                ids = [f"{kind}-{event}-{runner}-{number}" for number in range(3)]
+                self.calls[kind, runner] = self.start_calls(f"{kind}-{event}-{runner}", ids, runner), ids
+        assert int(self.balancer.column("scur")["n3"])
+
+    def finish(self, runner):
+        """Lets a runner's jobs end. The loop must return every result. Returns the errors of the plain calls."""
+        (loop, loop_ids), (plain, plain_ids) = self.calls["loop", runner], self.calls["plain", runner]
+        self.gates.open(*loop_ids, *plain_ids)
+        assert loop.outcomes(loop_ids) == successes(loop_ids)
+        results = successes(plain_ids)
+        errors = [outcome for job_id, outcome in plain.outcomes(plain_ids).items() if outcome != results[job_id]]
+        assert all("transport" in error or error.get("code") in TRANSIENT for error in errors), errors
+        return errors
+
+
+def test_the_loop_survives_every_event_and_no_call_hangs(sandbox, store, gates):
+    scene = Scene(sandbox, store, gates)
+    n1, n3 = scene.n1, scene.n3
+
+    scene.begin("restart")
+    n1.run("cluster", "restart", "--all")
+    errors = scene.finish("spared") + scene.finish("hit")
+    assert errors and all(error.get("code") == -32005 and error["data"]["job"] for error in errors), errors
+
+    scene.begin("drain")
+    settled(n1, "node.drain", node="n3")
+    scene.balancer.wait_for(n3="NOLB")
+    assert scene.finish("spared") + scene.finish("hit") == []
+    n1.run("cluster", "drain", "n3", "--undo")
+    assert len(gates.starts()) == len(set(gates.starts()))
+
+    scene.begin("stop")
+    n3.stop()
+    for error in scene.finish("spared"):
+        assert "n3" in error["message"] and "n1" not in error["message"], error
+    n3.start()
+    scene.finish("hit")
+
+    scene.begin("crash")
+    n3.process.kill()
+    n3.process.wait()
+    scene.finish("spared")
+    # With SQLite, a node's jobs wait until it returns.
+    if "postgres" in store:
+        scene.finish("hit")
+    n3.start()
+    scene.finish("hit")
+
+    scene.begin("silence")
+    with paused(n3.process):
+        assert any("transport" in error for error in scene.finish("spared"))
+    scene.finish("hit")
+    spared = [job_id for job_id in gates.starts() if "spared" in job_id]
+    assert len(spared) == len(set(spared))
+
+
+def test_the_loop_sends_a_job_that_never_arrived_and_raises_lasting_errors(sandbox, gates):
+    node = Node(sandbox, BINARY, "n1", {"runners": [{"name": "r", "concurrency": 2}]})
+    jobs = [gates.job("early", "r", held=False), gates.job("astray", "absent")]
+    client = GuideClient(sandbox, "client", f"http://{node.address}/", KEY, jobs)
+    wait_for("a refused connection", lambda: "refused" in client.log.read_text())
+    node.start()
+    assert client.outcomes(["early"]) == successes(["early"])
+    assert client.outcomes(["astray"])["astray"]["data"]["runner"] == "absent"
+
+
+@pytest.mark.parametrize("recipe", ["haproxy.cfg", "compose/haproxy.cfg"])
+def test_a_drained_node_takes_over_from_the_last_one_that_stops(sandbox, new_store, gates, recipe):
+    cluster = Cluster(sandbox, new_store("sqlite"), size=2, config={"jobs": {"drain_seconds": 600}})
+    n1, n2 = cluster.nodes
+    cluster.runner("r", n1)
+    n1.cli("cluster", "certs", "init", "--out", "public")
+    n1.cli("cluster", "certs", "issue", "proxy", "--authority", "public", "--ip", "127.0.0.1")
+    public = sandbox.path / "public"
+    (public / "both.pem").write_text((public / "proxy.pem").read_text() + (public / "proxy.key").read_text())
+    balancer = Balancer(sandbox, recipe, cluster.nodes, public / "both.pem")
+    front = copy.copy(n1)
+    front.address = balancer.address
+    if recipe == "haproxy.cfg":
+        trust = ssl.create_default_context(cafile=public / "ca.pem")
+        front.connect = functools.partial(http.client.HTTPSConnection, context=trust)
+
+    def responder():
+        with contextlib.suppress(ConnectionError, json.JSONDecodeError, RPCError):
+            return front.call("cluster.status")["node"]
+
+    assert n2.http("GET", "/ready?drained=404")[0] == 200
+    settled(n1, "node.drain", node="n2")
+    balancer.wait_for(n1="UP", n2="NOLB")
+    assert [n2.http("GET", path)[0] for path in ("/ready", "/ready?drained=404")] == [200, 404]
+    assert {responder() for _ in range(4)} == {"n1"}
+    with ThreadPoolExecutor() as pool:
+        waiting = pool.submit(front.call, "job.run", job=gates.job("j", "r"))
+        gates.wait_for_start("j")
+        n1.process.terminate()
+        wait_for("the drained node to respond", lambda: responder() == "n2")
+        gates.open("j")
+        assert waiting.result() == {"success": "j\n"}
+
+
+@pytest.mark.parametrize("recipe", ["haproxy.cfg", "haproxy-https.cfg", "compose/haproxy.cfg"])
+def test_every_backend_cuts_the_calls_of_a_silent_node(recipe):
+    sections = re.split(r"^(?=\w)", (ROOT / "deploy" / recipe).read_text(), flags=re.M)
+    defaults = "".join(section for section in sections if section.startswith("defaults"))
+    backends = [defaults + section for section in sections if re.search("^ +server ", section, re.M)]
+    assert len(backends) == 2
+    assert all("on-marked-down shutdown-sessions" in text and "timeout check 5s" in text for text in backends)
+
+
+def test_a_restart_in_place_ends_waiting_calls_with_their_job(sandbox, store, gates):
+    [node] = Cluster(sandbox, store, size=1, config={"runners": [{"name": "r"}]}).nodes
+    with ThreadPoolExecutor() as pool:
+        # The calls of a batch start in order, so both wait once the second one's job runs.
+        node.call("jobs.create", job=job("held", "r"))
+        waiting = pool.submit(node.batch, [("job.result", ["held"]), ("job.run", {"job": gates.job("j", "r")})])
+        gates.wait_for_start("j")
+        node.cli("cluster", "restart", "n1")
+        errors = [response["error"] for response in waiting.result()]
+    seen = [(error["code"], error["data"]["outcome"], error["data"]["job"]) for error in errors]
+    assert seen == [(-32005, "unknown", "held"), (-32005, "unknown", "j")]
+    gates.open("j")
+    assert settled(node, "job.result", job_id="j") == {"success": "j\n"}
+
+
+def test_wait_seconds_by_name_and_by_position(sandbox, gates):
+    node = Node(sandbox, BINARY, "n1", {"runners": [{"name": "r"}]}).start()
+    run = {"job": gates.job("j", "r"), "wait_seconds": 0}
+    calls = [("job.run", run), ("job.run", [run]), ("job.run", {"params": run})]
+    for method, params in [*calls, ("job.result", ["j", 0]), ("job.result", {"job_id": "j", "wait_seconds": 0})]:
+        error = node.respond(method, params)["error"]
+        assert (error["code"], error["data"]["job"]) == (-32011, "j"), params
+    assert node.respond("job.result", ["j", "soon"])["error"]["code"] == -32602
+    gates.open("j")
+    assert node.respond("job.result", ["j", None])["result"] == {"success": "j\n"}
 
 
 def test_scale_out_behind_a_load_balancer_and_a_failover(sandbox, new_store, gates):
@@ -86,7 +276,7 @@ def test_scale_out_behind_a_load_balancer_and_a_failover(sandbox, new_store, gat
     for node in nodes:
         wait_for("the records", lambda node=node: node.call("key.list") and node.call("runner.defaults")["workers"])
 
-    client = CoreClient(n1.connect, start_balancer(sandbox, nodes))
+    client = CoreClient(n1.connect, start_balancer(sandbox, nodes).address)
     client.call("register_runner", {"secret": key, "name": "app", "queue": "app"})
     wait_for("the runner", lambda: all("app" in node.call("list_runners") for node in nodes))
     ids = [f"j{number}" for number in range(5)]
