@@ -75,7 +75,7 @@ simulator: deps  ## Build the gossip simulator
 	$(SWIFT_BUILD) $(RELEASE) --product gossip-simulator
 
 lint:  ## Check formatting and run the linters
-	swift format lint --strict --parallel --recursive --configuration .swift-format Package.swift Sources Tests Benchmarks Fuzz
+	swift format lint --strict --parallel --recursive --configuration .swift-format Package.swift Sources Tests Benchmarks Fuzz examples
 	@scripts/deps $(LINT_PACKAGES)
 	$(BLACK) --check $(PYTHON_SOURCES) || { $(BLACK) --diff $(PYTHON_SOURCES); exit 1; }
 	pyflakes3 $(PYTHON_SOURCES)
@@ -84,7 +84,7 @@ lint:  ## Check formatting and run the linters
 	scripts/test-names
 
 format:  ## Format the sources
-	swift format format --in-place --recursive --configuration .swift-format Package.swift Sources Tests Benchmarks Fuzz
+	swift format format --in-place --recursive --configuration .swift-format Package.swift Sources Tests Benchmarks Fuzz examples
 	@scripts/deps black
 	$(BLACK) $(PYTHON_SOURCES)
 
