@@ -67,7 +67,10 @@ class Scene:
     def run_job(self, seconds: float) -> str:
         """Returns "success", or what went wrong."""
         job = dict.fromkeys(["caller_id", "context_id", "created_at", "updated_at"], "") | {
-            "id": uuid.uuid4().hex, "runner": "app", "executor": "shell", "payload": f"sleep {seconds:.2f}",
+            "id": uuid.uuid4().hex,
+            "runner": "app",
+            "executor": "shell",
+            "payload": f"sleep {seconds:.2f}",
         }
         request = call("job.run", {"secret": SECRET, "job": {**job, "timeout": 0, "env_vars": {}}})
         with contextlib.closing(Connection("127.0.0.1", self.port, SECRET, tls=True)) as connection:

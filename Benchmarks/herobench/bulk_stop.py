@@ -49,7 +49,9 @@ def main() -> None:
     with contextlib.ExitStack() as stack:
         home = stack.enter_context(tempfile.TemporaryDirectory(prefix="hero-bench-"))
         for name in [options.store] if options.store else ["sqlite", "postgres"]:
-            store = {"postgres": {"url": Postgres(home, stack).create("stop")}} if name == "postgres" else {"sqlite": {}}
+            store = (
+                {"postgres": {"url": Postgres(home, stack).create("stop")}} if name == "postgres" else {"sqlite": {}}
+            )
             with Node.standalone(options.binary, store=store) as node:
                 rounds = [
                     [seconds(options.binary, node, count, by_cli=by_cli) for by_cli in (True, False)]

@@ -67,8 +67,8 @@ def test_a_service_without_room_is_a_problem_that_names_the_jobs(shared, node):
     problem = wait_for("the problem", lambda: problems(node).get(("service_unplaced", "db")))
     assert problem["cause"] == "waiting for cpus=1 on n1" and "job hog" in problem["remedy"]
     assert shared.nodes[1].call("service.get", name="db")["reason"] == "waiting for cpus=1 on n1, held by job hog"
-    limited = [problems(node, key)["service_unplaced", "db"], node.respond("service.get", {"name": "db"}, key)["result"]]
-    assert "hog" not in str(limited)
+    assert "hog" not in str(problems(node, key)["service_unplaced", "db"])
+    assert "hog" not in str(node.respond("service.get", {"name": "db"}, key)["result"])
     shared.gates.open("hog")
     wait_for_state(node, "db")
 

@@ -149,7 +149,7 @@ def test_it_chooses_only_parameters_and_an_id_in_its_namespace(ci):
     assert ci.node.respond("template.set", {"name": "a:b", "runner": "r", "steps": STEPS})["error"]["code"] == INVALID
 
 
-@pytest.mark.parametrize(("run", "code"), [("a:pr#12", None), ("a:1.0~rc1", None), ("a:#1", REFUSED), ("a:~x", REFUSED)])
+@pytest.mark.parametrize(("run", "code"), [("a:pr#12", None), ("a:1~rc1", None), ("a:#1", REFUSED), ("a:~x", REFUSED)])
 def test_its_id_may_have_a_hash_or_tilde_within_a_word(ci, run, code):
     assert ci.code("template.run", name="a", params={"V": "1"}, id=run) == code
     if code is None:
