@@ -26,8 +26,12 @@ struct CatalogTableTests {
         #expect(field.defaultValue == stated, "\(field.name)")
       }
     }
-    for (name, schema) in contract.members + options.members {
-      let type = schema["type"]?.stringValue
+    for (name, declared) in contract.members + options.members {
+      // An optional field also allows null.
+      let isNullable = declared["anyOf"]?.arrayValue?.count == 2 && declared["anyOf"]?[1]?["type"] == "null"
+      let schema = isNullable ? declared["anyOf"]?[0] ?? declared : declared
+      let types = (schema["type"]?.arrayValue ?? [schema["type"] ?? .null]).filter { $0 != "null" }
+      let type = types.count == 1 ? types[0].stringValue : nil
       if type == "integer" || type == "number" { #expect(JobField.names(of: .number).contains(name)) }
       if type == "object", schema["properties"] == nil { #expect(JobField.names(of: .names).contains(name)) }
     }
