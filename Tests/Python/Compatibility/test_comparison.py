@@ -50,6 +50,10 @@ class ComparisonTests(unittest.TestCase):
         failing = [(required, required), (optional, optional), (narrower, required), ({}, required)]
         self.compare(describe, (optional, required), [(wider, required)], failing)
         self.compare(describe, (required, optional), [(optional, required)], [(required, {})])
+        bounded = {"minItems": 1, "maxItems": 10}
+        looser = [(bounded | change, {}) for change in ({"minItems": 0}, {"maxItems": 20})]
+        stricter = [(bounded | change, {}) for change in ({"minItems": 2}, {"maxItems": 9}, {"maxLength": 20})]
+        self.compare(describe, (bounded, {}), looser, stricter)
 
     def test_python(self):
         self.compare(
