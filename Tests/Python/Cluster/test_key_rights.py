@@ -153,8 +153,9 @@ def test_a_key_without_a_tenure_works_until_its_template_is_deleted(sandbox):
 def test_a_trigger_key_chooses_no_id_that_a_script_would_misread(node):
     define(node, "ids")
     secret = key(node, "ids", templates=["ids"])
-    hazards = ["x/../../keep", "..", "x/..", "a b", "a\u00a0b", *(f"a{sign}b" for sign in "$`;&|<>()*?[]{}'\"\\!#~")]
+    hazards = ["x/../../keep", "..", "x/..", "a b", "a\u00a0b", *(f"a{sign}b" for sign in "$`;&|<>()*?[]{}'\"\\!")]
+    hazards += ["#1", "~x"]
     assert {text: start(node, secret, "ids", id=f"ids:{text}") for text in hazards} == dict.fromkeys(hazards, REFUSED)
-    for text in "feature/x", "1.4.0+build_7", "a..b", "pr=7,eu:50%", "größe":
+    for text in "feature/x", "1.4.0+build_7", "a..b", "pr=7,eu:50%", "pr#12", "1.0~rc1", "größe":
         assert start(node, secret, "ids", id=f"ids:{text}") is None, text
     assert error_code(node, "template.run", name="ids", id="any text/..") is None

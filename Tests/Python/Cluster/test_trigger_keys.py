@@ -149,13 +149,6 @@ def test_it_chooses_only_parameters_and_an_id_in_its_namespace(ci):
     assert ci.node.respond("template.set", {"name": "a:b", "runner": "r", "steps": STEPS})["error"]["code"] == INVALID
 
 
-@pytest.mark.parametrize(("run", "code"), [("a:pr#12", None), ("a:1~rc1", None), ("a:#1", REFUSED), ("a:~x", REFUSED)])
-def test_its_id_may_have_a_hash_or_tilde_within_a_word(ci, run, code):
-    assert ci.code("template.run", name="a", params={"V": "1"}, id=run) == code
-    if code is None:
-        ci.call("job.result", job_id=run)
-
-
 def test_it_stops_a_run_but_cannot_resume_it(ci):
     run = ci.call("template.run", name="a", params={"V": "0"})["id"]
     wait_for("the step", lambda: ci.call("job.status", job_id=f"{run}.ship")["status"] == "running")
