@@ -24,9 +24,9 @@ struct FieldErrorTests {
       for (name, _) in job("good").objectValue?.members ?? [] {
         let field = "params.job.\(name)"
         try await expect(node, method, good.with("job", name, value: nil), refuses: field)
-        let wrong: [JSON] = [
-          .null, true, [], ["a"], name == "env_vars" ? "A=1" : ["a": 1], name == "timeout" ? "1" : 1,
-        ]
+        // Other languages write no variables as null or an empty list.
+        let mistyped: [JSON] = name == "env_vars" ? ["A=1"] : [.null, [], ["a": 1]]
+        let wrong: [JSON] = mistyped + [true, ["a"], name == "timeout" ? "1" : 1]
         for value in wrong { try await expect(node, method, good.with("job", name, value: value), refuses: field) }
       }
       for value: JSON? in [nil, .null, "job", 1, []] {
@@ -149,7 +149,7 @@ struct FieldErrorTests {
       for method in ["job.status", "job.result"] {
         try await expect(node, method, [], refuses: "job_id")
         try await expect(node, method, ["job_id": "j", "wait": true], refuses: "wait")
-        try await expect(node, method, ["j", "k"], refuses: "params")
+        try await expect(node, method, ["j", 0, "k"], refuses: "params")
       }
       try await expect(node, "stop_runner", ["actor_id": "r", "forced": true], refuses: "forced")
       try await expect(node, "stop_runner", ["r", "true"], refuses: "force")
