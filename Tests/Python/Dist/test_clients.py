@@ -87,4 +87,4 @@ def test_swift_server(url, node, tmp_path):
             connection.close()
 
     job_id = wait_for("the server", lambda: request("POST", "/greetings/Ada"))
-    assert request("GET", f"/greetings/{job_id}") == "Hello, Ada\n"
+    assert request("GET", f"/output/{job_id}") == "Hello, Ada\n"

@@ -16,7 +16,7 @@ router.post("greetings/:name") { [client] _, context -> String in
   return try await client.submit(job)
 }
 
-router.get("greetings/:id") { [client] _, context -> Response in
+router.get("output/:id") { [client] _, context -> Response in
   let log = client.log(ofJob: try context.parameters.require("id"))
   return Response(status: .ok, body: ResponseBody(asyncSequence: log.map { ByteBuffer(bytes: $0.bytes) }))
 }
