@@ -73,9 +73,12 @@ package struct FileEntry: Hashable, Sendable {
     guard let path = json["path"]?.stringValue else { throw FileError("each file needs a path") }
     try RelativePath.check(path)
     let members = json.objectValue?.members ?? []
-    for (key, value) in members where !["path", "size", "chunks"].contains(key) {
+    for (name, value) in members {
+      // Comparing strings takes quadratic time in a long run of combining marks.
+      let key = name.shortened(toBytes: 64)
+      if ["path", "size", "chunks"].contains(key) { continue }
       guard key == "directory" || key == "executable", value.boolValue != nil else {
-        throw FileError("\"\(path)\" has an unknown or invalid field \"\(key.shortened(toBytes: 64))\"")
+        throw FileError("\"\(path)\" has an unknown or invalid field \"\(key)\"")
       }
     }
     let kind: Kind =
