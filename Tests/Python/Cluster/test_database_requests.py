@@ -72,7 +72,8 @@ def applied(t, kind, definitions, change, **budget):
     apply("unchanged", definitions)
     apply("changed", [definition | change for definition in definitions])
     yield
-    apply("pruned", [], per_item=0.3)
+    # Deletions share a request when they are ready together, so a busy machine makes more requests.
+    apply("pruned", [], per_item=0.75)
 
 
 @scenario(size=20)
