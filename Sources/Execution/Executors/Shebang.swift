@@ -15,7 +15,7 @@ struct Shebang: Equatable {
     let parts = line.split { $0 == UInt8(ascii: " ") || $0 == UInt8(ascii: "\t") }
     let all = parts.map { String(decoding: $0, as: UTF8.self) }
     guard let interpreter = all.first else { return nil }
-    let isEnv = interpreter.hasSuffix("/env") && all.count > 1
+    let isEnv = all.count > 1 && interpreter.utf8.suffix(4).elementsEqual("/env".utf8)
     // Linux passes the rest of the line as one argument, which only `env -S` relies on: it has its own quoting.
     let splitsItself = isEnv && all[1].hasPrefix("-S")
     words = splitsItself ? [interpreter, String(decoding: line[parts[1].startIndex...], as: UTF8.self)] : all

@@ -1,3 +1,4 @@
+import ExactText
 import JobModel
 
 /// Runs the script of a `strict` job. It takes bash, because the `sh` of Debian 12 has no `pipefail`.
@@ -9,7 +10,7 @@ struct StrictShell {
     (shebang, self.configuration) = (Shebang(script: script), configuration)
   }
 
-  private var interpreter: Substring { shebang?.program.split(separator: "/").last ?? "sh" }
+  private var interpreter: String { shebang?.program.fields(separatedBy: "/").last ?? "sh" }
 
   /// Why the script cannot be strict; it completes the sentence "strict …".
   var refusal: String? {
@@ -17,7 +18,7 @@ struct StrictShell {
       return
         "cannot be used with the configured command of executor \"\(configuration.name)\"; use set -e in the script"
     }
-    if ["sh", "dash", "bash"].contains(interpreter) { return nil }
+    if ["sh", "dash", "bash"].containsExactly(interpreter) { return nil }
     return "needs a script for sh or bash, but its #! line names \(interpreter.prefix(64)); turn it off for this job"
   }
 
@@ -26,7 +27,7 @@ struct StrictShell {
     // The owner has not checked the job against a peer's or worker's executor.
     if let refusal { return ["/bin/sh", "-c", #"printf 'strict %s\n' "$1" >&2; exit 126"#, "sh", refusal] }
     var (program, words) = ("bash", ["bash"])
-    if let shebang, interpreter == "bash" {
+    if let shebang, interpreter.isExactly("bash") {
       (program, words) = (shebang.program, shebang.words)
     } else if let shebang {
       let all: [String] = shebang.words.flatMap { $0.split(separator: " ").map { String($0) } }
