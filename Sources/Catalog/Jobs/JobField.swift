@@ -1,3 +1,4 @@
+import ExactText
 import Gossip
 import JSONRPC
 import JobModel
@@ -79,7 +80,7 @@ package struct JobField: Sendable {
   }
   package static func names(of form: Form) -> Set<String> { Set(all.filter { $0.form == form }.map(\.name)) }
 
-  static let mappings = names(of: .names)
+  static let mappings = Array(names(of: .names))
 
   private typealias Parser<Value> = @Sendable (Params) -> (String) throws(JSONRPCError) -> Value
 
@@ -139,7 +140,7 @@ extension JSONObject {
   func withEmptyMappings() -> JSONObject {
     var job = self
     for (key, value) in members where value.isNull || value.arrayValue?.isEmpty == true {
-      if JobField.mappings.contains(key) { job[key] = key == "env_vars" ? .object([:]) : .null }
+      if JobField.mappings.containsExactly(key) { job[key] = key == "env_vars" ? .object([:]) : .null }
     }
     return job
   }

@@ -1,3 +1,4 @@
+import ExactText
 import JSONRPC
 import JobFiles
 import JobModel
@@ -38,7 +39,8 @@ package enum ScriptWarnings {
   private static func escapedEcho(in job: JSONObject) -> String? {
     let backslash = UInt8(ascii: "\\")
     guard job["strict"] == .bool(true), let script = job["payload"]?.stringValue, script.utf8.contains(backslash),
-      !(script.hasPrefix("#!") && script.prefix { $0 != "\n" }.contains("bash")), !script.contains("xpg_echo")
+      !(script.utf8.starts(with: "#!".utf8) && script.utf8.prefix { $0 != UInt8(ascii: "\n") }.contains("bash".utf8)),
+      !script.utf8.contains("xpg_echo".utf8)
     else { return nil }
     for command in ShellCommands(script).all where command[0].elementsEqual("echo".utf8) {
       let options = command.dropFirst().prefix { $0.first == UInt8(ascii: "-") && $0.count <= 4 }
@@ -60,10 +62,10 @@ package enum ScriptWarnings {
     if names.isEmpty { return nil }
     let texts = [job["payload"]?.stringValue ?? ""] + (job["args"]?.strings ?? [])
     // The first components of the paths that begin in the workspace, and all other paths.
-    var (inside, others) = (Set<String>(), Set<[String]>())
+    var (inside, others) = (Set<ExactText>(), Set<[ExactText]>())
     for word in texts.flatMap({ $0.utf8.split { " \t\n\"'`<>=;|&(),".utf8.contains($0) } }) {
       let path = components(of: word)
-      if path.first != workspace {
+      if path.first != ExactText(workspace) {
         others.formUnion((1...4).map { Array(path.prefix($0)) })
       } else if path.count > 1 {
         inside.insert(path[1])
@@ -87,9 +89,9 @@ package enum ScriptWarnings {
   }
 
   /// Reduces a variable to its name, so that `$A`, `${A}` and Python's `os.environ["A"]` are alike.
-  private static func components(of path: Substring.UTF8View) -> [String] {
+  private static func components(of path: Substring.UTF8View) -> [ExactText] {
     let plain = String(decoding: path.filter { !"${}".utf8.contains($0) }, as: UTF8.self)
-    let parts = plain.fields(separatedBy: "/").filter { $0 != "." }
-    return plain.hasPrefix("/") ? ["/"] + parts : parts
+    let parts = plain.fields(separatedBy: "/").filter { !$0.isExactly(".") }
+    return (plain.utf8.first == UInt8(ascii: "/") ? ["/"] + parts : parts).map { ExactText($0) }
   }
 }

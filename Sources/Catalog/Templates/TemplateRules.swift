@@ -97,7 +97,8 @@ extension Template {
       guard let fields = job.objectValue else { return job }
       // A null `strict` is stored, because it overrides the template's.
       let kept = fields.members.filter { key, value in
-        !(value.isNull && key != "strict") && !(value.arrayValue?.isEmpty == true && JobField.mappings.contains(key))
+        !(value.isNull && !key.isExactly("strict"))
+          && !(value.arrayValue?.isEmpty == true && JobField.mappings.containsExactly(key))
       }
       return .object(JSONObject(members: kept))
     }

@@ -59,6 +59,25 @@ def test_large_input_costs_no_more_than_ordinary_jobs_of_its_size(sandbox):
     assert tried >= {name for name in METHODS if "properties" in fields(name)}
 
 
+def test_combining_marks_in_empty_fields_and_scripts_cost_no_more_than_ordinary_jobs(node):
+    marks = "a" + "\u0301\u0316" * 25_000
+    plain = JOB | {"runner": "r", "executor": "shell"}
+    elsewhere = plain | {"directory": "/tmp", "artifacts": ["out"]}
+    jobs = {
+        "null": plain | {marks: None},
+        "empty": plain | {marks: []},
+        "path": elsewhere | {"payload": f"cat {marks}"},
+        "workspace": elsewhere | {"payload": f"cat $HERO_WORKSPACE/{marks}"},
+        "first line": plain | {"strict": True, "payload": f"#!{marks}\necho \\t"},
+    }
+    calls = {label: ("template.set", {"name": "marks", "job": fields}) for label, fields in jobs.items()}
+    calls["job.run"] = ("job.run", {"job": job("marks", "r") | {marks: None}})
+    usual = max(cost(node, ordinary(100_000))[1] for _ in range(3))
+    for label, (method, params) in calls.items():
+        body = json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": params})
+        assert cost(node, body)[1] < 5 * usual, label
+
+
 def test_a_mistyped_step_among_many_is_named(node):
     steps = {f"compile-the-module-number-{n}-of-the-project": JOB for n in range(999)}
     steps["z"] = JOB | {"after": "compile-the-module-nubmer-900-of-the-project"}
