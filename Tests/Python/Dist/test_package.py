@@ -6,6 +6,14 @@ import pytest
 from containers import BINARIES, DIST, ROOT, SUITES, artifact, attempt, debian, derive, install, run
 from live_nodes import wait_for
 
+# Ubuntu 22.04 as released, without the revisions.
+JAMMY = {
+    "libc6": "2.35", "libgcc-s1": "12", "libstdc++6": "12", "libuv1": "1.43.0", "libssl3": "3.0.2",
+    "libsqlite3-0": "3.37.2", "libjansson4": "2.13.1", "libseccomp2": "2.5.3", "libyaml-0-2": "0.2.2",
+    "libwslay1": "1.1.1", "libpcre2-8-0": "10.39", "libpq5": "14.2", "libcurl4": "7.81.0", "passwd": "1:4.8.1",
+    "tzdata": "2022a",
+}
+
 
 def start_node(host, user, data):
     run("podman", "exec", "--detach", "--user", user, host.name, "sh", "-c",
@@ -33,6 +41,14 @@ def test_the_manual_names_the_libraries_that_the_tarball_lacks(binary):
     owners = run("dpkg-query", "--search", *(f"*-linux-gnu/{name}" for name in lacking))
     row = re.search(r"\| Every node .*", (ROOT / "docs/operations/install.md").read_text())[0]
     assert {line.split(":")[0] for line in owners.splitlines()} == {"libc6", "libgcc-s1", *re.findall("`(.*?)`", row)}
+
+
+def test_ubuntu_22_04_satisfies_the_dependencies():
+    for dependency in run("dpkg-deb", "--field", artifact("*.deb"), "Depends").split(", "):
+        name, relation, version = re.fullmatch(r"(\S+)(?: \((\S+) (\S+)\))?", dependency).groups()
+        assert name in JAMMY, dependency
+        if relation:
+            assert attempt("dpkg", "--compare-versions", JAMMY[name], relation, version).returncode == 0, dependency
 
 
 def test_lintian():
@@ -77,7 +93,8 @@ def test_package_runs_a_job_and_keeps_it(engine, suite):
         cd /usr/share
         ls man/man1/hero-supervisor.1.gz zsh/vendor-completions/_hero-supervisor fish/*/hero-supervisor.fish
         . bash-completion/completions/hero-supervisor && complete -p hero-supervisor
-        for name in Swift swift-log swift-collections swift-argument-parser musl llhttp libcctz libsimdjson; do
+        for name in Swift swift-log swift-collections swift-argument-parser musl llhttp libcctz libsimdjson \\
+            libjansson; do
           grep "^======== $name" doc/hero-supervisor/THIRD-PARTY-NOTICES
         done""")
     node = (host, "hero-supervisor", "/var/lib/hero-supervisor")
