@@ -80,7 +80,8 @@ class Site:
 
 
 def warnings(done):
-    return [line for line in done.stderr.splitlines() if line.startswith("warning: ")]
+    """Returns each warning with its indented lines."""
+    return re.findall(r"^warning: .*(?:\n .*)*", done.stderr, re.M)
 
 
 @pytest.fixture(scope="module")
