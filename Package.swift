@@ -22,10 +22,11 @@ let simulated = swift + [.unsafeFlags(["-O", "-assert-config", "Debug"], .when(c
 let unverified = ["-sil-verify-none", "-disable-llvm-verify", "-disable-round-trip-debug-types"]
 let tests = swift + [.unsafeFlags(unverified.flatMap { ["-Xfrontend", $0] })]
 
-// Less for the dynamic linker to read at each start: packed relocations (glibc 2.36) and no exported symbols.
+// No exported symbols, so that the dynamic linker reads less at each start, and nothing that glibc 2.34 lacks: no packed
+// relocations, and our own hypotf (Sources/C/CSpawn/old_glibc.c).
 let compactLinking: [LinkerSetting] = [
   .unsafeFlags(
-    ["-use-ld=lld", "-Xlinker", "-zpack-relative-relocs", "-Xlinker", "--no-export-dynamic"],
+    ["-use-ld=lld", "-Xlinker", "--no-export-dynamic", "-Xlinker", "--wrap=hypotf"],
     .when(configuration: .release))
 ]
 

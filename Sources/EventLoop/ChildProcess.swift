@@ -152,7 +152,7 @@ public final class ChildProcess: LoopHandle, @unchecked Sendable {
   private static func watch(
     _ pid: Int32, leadsGroup: Bool, _ operation: String, on loop: EventLoop
   ) throws(UVError) -> ChildProcess {
-    let descriptor = pidfd_open(pid, 0)
+    let descriptor = hero_open_pidfd(pid)
     guard descriptor >= 0 else {
       let error = UVError(errno: errno, operation: operation)
       // Without a pidfd the exit would go unnoticed.

@@ -4,12 +4,16 @@
 #include <spawn.h>
 #include <string.h>
 #include <sys/mman.h>
-#include <sys/pidfd.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
+#include <unistd.h>
 
 static inline int hero_set_thread_name(const char *name) { return prctl(PR_SET_NAME, name, 0, 0, 0); }
 static inline int hero_adopt_orphans(void) { return prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); }
+
+/* pidfd_open(2), for which glibc has a function only since 2.36. */
+static inline int hero_open_pidfd(int pid) { return (int)syscall(SYS_pidfd_open, pid, 0); }
 
 /* File actions of posix_spawn(3), with which tests start programs; glibc hides them without _GNU_SOURCE. */
 int posix_spawn_file_actions_addchdir_np(posix_spawn_file_actions_t *actions, const char *path);
