@@ -7,7 +7,8 @@ extension SQLiteJobStore: SizeQueries {
     length: "length", output: "(SELECT coalesce(length(stdout), 0) + length(stderr) FROM outputs WHERE seq = j.seq)",
     finished: "status >= 3", order: "ended, completed_at, seq", unfinished: "status IN (0, 1, 2)",
     variable: {
-      "CASE WHEN instr(environment, CAST('\($0)' AS BLOB)) > 0 THEN CAST(environment AS TEXT) ->> '\($0)' END"
+      // The operator `->>` would need SQLite 3.38, which Ubuntu 22.04 lacks.
+      "CASE WHEN instr(environment, CAST('\($0)' AS BLOB)) > 0 THEN json_extract(CAST(environment AS TEXT), '$.\($0)') END"
     })
 
   package func space() -> StoreSpace { reserve?.reading.space ?? StoreSpace() }

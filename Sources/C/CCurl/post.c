@@ -117,6 +117,15 @@ static struct curl_slist *split_lines(const char *text) {
   return lines;
 }
 
+/* libcurl before 7.85 takes the protocols only as bits. */
+static void allow_protocols(CURL *handle, const char *names, long bits) {
+  if (curl.easy_setopt(handle, CURLOPT_PROTOCOLS_STR, names) == CURLE_OK) return;
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wdeprecated-declarations"
+  curl.easy_setopt(handle, CURLOPT_PROTOCOLS, bits);
+#pragma GCC diagnostic pop
+}
+
 /* Runs a transfer with the checks that all protocols share. `call` must outlive the handle. */
 static int perform(
   CURL *handle, struct call *call, const char *url, const char *authorities, const char *authority_text, char *error,
@@ -145,6 +154,10 @@ static int perform(
   if (code == CURLE_OK) return 0;
   if (call->was_private) {
     snprintf(error, error_size, "the URL resolves to a private address; set allow_private to permit it");
+  } else if (code == CURLE_UNKNOWN_OPTION && authority_text) {
+    snprintf(error, error_size, "a stored CA needs libcurl 7.77 or later; add the CA to the system's instead");
+  } else if (code == CURLE_UNSUPPORTED_PROTOCOL && !strncmp(url, "smtp", 4)) {
+    snprintf(error, error_size, "this libcurl has no SMTP; replace libcurl-minimal with the full libcurl");
   } else {
     snprintf(error, error_size, "%s", *call->details ? call->details : curl.easy_strerror(code));
   }
@@ -161,7 +174,7 @@ long hero_post(
   }
   struct curl_slist *lines = split_lines(headers);
   struct call call = {.allows_private = allows_private};
-  curl.easy_setopt(handle, CURLOPT_PROTOCOLS_STR, "http,https");
+  allow_protocols(handle, "http,https", CURLPROTO_HTTP | CURLPROTO_HTTPS);
   curl.easy_setopt(handle, CURLOPT_TIMEOUT_MS, timeout_ms);
   curl.easy_setopt(handle, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)size);
   curl.easy_setopt(handle, CURLOPT_POSTFIELDS, body);
@@ -255,7 +268,7 @@ int hero_mail(
   }
   struct curl_slist *lines = split_lines(recipients);
   struct call call = {.allows_private = allows_private};
-  curl.easy_setopt(handle, CURLOPT_PROTOCOLS_STR, "smtp,smtps");
+  allow_protocols(handle, "smtp,smtps", CURLPROTO_SMTP | CURLPROTO_SMTPS);
   curl.easy_setopt(handle, CURLOPT_USE_SSL, (long)(needs_tls ? CURLUSESSL_ALL : CURLUSESSL_TRY));
   if (!needs_tls && !authority_text) {
     /* Plain text would be accepted too, so a check protects nothing (RFC 7435). Stock relays sign their own certificate. */
