@@ -84,7 +84,10 @@ public struct CertificateAuthority: Sendable {
 
   /// Like `issue(_:for:days:)`, with the validity period in seconds.
   public func issue(_ name: String, for purpose: Purpose, seconds: Int) throws(Refusal) -> Issued {
-    try issue(name, for: purpose, seconds: seconds, key: nil, backdating: nil)
+    if case .node(let names, _) = purpose, names.contains(where: Self.isMemberHost) {
+      throw Refusal(description: "the name \(Self.memberHost) is reserved for members")
+    }
+    return try issue(name, for: purpose, seconds: seconds, key: nil, backdating: nil)
   }
 
   /// - Parameters:

@@ -11,6 +11,12 @@ extension CertificateAuthority {
   /// Apple's systems reject a server certificate with a longer validity period.
   private static let longestSeconds: Int64 = 825 * 86_400
 
+  /// The DNS name that only members' certificates have. By it, a joining node recognises a member at any address. With
+  /// two labels, it matches no wildcard.
+  static let memberHost = "hero-supervisor-member.invalid"
+
+  static func isMemberHost(_ name: String) -> Bool { canonicalHost(name) == memberHost }
+
   /// The SHA-256 of the authority's certificate.
   package var fingerprint: [UInt8] { certificate.fingerprint }
 
@@ -21,9 +27,9 @@ extension CertificateAuthority {
   package func issue(
     member name: String, hosts: [String], renewing previous: TLSIdentity? = nil
   ) throws(Refusal) -> (chain: [UInt8], key: [UInt8]) {
-    let hosts = Set(hosts.map(canonicalHost)).union(previous?.hosts ?? []).sorted()
+    let hosts = Set(hosts.map(canonicalHost)).union(previous?.hosts ?? []).subtracting([Self.memberHost]).sorted()
     let addresses = hosts.filter { (try? SocketAddress(host: $0, port: 0)) != nil }
-    let names = [name] + hosts.filter { !addresses.contains($0) && $0 != name.lowercased() }
+    let names = [name] + hosts.filter { !addresses.contains($0) && $0 != name.lowercased() } + [Self.memberHost]
     let issued = try issue(
       name, for: .node(names: names, addresses: addresses), seconds: Self.memberSeconds, key: previous?.key,
       backdating: Self.backdatingSeconds)
@@ -32,7 +38,7 @@ extension CertificateAuthority {
 
   /// Returns when to renew a member's certificate, in seconds since 1970; `nil` if a new one would be no better.
   package func renewalTime(of identity: TLSIdentity, hosts: [String]) -> Int64? {
-    guard identity.hosts.isSuperset(of: hosts.map(canonicalHost)),
+    guard identity.hosts.isSuperset(of: hosts.map(canonicalHost) + [Self.memberHost]),
       identity.notAfter - identity.notBefore <= Self.longestSeconds,
       identity.chain.contains(where: { $0.fingerprint == fingerprint })
     else { return 0 }
@@ -41,7 +47,7 @@ extension CertificateAuthority {
 
   /// Whether a member can have this name: a host name that also fits a certificate's common name.
   package static func isMemberName(_ name: String) -> Bool {
-    name.utf8.count <= 64 && !name.hasPrefix("*") && isHostName(name)
+    name.utf8.count <= 64 && !name.hasPrefix("*") && isHostName(name) && !isMemberHost(name)
   }
 
   /// Whether a certificate can name this host.
@@ -52,6 +58,14 @@ extension CertificateAuthority {
 
 private func canonicalHost(_ host: String) -> String {
   (try? SocketAddress(host: host, port: 0))?.host ?? host.dropLast(host.hasSuffix(".") ? 1 : 0).lowercased()
+}
+
+extension Certificate {
+  /// Whether a member has issued it to itself. It says nothing about the authority.
+  var isOfMember: Bool {
+    let flags = UInt32(X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_WILDCARDS)
+    return X509_check_host(raw, CertificateAuthority.memberHost, 0, flags, nil) == 1
+  }
 }
 
 extension TLSIdentity {

@@ -23,11 +23,13 @@ final class PeerVerification {
     SSL_get_ex_data(ssl, 0).map { Unmanaged<PeerVerification>.fromOpaque($0).takeUnretainedValue() }
   }
 
-  /// The SSL_CTX_set_verify(3) callback. It records failures and keeps OpenSSL's verdict, except on CRL dates.
+  /// The SSL_CTX_set_verify(3) callback. It records failures and keeps OpenSSL's verdict, except on CRL dates
+  /// and on a member's address.
   static let callback: @convention(c) (Int32, OpaquePointer?) -> Int32 = { verdict, context in
     let verdict = RevocationLists.ignoreDates(verdict, context)
     guard verdict == 0, let ssl = X509_STORE_CTX_get_ex_data(context, SSL_get_ex_data_X509_STORE_CTX_idx())
     else { return verdict }
+    if TLSContext.of(OpaquePointer(ssl))?.excusesOtherHost(context) == true { return 1 }
     PeerVerification.of(OpaquePointer(ssl))?.recordFailure(context)
     return verdict
   }

@@ -26,4 +26,18 @@ extension TLSContext {
     }
     return X509_verify_cert(verification) == 1 ? 1 : 0
   }
+
+  /// Lets a pinning client accept a member that it has reached by another host, such as a load balancer's. The CA's other
+  /// certificates do not qualify, because the client is about to send a token that yields the CA's key.
+  /// - Parameter verification: has just failed a check.
+  func excusesOtherHost(_ verification: OpaquePointer?) -> Bool {
+    let mismatches = [X509_V_ERR_HOSTNAME_MISMATCH, X509_V_ERR_IP_ADDRESS_MISMATCH]
+    guard pinnedAuthority != nil, mismatches.contains(X509_STORE_CTX_get_error(verification)),
+      let raw = X509_STORE_CTX_get0_cert(verification)
+    else { return false }
+    X509_up_ref(raw)
+    guard Certificate(owning: raw).isOfMember else { return false }
+    X509_STORE_CTX_set_error(verification, X509_V_OK)
+    return true
+  }
 }

@@ -62,6 +62,7 @@ public final class TLSContext: @unchecked Sendable {
   }
 
   /// Creates a client context that trusts only the authority with this SHA-256, which must be in the server's chain.
+  /// The server's certificate must name the host, or be a member's.
   package static func client(pinning fingerprint: [UInt8]) -> TLSContext {
     let context = TLSContext(isServer: false, ["http/1.1"])
     context.pinnedAuthority = fingerprint
