@@ -41,6 +41,12 @@ extension ClusterNode {
     /// Whether the node has seeds or former peers. Blocking.
     package var knowsPeers: Bool { !seeds.isEmpty || !PeerSnapshot(reading: snapshotPath).peers.isEmpty }
 
+    /// The hosts of the seeds and former peers. Blocking.
+    package var peerHosts: [String] {
+      let peers = PeerSnapshot(reading: snapshotPath).peers.compactMap { try? SocketAddress(parsing: $0.rawValue) }
+      return seeds.map(\.host) + peers.map(\.host)
+    }
+
     /// Creates a configuration with LAN timing and no seeds.
     public init(name: MemberName, cluster: String, listen: SocketAddress, keys: [[UInt8]], snapshotPath: String) {
       self.name = name

@@ -201,6 +201,12 @@ public actor ClusterNode {
   }
   /// Returns the local view of a member, or `nil` if it is unknown.
   public func member(_ name: MemberName) async -> Member? { await gossip?.member(name) }
+  /// Whether this node's data directory has never known a peer.
+  package nonisolated var isNew: Bool { previousRun.peers.isEmpty }
+  /// See `SWIM.predecessor`.
+  package var predecessor: Member? {
+    get async { await gossip?.membership.predecessor }
+  }
   /// Returns the winning claim for a runner, which may be a removal.
   public func claim(of runner: String) async -> RunnerClaim? { await gossip?.claim(of: runner) }
   /// The peers that have a usable link.

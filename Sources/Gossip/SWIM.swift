@@ -30,6 +30,8 @@ public struct SWIM: Sendable {
   private var incompatible = IncompatibleMembers()
   private var facts: ReplicatedFacts
   private var hasLeft = false
+  /// The latest that peers have reported about an earlier process with this member's name.
+  package private(set) var predecessor: Member?
   private var nextProbe: Duration
   private var nextGossip: Duration
   private var nextPushPull: Duration
@@ -335,6 +337,10 @@ public struct SWIM: Sendable {
   /// suggests that this member is slow, so it also worsens the health score.
   private mutating func refuteIfWrong(_ update: MemberUpdate) {
     conflict.examine(update, &context)
+    if update.profile.startedAt != me.profile.startedAt, predecessor.map(update.overrides) ?? true {
+      predecessor = update.aliveMember(since: context.now - .seconds(Int64(update.age)))
+      predecessor?.state = update.state
+    }
     // Refute a wrong profile too: within one incarnation, peers keep whichever profile they received first.
     let isWrong = update.state != me.state && !(hasLeft && update.state == .failed) || update.profile != me.profile
     guard update.incarnation >= me.incarnation, isWrong || update.incarnation > me.incarnation else { return }

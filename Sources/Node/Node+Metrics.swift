@@ -159,7 +159,9 @@ extension NodeCluster {
     let gossip = await cluster.statistics
     let faults = await cluster.pathFaults
     let isLast = await registry.membership.isLastMember()
-    let replaced = await registry.membership.replacedMembers().count
+    let replaced = await registry.membership.replacedMembers().count {
+      registry.view.ownership.members[$0]?.state == .failed
+    }
     let verdicts = await cluster.verdicts
     return linkCertificateFamilies + [
       .init(

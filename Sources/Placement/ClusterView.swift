@@ -51,6 +51,7 @@ package final class ClusterView: Sendable {
   /// Sets the members that report that no peer can call them.
   package func setIsolated(_ members: Set<MemberName>) { state.withLock { $0.ownership.isolated = members } }
   package func setImpaired(_ members: [MemberName: NodeHealth]) { state.withLock { $0.ownership.impaired = members } }
+  package func setReplaced(_ members: Set<MemberName>) { state.withLock { $0.ownership.replaced = members } }
   /// Sets the peers of the previous run, which count as absent while the node joins.
   package func setExpected(_ members: [MemberName]) { state.withLock { $0.ownership.expected = members } }
 

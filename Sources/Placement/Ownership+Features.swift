@@ -21,6 +21,6 @@ extension Ownership {
     node.member == me || members[node.member]?.supports(feature) == true
   }
 
-  /// The members that went silent. Unlike those that left, they may still run their copies.
-  package var failedMembers: [NodeName] { absent.filter { members[$0.member]?.state != .left } }
+  /// The missing members that went silent. Unlike those that left, they may still run their copies.
+  package var failedMembers: [NodeName] { missing.filter { members[$0.member]?.state != .left } }
 }

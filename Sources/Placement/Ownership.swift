@@ -27,6 +27,8 @@ package struct Ownership: Sendable {
   package var impaired: [MemberName: NodeHealth] = [:]
   /// The peers of this node's previous run, until it has joined.
   var expected: [MemberName] = []
+  /// The absent members whose place a new node has taken.
+  var replaced: Set<MemberName> = []
   /// The cache of `names`; `nil` after a claim has changed.
   private var sortedNames: [RunnerName]?
   /// Node labels, and the runners' constraints on them.
@@ -112,6 +114,9 @@ package struct Ownership: Sendable {
     let gone = members.values.filter { !$0.isPresent }.map(\.name) + expected.filter { members[$0] == nil }
     return gone.filter { $0 != me }.map(\.nodeName).sorted()
   }
+
+  /// The absent members that no new node has replaced. Only these are worth a warning.
+  package var missing: [NodeName] { absent.filter { !replaced.contains($0.member) } }
 
   /// The live members other than this node.
   package var peers: [NodeName] {

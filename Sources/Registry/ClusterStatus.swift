@@ -40,7 +40,7 @@ public struct ClusterStatus: Sendable {
   public let ownedRunners: Int
   /// The number of runners whose owner is not a live member.
   public let unavailableRunners: Int
-  /// The members that have failed or left. Jobs that are stored only on them cannot be queried.
+  /// The members that have failed or left, and were not replaced. Jobs that are stored only on them cannot be queried.
   public let unreachable: [NodeName]
   /// The local health score (Lifeguard); 0 is healthy, higher is worse.
   public let health: Int

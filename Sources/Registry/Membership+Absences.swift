@@ -6,10 +6,10 @@ import Gossip
 // Members whose absence needs no operator. Records keep this knowledge across restarts.
 
 extension Membership {
-  /// Returns the failed members whose place a new node has taken. That needs a shared store, which has all their data.
+  /// Returns the absent members whose place a new node has taken. That needs a shared store, which has all their data.
   package func replacedMembers() async -> Set<MemberName> {
     var replaced: Set<MemberName> = []
-    for member in view.ownership.members.values where member.state == .failed {
+    for member in view.ownership.members.values where !member.isPresent {
       if await successor(of: member) != nil { replaced.insert(member.name) }
     }
     return replaced
@@ -29,34 +29,60 @@ extension Membership {
 
   /// Runs until it is cancelled.
   package func watchAbsences() async {
-    guard view.cluster != nil else { return }
+    guard let cluster = view.cluster else { return }
     var known = Set(view.ownership.members.keys)
-    await services.loop.repeating(every: .seconds(1)) {
-      if known.count == view.ownership.members.count, view.ownership.hasPeers,
-        view.ownership.members.keys.allSatisfy(known.contains)
-      {
-        return await setMemberNote(.lastMember, node.member, to: nil)
+    var awaitsPeers = cluster.isNew && local.abilities.shared != nil
+    var replacement: Replacement?
+    repeat {
+      let members = view.ownership.members
+      if awaitsPeers, view.ownership.hasPeers, let me = members[node.member] {
+        var predecessor: Replacement.Vacancy?
+        if let former = await cluster.predecessor { predecessor = await vacancy(of: former) }
+        (awaitsPeers, replacement) = (
+          false, Replacement(by: me, among: Array(members.values), predecessor: predecessor)
+        )
       }
-      let members = view.ownership.members.values.sorted { $0.name < $1.name }
-      for new in members where new.isPresent && !known.contains(new.name) && local.abilities.shared != nil {
-        await noteReplacement(by: new, among: members.filter { known.contains($0.name) })
+      if replacement?.isOver(at: GossipNode.now) == true { replacement = nil }
+      if replacement != nil, let member = replacement?.choose(among: await vacancies()) {
+        await setMemberNote(.replacedMember, member.name, to: Self.absence(of: member) + node.rawValue)
       }
-      await noteLastMember(peers: known.union(members.map(\.name)).subtracting([node.member]))
-      known = Set(members.map(\.name))
-    }
+      view.setReplaced(await replacedMembers())
+      await noteLastMember(peers: known.union(members.keys).subtracting([node.member]))
+      known = Set(members.keys)
+    } while (try? await services.loop.sleep(for: .seconds(1))) != nil
   }
 
-  private func noteReplacement(by new: Member, among members: [Member]) async {
-    let labels = Set(local.labels[new.nodeName].list)
-    var vacant: Member?
-    for member in members where member.state == .failed || member.state == .suspect {
-      let taken = await successor(of: member)
-      if taken == new.name.rawValue { return }
-      let needed = local.labels[member.nodeName].list.filter { !$0.hasPrefix("node=") && !$0.hasPrefix("zone=") }
-      if vacant == nil, taken == nil, labels.isSuperset(of: needed) { vacant = member }
+  private func vacancies() async -> [Replacement.Vacancy] {
+    var vacancies: [Replacement.Vacancy] = []
+    for member in view.ownership.members.values where member.state != .alive {
+      vacancies.append(await vacancy(of: member))
     }
-    guard let vacant else { return }
-    await setMemberNote(.replacedMember, vacant.name, to: Self.absence(of: vacant) + new.name.rawValue)
+    return vacancies
+  }
+
+  private func vacancy(of member: Member) async -> Replacement.Vacancy {
+    let needed = local.labels[member.nodeName].list.filter { !$0.hasPrefix("node=") && !$0.hasPrefix("zone=") }
+    return Replacement.Vacancy(
+      member, successor: await successor(of: member), isSuitable: Set(local.labels[node].list).isSuperset(of: needed))
+  }
+
+  /// Returns why a new machine may not take the name of an absent member; `nil` if it may.
+  package func obstacleToReusing(_ name: NodeName) async throws(SupervisorError) -> String? {
+    guard let store = local.abilities.shared else { return "its jobs are on its disk" }
+    for service in local.overrides.services.all where service.pin.node == name || service.pin.formerNodes.contains(name)
+    {
+      return "the service \(service.name) \(service.pin.node == name ? "is" : "was") pinned to it"
+    }
+    let pin = NodeTerm("node=\(name)")
+    for runner in view.names {
+      let required = local.overrides[runner].required ?? local.configured[runner]?.nodes.required ?? []
+      if required.contains(where: { $0 == pin }) { return "the runner \(runner) is pinned to it" }
+    }
+    do throws(JobStoreError) {
+      return try await store.leaseholders().contains(name) ? "its lease has not expired yet" : nil
+    } catch {
+      throw .store(error)
+    }
   }
 
   private func noteLastMember(peers: Set<MemberName>) async {
@@ -73,10 +99,10 @@ extension Membership {
     "\(member.profile.startedAt) \(member.incarnation.rawValue) "
   }
 
-  private func successor(of member: Member) async -> String? {
+  private func successor(of member: Member) async -> MemberName? {
     let prefix = Self.absence(of: member).utf8
     guard let note = await memberNote(.replacedMember, member.name), note.utf8.starts(with: prefix) else { return nil }
-    return String(decoding: note.utf8.dropFirst(prefix.count), as: UTF8.self)
+    return MemberName(String(decoding: note.utf8.dropFirst(prefix.count), as: UTF8.self))
   }
 
   private func memberNote(_ kind: RecordKind, _ name: MemberName) async -> String? {

@@ -65,7 +65,7 @@ package actor Membership: NodeActor {
       runners: view.ownership.claims.count,
       ownedRunners: view.ownership.claims.values.filter { $0.owner == node.member }.count,
       unavailableRunners: unavailable,
-      unreachable: view.ownership.absent, health: await view.cluster?.healthScore ?? 0, unreadiness: await unreadiness,
+      unreachable: view.ownership.missing, health: await view.cluster?.healthScore ?? 0, unreadiness: await unreadiness,
       jobsToTransfer: status.jobsToTransfer, jobsInDoubt: status.jobsInDoubt,
       sharedStore: status.sharedStore, pathFaults: await faultReports.current,
       joinFailure: await view.cluster?.joinFailure)
@@ -104,8 +104,11 @@ package actor Membership: NodeActor {
     }
     if older.isEmpty { return }
     let names = older.map { "\($0.name) (\($0.profile.version))" }.joined(separator: ", ")
+    let shortcut = older.allSatisfy(\.isPresent) ? "" : " (`cluster forget --gone` forgets all that are down)"
     throw .nodeUnavailable(
-      nil, "\(subject ?? feature.description) is not supported by \(names); upgrade or forget these members first")
+      nil,
+      "\(subject ?? feature.description) is not supported by \(names); upgrade or forget these members first\(shortcut)"
+    )
   }
 
   /// The oldest release that may use this node's data. Without a cluster, nothing records which features were used.

@@ -109,9 +109,9 @@ package actor ServiceControl: NodeActor {
       }
     }
     let silent = zip(nodes, pages).filter { $0.1 == nil }.map { $0.0 }
-    let absent = only == nil ? view.ownership.absent : []
+    let missing = only == nil ? view.ownership.missing : []
     return MergedServiceLog(
-      pages.compactMap { $0 }, after: cursor, tail: tail, unreachable: Set(silent + absent).sorted())
+      pages.compactMap { $0 }, after: cursor, tail: tail, unreachable: Set(silent + missing).sorted())
   }
 
   /// See `ServiceKeeper.confinedServices`.

@@ -117,7 +117,7 @@ actor PendingRuns {
       if isUnderWay {
         served.insert(name)
         if age > Self.queueingTime { found.append(.withheld(note)) }
-      } else if age > Self.patience, firstSeen[note.run] == nil, registry.view.ownership.absent.isEmpty {
+      } else if age > Self.patience, firstSeen[note.run] == nil, registry.view.ownership.missing.isEmpty {
         // The call has failed, or the run was stopped or deleted.
         try await notes.replace(note, with: nil)
       }

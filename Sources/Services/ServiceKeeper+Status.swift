@@ -62,8 +62,8 @@ extension ServiceKeeper {
     if service.isFloating, lifecycle.isSuspended, copies.isEmpty {
       let reason = "it waits for the database; only a pinned service or one on all nodes runs without it"
       facts.delay = NodeCopies.Delay(service: service.name, reason: reason, isLasting: true)
-    } else if service.nodes == .all, isDatabaseDown, !ownership.absent.isEmpty {
-      let names = ownership.absent.map(\.rawValue).joined(separator: ", ")
+    } else if service.nodes == .all, isDatabaseDown, !ownership.missing.isEmpty {
+      let names = ownership.missing.map(\.rawValue).joined(separator: ", ")
       let reason = "copies on \(names) wait for the database, without which a node cannot start"
       facts.delay = NodeCopies.Delay(service: service.name, reason: reason, isLasting: true)
     }

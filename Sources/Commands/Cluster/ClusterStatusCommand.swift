@@ -19,7 +19,7 @@ struct ClusterStatusCommand: AsyncParsableCommand {
       cluster's problems follow the table; they do not change the exit status.
       "failover" says whether the jobs of a failed node run elsewhere, and "size"
       that the cluster has too many nodes for SQLite. "data" names the oldest release
-      that you can go back to.
+      that you can go back to, and "replaced" the members that new nodes have replaced.
 
       EXAMPLES
         hero-supervisor cluster status
@@ -92,6 +92,8 @@ struct ClusterStatusCommand: AsyncParsableCommand {
     }
     if let reason = status["alone"]?.stringValue { rows.append(("alone", reason)) }
     if let release = status["oldest_release"]?.stringValue { rows.append(("data", "for \(release) or later")) }
+    let replaced = status["replaced"]?.elements.map(\.cell) ?? []
+    if !replaced.isEmpty { rows.append(("replaced", replaced.joined(separator: ", "))) }
     return rows
   }
 

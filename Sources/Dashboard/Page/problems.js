@@ -8,13 +8,14 @@ const BAD_RUNS = {failed: "failed", timeout: "timed out", missed: "was missed", 
 /**
  * The worst first. Each has a `text`, a `detail`, perhaps the time `at` which it began, an `href` to look at, and
  * `isSevere` when work is at a standstill somewhere.
- * @param members as `cluster.members` answers them.
+ * @param allMembers as `cluster.members` answers them.
  * @param status as `cluster.status` does.
  * @param runners as `get_all_runner_status` does.
  * @param reported the problems of `cluster.problems`.
  * @param schedules as `schedule.list` does.
  */
-export function findProblems(members, status, runners, reported, schedules) {
+export function findProblems(allMembers, status, runners, reported, schedules) {
+  const members = allMembers.filter(({name, state}) => state === "alive" || !status.replaced?.includes(name));
   const found = [
     ...members.flatMap(member => problemsOf(member, status.store.shared)), ...problemsOfRunners(runners, members),
     ...(status.links ?? []).map(({from, to, reason}) => ({text: `${from} cannot reach ${to}`, detail: reason})),

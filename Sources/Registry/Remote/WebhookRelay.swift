@@ -53,8 +53,8 @@ package struct WebhookRelay: Sendable {
   package var node: NodeName { router.node }
   private var ownership: Ownership { router.view.ownership }
 
-  /// The other members, including those that are down.
-  package var members: [NodeName] { (ownership.peers + ownership.absent).sorted() }
+  /// The other members, including those that are down and not replaced.
+  package var members: [NodeName] { (ownership.peers + ownership.missing).sorted() }
   /// The live peers that can carry a message.
   package var carriers: [NodeName] { ownership.present(with: .webhookRelay).filter { $0 != node }.sorted() }
 

@@ -87,13 +87,13 @@ package actor Router: NodeActor {
     }
   }
 
-  /// Like `askAll` for all members. Those that are down count as unreachable.
+  /// Like `askAll` for all members. Those that are down count as unreachable, unless they were replaced.
   func askMembers<Value: Sendable>(
     within limit: Duration = .seconds(5), _ body: @escaping @Sendable (Peer) async throws -> Value
   ) async -> Answers<Value> {
-    let (peers, absent) = (view.ownership.peers, view.ownership.absent)
+    let (peers, missing) = (view.ownership.peers, view.ownership.missing)
     var answers = await askAll([node] + peers, within: limit, body)
-    answers.unreachable = (answers.unreachable + absent).sorted()
+    answers.unreachable = (answers.unreachable + missing).sorted()
     return answers
   }
 

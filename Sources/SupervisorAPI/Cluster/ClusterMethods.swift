@@ -18,6 +18,7 @@ extension SupervisorAPI {
           await registry.clusterStatus(), isBalanced: await registry.operations.isBalanced, isolation, await spaces,
           isPaused: registry.overrides.isHeld,
           draining: await registry.members().filter { $0.isDraining && $0.state == "alive" }.map(\.name),
+          replaced: await registry.membership.replacedMembers().map(\.nodeName).sorted(),
           oldestRelease: await registry.membership.oldestRelease)
       },
       "cluster.problems": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
@@ -122,7 +123,7 @@ extension JSON {
 
   fileprivate static func clusterStatus(
     _ status: ClusterStatus, isBalanced: Bool, _ isolation: [NodeIsolation], _ spaces: [NodeSpace], isPaused: Bool,
-    draining: [NodeName], oldestRelease: String
+    draining: [NodeName], replaced: [NodeName], oldestRelease: String
   ) -> JSON {
     func names(_ names: [NodeName]) -> JSON { .array(names.map { .string($0.rawValue) }) }
     let members = status.members.map { (key: $0.key, value: JSON.int(Int64($0.value))) }.sorted { $0.key < $1.key }
@@ -142,7 +143,7 @@ extension JSON {
       ], "store": store(status.sharedStore), "links": .array(status.pathFaults.map(link)),
       "alone": status.joinFailure.map(JSON.string) ?? .null, "balanced": .bool(isBalanced), "isolation": isolation.json,
       "disks": .array(spaces.map(\.json)), "paused": .bool(isPaused), "draining": names(draining),
-      "failover": failover.json, "oldest_release": .string(oldestRelease),
+      "failover": failover.json, "oldest_release": .string(oldestRelease), "replaced": names(replaced),
     ]
   }
 

@@ -139,12 +139,20 @@ extension SupervisorAPI {
     }
   }
 
-  private func reserve(_ node: NodeName, for claim: [UInt8], isDryRun: Bool) async throws(JSONRPCError) {
-    if let member = await registry.members().first(where: { $0.name == node }) {
-      throw .conflict(
-        "The name \"\(node)\" is taken by the member at \(member.address) (\(member.state))",
-        data: ["node": .string(node.rawValue), "state": .string(member.state)])
+  private func requireReusable(_ member: ClusterMember) async throws(JSONRPCError) {
+    var message = "The name \"\(member.name)\" is taken by the member at \(member.address) (\(member.state))"
+    if member.state == "failed" || member.state == "left" {
+      let obstacle = try await mapErrors { () async throws(SupervisorError) in
+        try await registry.membership.obstacleToReusing(member.name)
+      }
+      guard let obstacle else { return }
+      message += ": \(obstacle)"
     }
+    throw .conflict(message, data: ["node": .string(member.name.rawValue), "state": .string(member.state)])
+  }
+
+  private func reserve(_ node: NodeName, for claim: [UInt8], isDryRun: Bool) async throws(JSONRPCError) {
+    if let member = await registry.members().first(where: { $0.name == node }) { try await requireReusable(member) }
     try await catalog.records.change(NameReservation.kind, node.rawValue) { (known, _) throws(JSONRPCError) in
       guard !NameReservation.blocks(known, claim) else {
         throw .conflict(

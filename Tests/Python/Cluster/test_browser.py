@@ -558,3 +558,14 @@ def test_stop_and_retry_without_a_plan(page, node, code):
     finally:
         page.load()
     assert {job["status"] for job in node.jobs(caller_id=name)} == {"failed"}
+
+
+def test_a_replaced_member_needs_no_attention(page, node):
+    script = """
+        const [members, status, done] = arguments;
+        const source = new URL("problems.js", document.querySelector("script[type=module]").src);
+        import(source).then(({findProblems}) => done(findProblems(members, status, [], [], []).map(({text}) => text)))"""
+    gone = [{"name": "old", "state": "failed"}, {"name": "left", "state": "left", "draining": True}]
+    status = node.call("cluster.status") | {"replaced": ["old", "left"]}
+    members = [*gone, {"name": "lost", "state": "failed"}]
+    assert page.browser.execute_async_script(script, members, status) == ["lost is down"]
