@@ -16,14 +16,36 @@ struct ClusterForget: AsyncParsableCommand {
       EXAMPLES
         hero-supervisor cluster forget node-9 --dry-run
         hero-supervisor cluster forget node-9
+        hero-supervisor cluster forget --gone
       """)
 
   @OptionGroup var client: ClientOptions
-  @Argument(help: "The node name.", completion: .nodeName) var node: String
+  @Argument(help: "The node name.", completion: .nodeName) var node: String?
+  @Flag(help: "Forget every member that has failed or left.") var gone = false
   @Flag(name: [.long, .customShort("n")], help: "Only print what would be lost.") var dryRun = false
+
+  func validate() throws {
+    if node == nil, !gone { throw ValidationError("Missing expected argument '<node>', or --gone") }
+    if node != nil, gone { throw ValidationError("pass either a node or --gone, not both") }
+  }
 
   func run() async throws {
     let connection = try NodeConnection.open(client)
+    if let node {
+      let result = try await forget(node, connection)
+      if client.json { StandardStreams.out(json: result) }
+      return
+    }
+    let members = try await connection.call("cluster.members", .array([])).elements
+    let names = members.filter { $0["state"] == "failed" || $0["state"] == "left" }.map { $0[cell: "name"] }
+    for name in names { _ = try await forget(name, connection) }
+    if client.json { StandardStreams.out(json: JSON(strings: names)) }
+    if names.isEmpty { StandardStreams.error("no member has failed or left\n") }
+  }
+
+  /// Reports the outcome, unless JSON is wanted.
+  /// - Returns: the response to print as JSON.
+  private func forget(_ node: String, _ connection: NodeConnection) async throws -> JSON {
     let params: JSON = ["node": .string(node)]
     if dryRun {
       let status = try await connection.call("node.status", params)
@@ -33,18 +55,19 @@ struct ClusterForget: AsyncParsableCommand {
           hints: ["`hero-supervisor cluster decommission \(shellWord(node))` removes it"],
           status: .refused)
       }
-      return StandardStreams.out(
-        client.json ? status.pretty() : warning(status) ?? "forgetting \(node) loses no jobs\n")
+      if !client.json { StandardStreams.out(warning(about: node, status) ?? "forgetting \(node) loses no jobs\n") }
+      return status
     }
     // An older node lacks the method, and `cluster.forget` reports any other problem.
     let status = try? await connection.silent.call("node.status", params, timeout: .seconds(5))
     let result = try await connection.call("cluster.forget", params)
-    if let warning = status.flatMap(warning) { StandardStreams.error("warning: \(warning)") }
-    StandardStreams.out(client.json ? result.pretty() : "forgot \(node)\n")
+    if let status, let warning = warning(about: node, status) { StandardStreams.error("warning: \(warning)") }
+    if !client.json { StandardStreams.out("forgot \(node)\n") }
+    return result
   }
 
   /// Describes what only the node has; `nil` if that is nothing.
-  private func warning(_ status: JSON) -> String? {
+  private func warning(about node: String, _ status: JSON) -> String? {
     let loss =
       status["holds"]?.objectValue == nil
       ? "all queued, running and finished jobs and undelivered webhook messages on its disk"

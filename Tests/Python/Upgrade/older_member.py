@@ -47,6 +47,10 @@ def use_new_feature(store):
         for control in {"node": first.name}, {"stop_target": "main"}, {"healthy_after": 5}:
             plain = {"name": "s", "runner": "main", "payload": "sleep 600"}
             assert first.respond("service.create", plain | control).get("error", {}).get("code") == -32003, control
+        assert "--gone" not in error["message"], error
+        last.stop()
+        wait_for("the hint", lambda: "forget --gone" in str(first.respond("service.create", service)))
+        last.start()
         cluster.replace(last, BINARY)
         assert first.call("runner.defaults") == {"workers": None, "concurrency": None}
         wait_for("the service", lambda: "result" in first.respond("service.create", service))
