@@ -11,8 +11,13 @@ public enum ClientLibrary {
 
   /// Why libpq cannot be loaded; `nil` if it can. The first access loads it.
   public static var problem: String? {
-    loaded.error.map { "libpq 14 or later (Debian: libpq5) cannot be loaded: \($0)" }
+    loaded.error.map {
+      "libpq 14 or later (Debian, Ubuntu: libpq5; RHEL 9: libpq5 from PostgreSQL's repository) cannot be loaded: \($0)"
+    }
   }
+
+  /// The major version. Read it only if `problem` is `nil`.
+  static var version: Int { Int(libpq.libVersion()) / 10_000 }
 }
 
 /// The functions of libpq: `libpq.status` is `PQstatus`. Call them only if `ClientLibrary.problem` is `nil`.

@@ -13,14 +13,21 @@ public enum ConnectionString {
     var parseError: UnsafeMutablePointer<CChar>?
     guard let options = libpq.conninfoParse(text, &parseError) else {
       defer { libpq.freemem(parseError) }
-      return parseError.map { explanation(for: String(cString: $0)) } ?? "out of memory"
+      return parseError.map { explanation(for: String(cString: $0), in: text) } ?? "out of memory"
     }
     defer { libpq.conninfoFree(options) }
     return problem(inURL: text) ?? problem(in: values(of: options))
   }
 
+  /// Returns the options that a connection string sets; `nil` if it is malformed.
+  static func values(in text: String) -> [String: String]? {
+    guard let options = libpq.conninfoParse(text, nil) else { return nil }
+    defer { libpq.conninfoFree(options) }
+    return values(of: options)
+  }
+
   /// Returns the options that a parsed connection string sets, by keyword.
-  static func values(of options: UnsafeMutablePointer<PQconninfoOption>) -> [String: String] {
+  private static func values(of options: UnsafeMutablePointer<PQconninfoOption>) -> [String: String] {
     var values: [String: String] = [:]
     var option = options
     while let keyword = option.pointee.keyword {
@@ -47,16 +54,26 @@ public enum ConnectionString {
   }
 
   /// Maps an error from `PQconninfoParse` to a safe message, by its prefix.
-  private static func explanation(for parseError: String) -> String {
+  private static func explanation(for parseError: String, in text: String) -> String {
     let quoting = "put a value with spaces in single quotes, or use %20 in a URL"
+    let unknown = "that libpq \(ClientLibrary.version) does not know"
+    if let rest = afterCredentials(inURL: text) {
+      if parseError.hasPrefix("invalid URI query parameter"), let (number, advice) = unknownParameter(in: rest) {
+        return "parameter \(number) after the \"?\" is an option \(unknown); \(advice)"
+      }
+    } else if text.utf8.firstRange(of: "://".utf8) != nil, values(in: String(text.prefix { $0 != " " })) == nil {
+      return "a URL must start with postgresql://, without quotes, jdbc: or the name of a driver"
+    } else if parseError.hasPrefix("invalid connection option") {
+      let name = parseError.split(separator: "\"").dropFirst().first ?? ""
+      let before = text.utf8.firstRange(of: " \(name)".utf8).flatMap { values(in: String(text[..<$0.lowerBound])) }
+      return "option \((before?.count ?? 0) + 1) is one \(unknown); remove it, or \(quoting)"
+    }
     let known: [(prefix: String, text: String)] = [
       (
         "invalid percent-encoded token",
         "\"%\" must be followed by two hexadecimal digits; write a literal percent sign as %25"
       ),
       ("forbidden value %00", "it contains %00"),
-      ("invalid connection option", "unknown option; \(quoting)"),
-      ("invalid URI query parameter", "unknown option; \(quoting)"),
       ("missing \"=\"", "an option has no \"=\"; \(quoting); name a file as file:PATH"),
       ("unterminated quoted string", "unclosed quotation mark"),
       ("missing key/value separator", "query parameters must be NAME=VALUE, separated by \"&\""),
@@ -68,17 +85,30 @@ public enum ConnectionString {
     return known.first { parseError.hasPrefix($0.prefix) }?.text ?? "libpq cannot parse it"
   }
 
+  /// Finds the first query parameter that libpq rejects. Its name stays unsaid, since it may be part of a password.
+  private static func unknownParameter(in url: Substring.UTF8View) -> (number: Int, advice: String)? {
+    let query = url.drop { $0 != UInt8(ascii: "?") }.dropFirst()
+    let parameters = query.split(separator: UInt8(ascii: "&")).map { String(decoding: $0, as: UTF8.self) }
+    guard let index = parameters.firstIndex(where: { values(in: "postgresql://?\($0)") == nil }) else { return nil }
+    let choosesSchema = ["schema=", "search_path=", "currentSchema="].contains(where: parameters[index].hasPrefix)
+    return (index + 1, choosesSchema ? "choose a schema with options=-csearch_path%3DNAME instead" : "remove it")
+  }
+
+  /// Returns what follows the user name and password of a URL; `nil` if `text` is no URL for libpq.
+  private static func afterCredentials(inURL text: String) -> Substring.UTF8View? {
+    guard let scheme = ["postgresql://", "postgres://"].first(where: text.hasPrefix) else { return nil }
+    let rest = text[...].utf8.dropFirst(scheme.utf8.count)
+    guard let end = rest.firstIndex(where: { $0 == UInt8(ascii: "@") || $0 == UInt8(ascii: "/") }),
+      rest[end] == UInt8(ascii: "@")
+    else { return rest }
+    return rest[rest.index(after: end)...]
+  }
+
   /// Detects an unescaped "@" or "/" in a password. libpq would parse part of the password as the host or database
   /// name, and those appear in messages.
   private static func problem(inURL text: String) -> String? {
-    guard let scheme = ["postgresql://", "postgres://"].first(where: text.hasPrefix) else { return nil }
-    var rest = text.utf8.dropFirst(scheme.utf8.count)
-    if let end = rest.firstIndex(where: { $0 == UInt8(ascii: "@") || $0 == UInt8(ascii: "/") }),
-      rest[end] != UInt8(ascii: "/")
-    {
-      rest = rest[rest.index(after: end)...]
-    }
-    guard rest.prefix(while: { $0 != UInt8(ascii: "?") }).contains(UInt8(ascii: "@")) else { return nil }
+    let path = afterCredentials(inURL: text)?.prefix { $0 != UInt8(ascii: "?") }
+    guard path?.contains(UInt8(ascii: "@")) == true else { return nil }
     return "unexpected \"@\" after the host; in a user name or password write %40 for \"@\" and %2F for \"/\""
   }
 

@@ -1,4 +1,3 @@
-import CLibPQ
 import EventLoop
 import ExactText
 import Synchronization
@@ -87,9 +86,7 @@ final class HostAddresses: Sendable {
 
   /// Returns the hosts and ports of a connection string, or `nil` if there is nothing to resolve or order.
   private static func hosts(in text: String) -> (hosts: [String], ports: [String])? {
-    guard let options = libpq.conninfoParse(text, nil) else { return nil }
-    defer { libpq.conninfoFree(options) }
-    let values = ConnectionString.values(of: options)
+    guard let values = ConnectionString.values(in: text) else { return nil }
     func list(_ name: String) -> [String] {
       (values[name] ?? "").split(separator: ",", omittingEmptySubsequences: false).map(String.init)
     }

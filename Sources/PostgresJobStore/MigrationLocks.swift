@@ -36,7 +36,8 @@ struct MigrationLocks {
   var limit: Statement { Statement(sql: "SET LOCAL lock_timeout = '\(wait)'") }
 
   /// Logs who holds the locks, and sleeps until the next attempt.
-  mutating func backOff() async throws(PostgresError) {
+  /// - Parameter onWait: see `PostgresJobStore.Options.onWait`.
+  mutating func backOff(onWait: (String) -> Void) async throws(PostgresError) {
     let rows = (try? await connection.run([Statement(sql: Self.holders)]).get()).map { Array($0[0].rows) } ?? []
     let isVacuum = !rows.isEmpty && rows.allSatisfy { $0.int(0) != nil && $0.text(1) == nil }
     wait = isVacuum && wait == Self.shortWait ? Self.vacuumWait : Self.shortWait
@@ -44,6 +45,7 @@ struct MigrationLocks {
       nextWarning = .now + .seconds(10)
       let names = rows.isEmpty ? "unknown" : rows.map(Self.name).joined(separator: "; ")
       logger.warning("the schema migration waits for another transaction to end", metadata: ["blocked_by": "\(names)"])
+      onWait("waits for a transaction that blocks the migration of the database: \(names)")
     }
     guard (try? await connection.loop.sleep(for: pause.next())) != nil else {
       throw .notConnected("the migration was cancelled")

@@ -42,6 +42,7 @@ struct OlderNodes {
       if seen.isEmpty, !held.isEmpty {
         logger.warning(
           "waiting for the leases of older nodes to expire before migrating", metadata: ["nodes": "\(names)"])
+        options.onWait("waits for the leases of older nodes to expire (\(names)), to migrate the database")
       }
       for row in held where seen[row.session] == nil { seen[row.session] = (row.mark, .now + row.remaining) }
       if held.allSatisfy({ seen[$0.session]!.end <= asked }), try await delete(rows, version) { return }

@@ -131,7 +131,7 @@ final class PostgresConnection: @unchecked Sendable {
     _ url: String, _ defaults: [(String, String)], _ hosts: [(String, String)]
   ) throws(PostgresError) -> Opened {
     // Later entries override earlier ones, so the URL overrides the defaults.
-    let options = defaults + [("dbname", url)] + hosts
+    let options = defaults + [("dbname", url)] + hosts + SystemAuthorities.parameters(for: url)
     let keys = options.map { strdup($0.0) } + [nil]
     let values = options.map { strdup($0.1) } + [nil]
     defer { for word in keys + values { free(word) } }

@@ -56,6 +56,9 @@ enum PostgresError: Error, Hashable, Sendable, CustomStringConvertible {
       || state == SQLState.tooManyConnections || state.hasPrefix(SQLState.connectionExceptionClass)
   }
 
+  /// Whether the role lacks a privilege, or has access to no schema.
+  var isAboutPrivileges: Bool { state == SQLState.insufficientPrivilege || state == SQLState.invalidSchemaName }
+
   var isDiskFull: Bool { state == SQLState.diskFull }
 
   /// Whether the server is out of disk space or memory. Reconnecting would not help.

@@ -6,7 +6,7 @@ import Logging
 /// Why a store cannot be opened.
 public struct PostgresJobStoreError: Error, CustomStringConvertible {
   public let description: String
-  /// What to do, if the connection is not at fault.
+  /// What to do, unless `description` says it.
   package var remedy: String?
 }
 
@@ -19,7 +19,7 @@ extension PostgresJobStore {
   public static func open(_ options: Options, loop: EventLoop, logger: Logger) async throws -> PostgresJobStore {
     let schema = try await Task(executorPreference: loop) {
       do { return try await prepare(options, on: loop, logger: logger) } catch let error as PostgresError {
-        throw PostgresJobStoreError(description: "\(error)")
+        throw PostgresJobStoreError(description: "\(error)", remedy: error.state == nil ? error.connectionRemedy : nil)
       }
     }.value
     guard schema.isWritable || !options.requiresWritableSchema else {
@@ -72,21 +72,23 @@ extension PostgresJobStore {
   ) async throws -> Schema.State {
     let connection = try await connect(options, on: loop, logger: logger)
     defer { connection.close() }
-    let encoding = connection.parameter("server_encoding") ?? "UTF8"
-    guard encoding == "UTF8" || encoding == "SQL_ASCII" else {
-      throw PostgresError.notConnected(
-        "the database encoding must be UTF8, got \(encoding) (CREATE DATABASE … ENCODING 'UTF8')")
-    }
     await SessionSettings.migration.apply(to: connection)
-    try await Pooler.requireSessionMode(behind: connection) { () async throws(PostgresError) in
+    try await SetupCheck.requireSuitable(connection) { () async throws(PostgresError) in
       try await connect(options, on: loop, logger: logger)
     }
     if options.isReadOnly { return try await readableSchema(connection) }
-    if let site = options.site {
-      try await CloneCheck(connection: connection, options: options, site: site, logger: logger).run()
+    do {
+      if let site = options.site {
+        try await CloneCheck(connection: connection, options: options, site: site, logger: logger).run()
+      }
+      return try await Schema.migrate(
+        connection, olderNodes: OlderNodes(connection: connection, options: options, logger: logger), logger: logger)
+    } catch let error as PostgresError where error.isAboutPrivileges {
+      // The failed statement may have left its transaction open.
+      let fresh = try await options.connect(on: loop)
+      defer { fresh.close() }
+      throw PostgresJobStoreError(description: "\(error)", remedy: await SetupCheck.missingPrivilege(fresh)?.remedy)
     }
-    return try await Schema.migrate(
-      connection, olderNodes: OlderNodes(connection: connection, options: options, logger: logger), logger: logger)
   }
 
   /// Returns the schema's state, or throws if the database cannot be read without a migration.
@@ -133,7 +135,7 @@ extension PostgresJobStore {
         }
         if last != error {
           logger.warning("waiting for the database", metadata: error.connectFailure)
-          options.onWait("waits for its database")
+          options.onWait("waits for its database: \(error)\(error.connectionRemedy.map { "; \($0)" } ?? "")")
         }
         last = error
         try? await loop.sleep(for: .milliseconds(200))

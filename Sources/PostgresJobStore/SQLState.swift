@@ -6,6 +6,7 @@ enum SQLState {
   static let uniqueViolation = "23505"
   static let readOnlyTransaction = "25006"
   static let invalidStatementName = "26000"
+  static let invalidSchemaName = "3F000"
   static let serializationFailure = "40001"
   static let statementCompletionUnknown = "40003"
   static let deadlockDetected = "40P01"

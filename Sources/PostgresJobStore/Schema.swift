@@ -415,7 +415,7 @@ enum Schema {
       let statements = [versionFence, tableLocks.limit] + next.statements.map { Statement(sql: $0) } + [setVersion]
       guard case .failure(let error) = await transaction(statements) else { continue }
       guard error.isFenced || error.isConflict || error.isDuplicate else { throw error }
-      if error.isLockTimeout { try await tableLocks.backOff() }
+      if error.isLockTimeout { try await tableLocks.backOff(onWait: olderNodes.options.onWait) }
     }
   }
 
