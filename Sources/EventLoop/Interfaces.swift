@@ -5,6 +5,14 @@ extension SocketAddress {
   /// Whether this is a wildcard address (0.0.0.0 or ::).
   public var isUnspecified: Bool { host == "0.0.0.0" || host == "::" }
 
+  package var isIPv6: Bool { family == AF_INET6 }
+
+  /// Whether this machine has routable addresses, and all are IPv6.
+  package static var isMachineIPv6Only: Bool {
+    let own = ofInterfaces.filter { !$0.isLinkLocal }
+    return !own.isEmpty && own.allSatisfy(\.isIPv6)
+  }
+
   /// Returns the address to advertise for a socket bound to this one.
   ///
   /// A specific address stays unchanged. A wildcard becomes the first interface address that is neither loopback nor

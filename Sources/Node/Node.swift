@@ -141,6 +141,7 @@ package actor Node {
     let auth = try configuration.makeAuthenticator(executors, createdKeys: createdKeys, on: loop, logger: logger)
     audit = try AuditLog.open(configuration, on: loop)
     loop.listeners.inherit(handover?.listeners.map { ($0.address, $0.socket.take()) } ?? [])
+    if handover == nil { try await StartupWait.forAddress(configuration, on: loop, logger: logger) }
     let store = try await NodeStore.open(
       configuration, session: handover?.session.map { Int64($0) }, server: databaseServer, loop: loop, logger: logger)
     let processes = ProcessGuard(
@@ -432,7 +433,7 @@ package actor Node {
         "socket": "\(DataDirectory.socket(in: configuration.dataDirectory))",
         "pid": "\(getpid())",
       ])
-    if let socket = processEnvironment()["NOTIFY_SOCKET"], !ServiceManager.announceReady(at: socket) {
+    if let socket = ServiceManager.socketPath, !ServiceManager.announceReady() {
       logger.warning(
         "cannot notify the service manager that the node is ready",
         metadata: ["socket": "\(socket)", "reason": "\(UVError(errno: errno, operation: "send").message)"])

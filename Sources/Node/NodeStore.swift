@@ -40,9 +40,9 @@ enum NodeStore: Sendable {
       options.session = session
       options.stoppedSession = instance.stoppedSession
       options.preferredServer = server
-      let status = StartupStatus(in: configuration.dataDirectory)
-      options.onWait = { status.write($0) }
-      defer { status.remove() }
+      let wait = StartupWait(in: configuration.dataDirectory)
+      options.onWait = { wait.report($0) }
+      defer { wait.end() }
       options.freshURL = postgres.freshURL
       options.requiresWritableSchema = true
       options.waitsForDatabase = true

@@ -1,12 +1,23 @@
 import Glibc
+import NodeSettings
+import Terminal
 
 /// Notifies systemd when the process runs as a `Type=notify` service (sd_notify(3)).
 enum ServiceManager {
   /// Reports readiness, which lets `systemctl start` return and dependent units start.
-  /// - Parameter path: `NOTIFY_SOCKET`; an "@" in front stands for the zero byte of an abstract address (unix(7)).
-  /// - Returns: whether the message was sent; if not, `errno` holds the reason.
-  static func announceReady(at path: String) -> Bool {
-    let state = Array("READY=1".utf8)
+  /// - Returns: `false` if the message could not be sent; `errno` then holds the reason.
+  static func announceReady() -> Bool { notify("READY=1") }
+
+  /// Sets the line that `systemctl status` shows; an empty text removes it.
+  static func show(status: String) { _ = notify("STATUS=\(status.printable())") }
+
+  /// The socket of the service manager, if there is one. An "@" in front stands for the zero byte of an abstract address
+  /// (unix(7)).
+  static var socketPath: String? { processEnvironment()["NOTIFY_SOCKET"] }
+
+  private static func notify(_ message: String) -> Bool {
+    guard let path = socketPath else { return true }
+    let state = Array(message.utf8)
     var name = Array(path.utf8)
     if name.first == UInt8(ascii: "@") { name[0] = 0 }
     var address = sockaddr_un()

@@ -1,5 +1,6 @@
 import ArgumentParser
 import JSONRPC
+import NodeSettings
 import SupervisorClient
 import Terminal
 
@@ -36,7 +37,8 @@ struct HealthCommand: AsyncParsableCommand {
       let text = String(decoding: body, as: UTF8.self).split(whereSeparator: \.isNewline).joined(separator: " ")
       return status == 200 ? (true, text) : (false, "\(path) returned HTTP \(status): \(text)")
     } catch {
-      return (false, node.failure(error, calling: path).message)
+      let starting = CommandFailure.startupStatus(at: client.endpoints(processEnvironment())).map { "; \($0)" }
+      return (false, node.failure(error, calling: path).message + (starting ?? ""))
     }
   }
 }

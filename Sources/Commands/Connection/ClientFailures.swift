@@ -14,11 +14,8 @@ extension CommandFailure {
       let place = endpoints.count == 1 ? "a node at \(endpoints[0])" : "any of \(endpoints.joined(separator: ", "))"
       let service = "unix:\(DataDirectory.standard(environment: [:], isRoot: true))/"
       let unit = endpoints.contains { $0.hasPrefix(service) } ? "`systemctl start hero-supervisor` or " : ""
-      let directories = endpoints.filter { $0.hasPrefix("unix:") && $0.hasSuffix("/api.sock") }.map {
-        String($0.trimmingPrefix("unix:").dropLast("/api.sock".count))
-      }
       let hint =
-        directories.compactMap { StartupStatus(in: $0).read() }.first.map { "the node is starting: it \($0)" }
+        Self.startupStatus(at: endpoints)
         ?? "start one with \(unit)`hero-supervisor node`, or name another with --endpoint or HERO_ENDPOINTS"
       self.init(message: "cannot reach \(place): \(reason)", hints: [hint], status: .unreachable)
       isUnsent = true
@@ -33,6 +30,16 @@ extension CommandFailure {
         status: .unreachable)
     case .httpStatus: self.init(message: "\(method): \(error)", status: .refused)
     case .invalidAnswer, .cancelled: self.init(message: "\(method): \(error)", status: .unreachable)
+    }
+  }
+
+  /// Says what a local node waits for before it listens at one of these endpoints; `nil` if none is starting.
+  static func startupStatus(at endpoints: [String]) -> String? {
+    let directories = endpoints.filter { $0.hasPrefix("unix:") && $0.hasSuffix("/api.sock") }.map {
+      String($0.trimmingPrefix("unix:").dropLast("/api.sock".count))
+    }
+    return directories.compactMap { StartupStatus(in: $0).read() }.first.map {
+      "the node is starting: it \($0.printable())"
     }
   }
 

@@ -60,7 +60,9 @@ struct ClientOptions: ParsableArguments {
     if !named.isEmpty { return named }
     let directory = DataDirectory.standard(environment: environment)
     let socket = DataDirectory.socket(in: directory)
-    let isLocal = access(socket, F_OK) == 0 || access(AdminSecretFile.path(in: directory), F_OK) == 0
+    let isLocal =
+      access(socket, F_OK) == 0 || access(AdminSecretFile.path(in: directory), F_OK) == 0
+      || StartupStatus(in: directory).read() != nil
     return [isLocal ? "unix:\(socket)" : Self.defaultEndpoint]
   }
 
