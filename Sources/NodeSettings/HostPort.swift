@@ -8,6 +8,8 @@ package struct HostPort: Hashable, Sendable, CustomStringConvertible {
   /// The port number; in a listen address, 0 means any free port.
   package let port: UInt16
 
+  package init(host: String, port: UInt16) { (self.host, self.port) = (host, port) }
+
   /// The default API address, where the command line also looks for the local node.
   package static let defaultAPI = HostPort(host: "127.0.0.1", port: 8082)
 }

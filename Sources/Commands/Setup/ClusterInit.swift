@@ -1,4 +1,5 @@
 import ArgumentParser
+import EventLoop
 import JSONRPC
 import NodeSettings
 import SupervisorAPI
@@ -13,7 +14,7 @@ struct ClusterInit: AsyncParsableCommand {
       Writes a configuration, keys and certificates to an unused data directory,
       prints the command that adds nodes, and exits. `hero-supervisor node` and the
       service then need no further flags. Without --postgres, each node keeps its
-      jobs in SQLite.
+      jobs in SQLite. With it, the command tries the database and warns of problems.
 
       Move recovery.json from the data directory to a safe place. With it and a
       backup, --recover rebuilds a cluster that has lost every disk.
@@ -50,6 +51,9 @@ struct ClusterInit: AsyncParsableCommand {
   func run() async throws {
     let adopted = try adopt ? AdoptedNode(options, file: config) : nil
     var plan = try options.plan(adopting: adopted)
+    let loop = try EventLoop(name: "hero-setup")
+    loop.start()
+    await plan.chooseListeners(on: loop)
     let recovered = try recover.map(RecoveryFile.read)
     let confinesByDefault = recovered?.confines == true || (plan.isService && !adopt)
     plan.confines = adopted?.node.jobs.confines == true || options.confines(byDefault: confinesByDefault)
@@ -69,6 +73,8 @@ struct ClusterInit: AsyncParsableCommand {
     }
     for warning in adopted?.warnings ?? [] { StandardStreams.error("warning: \(warning)\n") }
     report(plan, token, issued, usesSQLite: credentials.parts[.postgresURL] == nil)
+    plan.warnOfLoopback()
+    await plan.warnOfDatabase(in: credentials, isNewCluster: !adopt && recover == nil, on: loop)
   }
 
   private func report(_ plan: NodePlan, _ token: JoinToken, _ issued: IssuedToken, usesSQLite: Bool) {

@@ -1,4 +1,5 @@
 import ArgumentParser
+import EventLoop
 import Glibc
 import JSONRPC
 import NodeSettings
@@ -16,6 +17,9 @@ struct ClusterJoin: AsyncParsableCommand {
       node becomes a member when you start it. Pass --postgres only if this machine
       needs another connection string for the cluster's database.
 
+      With PostgreSQL, the node may take the name of a member that is gone, unless a
+      service or runner is pinned to it.
+
       Other users of this machine can see arguments; standard input hides the token.
 
       EXAMPLES
@@ -28,15 +32,19 @@ struct ClusterJoin: AsyncParsableCommand {
   var token = "-"
   @OptionGroup var options: SetupOptions
   @Option(
-    help: ArgumentHelp("A member's API to call instead of those in the token; may be repeated.", valueName: "host:port")
+    help: ArgumentHelp(
+      "A member's API or a TCP load balancer, instead of the token's addresses; may be repeated.",
+      valueName: "host:port")
   )
   var endpoint: [String] = []
 
   func run() async throws {
     var plan = try options.plan()
-    let request = try JoinRequest(readToken(), endpoints: endpoint, for: plan)
+    let loop = try EventLoop(name: "hero-setup")
+    loop.start()
+    let request = try JoinRequest(readToken(), endpoints: endpoint, for: plan, on: loop)
     let (usesPostgres, members, source) = try await request.check()
-    if let source { plan.node.cluster.useSource(source) }
+    await plan.chooseListeners(source: source, on: loop)
     let address = plan.node.cluster.advertise ?? plan.node.cluster.listen
     plan.confines = options.confines(byDefault: members.contains(where: \.confinesJobs))
     if members.isEmpty, options.confine == nil {
@@ -47,10 +55,11 @@ struct ClusterJoin: AsyncParsableCommand {
     guard usesPostgres || plan.postgresURL == nil else {
       throw CommandFailure.usage("--postgres: this cluster uses SQLite")
     }
-    try await NewDataDirectory.fill(plan.node.dataDirectory) { directory in
+    let credentials = try await NewDataDirectory.fill(plan.node.dataDirectory) { directory in
       var (credentials, seeds) = try await request.send(advertising: address)
       if let url = plan.postgresURL { credentials.parts[.postgresURL] = url }
       try plan.install(credentials, seeds: seeds, in: directory)
+      return credentials
     }
     let all = members + [plan.isolation]
     for shortfall in all.flatMap({ $0.shortfalls(among: all) }) {
@@ -60,9 +69,11 @@ struct ClusterJoin: AsyncParsableCommand {
     if let warning = advice.sizeWarning { StandardStreams.error("warning: \(warning)\n") }
     if options.json {
       StandardStreams.error("\(advice.summary)\n")
-      return StandardStreams.out(json: .object(plan.summary))
+      StandardStreams.out(json: .object(plan.summary))
+    } else {
+      StandardStreams.out("\(plan.heading)\(advice.summary)\n\(options.startInstructions(for: plan))")
     }
-    StandardStreams.out("\(plan.heading)\(advice.summary)\n\(options.startInstructions(for: plan))")
+    await plan.warnOfDatabase(in: credentials, isNewCluster: false, on: loop)
   }
 
   private func readToken() throws(CommandFailure) -> JoinToken {

@@ -20,14 +20,13 @@ struct JoinRequest {
   private let params: JSONObject
 
   /// - Parameter named: the endpoints that replace those of the token.
-  init(_ token: JoinToken, endpoints named: [String], for plan: NodePlan) throws {
+  init(_ token: JoinToken, endpoints named: [String], for plan: NodePlan, on loop: EventLoop) throws {
     let endpoints = try (named.isEmpty ? token.addresses : named).map { text in
       guard let endpoint = try? Endpoint(parsing: text.contains("://") ? text : "https://\(text)"), endpoint.isSecure
       else { throw CommandFailure.usage("--endpoint: expected HOST:PORT or https://HOST:PORT, got \(quoted(text))") }
       return endpoint
     }
-    loop = try EventLoop(name: "hero-client")
-    loop.start()
+    self.loop = loop
     client = SupervisorClient(endpoints: endpoints, tls: .client(pinning: token.fingerprint), loop: loop)
     params = [
       "token_secret": .string(token.secret), "node": .string(plan.node.nodeName.rawValue),
@@ -117,6 +116,10 @@ struct JoinRequest {
       return CommandFailure(
         message: "\(endpoint) does not belong to the token's cluster; the token was not sent", hints: [newToken],
         status: .unreachable)
+    case .notSecured(_, .untrusted(.wrongName)):
+      return CommandFailure(
+        message: "\(error); the token was not sent",
+        hints: ["a load balancer must pass TCP through to members of 0.5.0 or later"], status: .unreachable)
     case .notSecured: return CommandFailure(message: "\(error)", status: .unreachable)
     case .rpc(ErrorCode.unauthorized, let message, let data):
       return CommandFailure(message: data?["reason"]?.stringValue ?? message, hints: [newToken], status: .refused)

@@ -38,7 +38,9 @@ final class NewDataDirectory {
   }
 
   /// Creates and locks the directory, and lets `body` fill it. Root becomes the owner of an existing one, for good.
-  static func fill(_ path: String, adopts: Bool = false, _ body: (NewDataDirectory) async throws -> Void) async throws {
+  static func fill<Value>(_ path: String, adopts: Bool = false, _ body: (NewDataDirectory) async throws -> Value)
+    async throws -> Value
+  {
     try becomeOwner(of: path)
     let directory = NewDataDirectory(path)
     var lock: Int32 = -1
@@ -54,7 +56,7 @@ final class NewDataDirectory {
         throw CommandFailure.usage("another command is setting up \(path)")
       }
       try requireUnused(path, adopts: adopts)
-      try await body(directory)
+      return try await body(directory)
     } catch {
       for path in directory.created.reversed() { remove(path) }
       for path in directory.replaced { rename(path + formerSuffix, path) }

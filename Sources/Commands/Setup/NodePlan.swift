@@ -15,6 +15,8 @@ struct NodePlan {
   var node: NodeConfiguration
   /// The configuration of an adopted node.
   let keptSettings: JSONObject?
+  /// Whether the operator has chosen each listen address.
+  let isAPIChosen, isClusterChosen: Bool
   var confines = false
 
   /// Whether the data directory is that of the packaged service.

@@ -20,10 +20,12 @@ struct SetupOptions: ParsableArguments {
   @Option(help: "This node's name. (default: $HERO_NODE_NAME, or the host name)")
   var name: String?
 
-  @Option(help: ArgumentHelp("The API listen address. (default: \(defaultAPI))", valueName: "ip:port"))
+  @Option(
+    help: ArgumentHelp("The API listen address. (default: \(defaultAPI), or [::] for IPv6)", valueName: "ip:port"))
   var api: String?
 
-  @Option(help: ArgumentHelp("The listen address for peers. (default: 0.0.0.0:7946)", valueName: "ip:port"))
+  @Option(
+    help: ArgumentHelp("The listen address for peers. (default: 0.0.0.0:7946, or [::] for IPv6)", valueName: "ip:port"))
   var cluster: String?
 
   @Option(
@@ -84,7 +86,10 @@ struct SetupOptions: ParsableArguments {
       StandardStreams.error(
         "warning: unset HERO_CONFIG, or the node reads that file instead of its new configuration\n")
     }
-    return NodePlan(node: node, keptSettings: adopted?.settings)
+    return NodePlan(
+      node: node, keptSettings: adopted?.settings,
+      isAPIChosen: api != nil || all["HERO_API_LISTEN"]?.isEmpty == false,
+      isClusterChosen: cluster != nil || all["HERO_CLUSTER_LISTEN"]?.isEmpty == false)
   }
 
   /// Decides whether the new node confines its jobs, and warns if it should but cannot.

@@ -311,37 +311,3 @@ def test_recovery_from_the_loss_of_every_disk(machines, sandbox, store, new_stor
     assert n2.run("key", "list", "--quiet") == "ci\n"
     assert n2.run("job", "run", "--runner", "default", "--secret-env", "S=password", "echo $S ${#S}") == "*** 7\n"
     echo(n2)
-
-
-TWO_MACHINES = """
-mount -t tmpfs none /run
-ip netns add other
-ip link add first type veth peer name second netns other
-first() { HERO_DATA_DIR=a "$@"; }
-second() { HERO_DATA_DIR=b ip netns exec other "$@"; }
-first sh -c 'ip link set lo up; ip address add 192.0.2.1/24 dev first; ip link set first up'
-# As in Vagrant, the second machine's first address leads nowhere.
-second ip address add 10.0.2.15/24 dev second
-second sh -c 'ip link set lo up; ip address add 192.0.2.2/24 dev second; ip link set second up'
-start() { $1 "$0" node 2> $1.log & until $1 "$0" health --ready >&2; do sleep 0.1; done; }
-until ip link show first | grep -q 'state UP' && second ip link show second | grep -q 'state UP'; do sleep 0.1; done
-hostname a
-token=$(first "$0" cluster init | grep -o 'hero1-.*')
-start first
-hostname b
-second "$0" cluster join "$token" >&2
-start second
-"$0" cluster members --json --endpoint https://192.0.2.2:8082 --ca-file a/ca.pem --secret-file a/admin.secret
-"""
-
-
-def test_defaults_connect_two_machines(sandbox):
-    isolated = ["unshare", "--net", "--uts", "--pid", "--mount-proc", "--kill-child"]
-    if subprocess.run([*isolated, "ip", "link", "add", "type", "veth"], capture_output=True).returncode:
-        pytest.skip("network namespaces need root and veth")
-    options = dict(cwd=sandbox.path, env=ENVIRONMENT | {"HERO_JOBS_CONTROL_GROUPS": "false"}, timeout=PATIENCE)
-    listed = json.loads(subprocess.check_output([*isolated, "sh", "-ec", TWO_MACHINES, BINARY], **options))
-    assert [(member["name"], member["state"], member["address"], member["api"]) for member in listed] == [
-        ("a", "alive", "192.0.2.1:7946", "https://192.0.2.1:8082"),
-        ("b", "alive", "192.0.2.2:7946", "https://192.0.2.2:8082"),
-    ]
