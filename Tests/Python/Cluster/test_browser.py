@@ -564,7 +564,7 @@ def test_a_replaced_member_needs_no_attention(page, node):
     script = """
         const [members, status, done] = arguments;
         const source = new URL("problems.js", document.querySelector("script[type=module]").src);
-        import(source).then(({findProblems}) => done(findProblems(members, status, [], [], []).map(({text}) => text)))"""
+        import(source).then(page => done(page.findProblems(members, status, [], [], []).map(({text}) => text)))"""
     gone = [{"name": "old", "state": "failed"}, {"name": "left", "state": "left", "draining": True}]
     status = node.call("cluster.status") | {"replaced": ["old", "left"]}
     members = [*gone, {"name": "lost", "state": "failed"}]
