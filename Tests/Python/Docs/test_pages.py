@@ -25,6 +25,8 @@ from shell import failed_examples
 PATTERNS = ("*.md", "docs/**/*.md", "clients/*/*.md", "examples/**/README.md")
 PAGES = sorted(str(path.relative_to(ROOT)) for pattern in PATTERNS for path in ROOT.glob(pattern))
 NOT_RUN = ("docs/reference/", "docs/internals/", "docs/performance.md", "CONTRIBUTING.md", "clients/")
+# These are for look-up, and grow with each release.
+ANY_LENGTH = ("docs/reference/", "CHANGELOG.md")
 # An example on these pages races a timeout against a short sleep.
 TIMING = ("docs/guides/retries.md",)
 
@@ -33,7 +35,7 @@ def problems(name):
     path = ROOT / name
     page = path.read_text("utf-8")
     words, limit = len(page.split()), 999 if name == "README.md" else 3000
-    if words > limit and not name.startswith("docs/reference/"):
+    if words > limit and not name.startswith(ANY_LENGTH):
         yield f"1: at most {limit} words, got {words}"
     try:
         yield from broken_links(path)
