@@ -46,7 +46,7 @@ def test_service(suite, engine, tmp_path):
     shutil.copy(artifact("*.deb"), root / "root/hero.deb")
     for script in ("machine_checks.py", "Dist/package_checks.py", "Dist/unit_checks.py", "Dist/upgrade_checks.py"):
         shutil.copy(ROOT / "Tests/Python" / script, root / "root")
-    shutil.copy(ROOT / "docs/operations/worker-service.md", root / "root")
+    shutil.copy(ROOT / "docs/guides/workers.md", root / "root")
     (root / "etc/systemd/system/checks.service").write_text(UNIT.format(checks=os.environ.get("HERO_CHECKS", "")))
     (root / "etc/hosts").write_text("127.0.0.1 localhost\n")
     (root / "etc/hostname").write_text("localhost\n")

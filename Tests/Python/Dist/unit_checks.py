@@ -145,7 +145,7 @@ def hidden_gpus():
 
 def worker():
     """can restart while a job continues under hero-worker@, set up as the manual says"""
-    recipe = re.search(r"```sh\n(.*?)```", Path("/root/worker-service.md").read_text(), re.S)[1]
+    recipe = re.search(r"with systemd\n.*?```sh\n(.*?)```", Path("/root/workers.md").read_text(), re.S)[1]
     must("sh", "-ec", recipe.replace("https://n1:8082,https://n2:8082", "https://127.0.0.1:8082"))
     keys = f"{DATA}/admin.secret /etc/hero-supervisor/worker-renders.env"
     wait = "sh -c 'until [ -e /srv/gate ]; do sleep 1; done' gated-render"
