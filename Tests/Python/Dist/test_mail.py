@@ -50,7 +50,7 @@ def test_every_node_gets_its_mail_to_a_stock_exim(binary, store):
             box = mailbox.mbox(path, create=False) if path.exists() else []
             return [mail for mail in box if subject in mail.get("Subject", "")]
 
-        n1.run(blocks("guides/notifications.md", "Use a local mail relay")[0])
+        n1.run(blocks("operations/alerts.md", "Use a local mail relay")[0])
         tested = n2.attempt("hero-supervisor webhook test mail")
         assert (tested.returncode, tested.stdout) == (1, "delivered a test message to mail from n2\n"), tested
         assert "node n1 cannot deliver" in tested.stderr and "node n3 cannot deliver" in tested.stderr
