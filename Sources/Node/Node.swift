@@ -21,6 +21,7 @@ package actor Node {
   let configuration: NodeConfiguration
   private let logger: Logger
   let started = Timestamp.now
+  /// SIGTERM comes first.
   private var signals: [SignalSource] = []
   /// The number of SIGTERM and SIGINT signals received.
   private var stopRequests = 0
@@ -514,7 +515,11 @@ package actor Node {
   private func stopForGood() async throws {
     let mark = DecommissionMark(in: configuration.dataDirectory)
     try await loop.blocking { try mark.write() }
-    if stopRequests == 0 { requestStop() }
+    guard stopRequests == 0 else { return }
+    // A service manager's SIGTERM may follow. As a second request, it would end the node before it has released its lease.
+    signals.first?.close()
+    signal(SIGTERM, SIG_IGN)
+    requestStop()
   }
 
   private func stopForRestart() {

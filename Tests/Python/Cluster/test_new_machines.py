@@ -105,6 +105,16 @@ def test_a_node_that_came_first_replaces_one_member_and_ends_its_warnings(sandbo
     wait_for("the second replacement", lambda: n1.call("cluster.status")["replaced"] == ["n3"])
 
 
+def test_a_signal_does_not_cut_the_stop_of_a_decommissioned_node_short(sandbox, new_store):
+    store = new_store("postgres")
+    n1, n2 = Cluster(sandbox, store, 2).nodes
+    wait_for("the decommissioning", lambda: n1.call("node.decommission", node="n2")["state"] == "decommissioned")
+    while n2.process.poll() is None:
+        n2.process.terminate()
+    assert n2.process.returncode == 0
+    assert sql(store["postgres"]["url"], "SELECT name FROM hero_nodes WHERE NOT is_over") == "n1"
+
+
 def test_all_members_that_are_gone_are_forgotten(sandbox, new_store):
     cluster = Cluster(sandbox, new_store("sqlite"))
     n1, n2, n3 = cluster.nodes
