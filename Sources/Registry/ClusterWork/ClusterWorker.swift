@@ -307,8 +307,9 @@ extension ClusterWorker {
     let (me, owners) = (view.ownership.me.rawValue, counts.keys.sorted())
     let held = owners.map { "\(counts[$0]!) result\(counts[$0] == 1 ? "" : "s") for \($0)" }.joined(separator: " and ")
     let start = "start \(owners.map(\.rawValue).joined(separator: " and "))"
-    let otherwise =
-      routing.storeHasAllJobs ? "wait for the takeover" : "forget \(owners.count == 1 ? "it" : "them")"
+    let hasSuccessor = view.ownership.members.keys.contains(where: view.ownership.takesRunners)
+    let takeover = hasSuccessor ? "wait for the takeover" : "undo a drain, so that a node can take over"
+    let otherwise = routing.storeHasAllJobs ? takeover : "forget \(owners.count == 1 ? "it" : "them")"
     return Problem(.resultsHeld, subject: me, cause: "\(me) holds \(held)", remedy: "\(start), or \(otherwise)")
   }
 
