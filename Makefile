@@ -132,6 +132,7 @@ install: $(if $(BINARIES),,release)  ## Install the binaries, man pages and syst
 	install -D -m 644 -t $(DESTDIR)/etc/systemd/system deploy/*.service
 	install -D -m 644 deploy/hero-supervisor.sysusers $(DESTDIR)/usr/local/lib/sysusers.d/hero-supervisor.conf
 	install -D -m 644 -t $(DESTDIR)/usr/local/share/hero-supervisor/drop-ins deploy/drop-ins/*
+	install -D -m 644 deploy/debian/needrestart.conf $(DESTDIR)/usr/local/share/hero-supervisor/needrestart.conf
 	$(if $(DESTDIR),,deploy/create-user)
 	install -D -m 644 cluster.example.json $(DESTDIR)/etc/hero-supervisor/cluster.example.json
 
