@@ -61,6 +61,8 @@ write_files:
           timeout 120 hero-supervisor cluster join --endpoint "$JOIN_ENDPOINT" -
       fi
 
+      # After a reboot, the node returns to the cluster that it has left.
+      rm -f "$data/decommissioned"
       # The node is not enabled, because the boot would then wait for it, and thus for the database.
       systemctl start --no-block hero-leave.service
 
@@ -70,7 +72,17 @@ write_files:
       #!/bin/sh
       set -eu
       name=$(sed -n 's/.*"node_name": *"\([^"]*\)".*/\1/p' /var/lib/hero-supervisor/node.json)
-      exec hero-supervisor cluster drain "$name" --wait --timeout "$DRAIN_TIMEOUT"
+      until hero-supervisor cluster drain "$name" --wait --timeout 5s; do
+        # The last node cannot be drained, and just stops.
+        [ $? = 124 ] || exit 0
+        # If all machines shut down together, a drained node must take over to store its jobs' results.
+        if ! hero-supervisor cluster members -o jsonl | grep '"state":"alive"' | grep -qv '"draining":true'; then
+          hero-supervisor cluster drain "$name" --undo
+          sleep 5
+        fi
+      done
+      # Removes the node from the member list, and deletes nothing.
+      hero-supervisor cluster decommission "$name"
 
   - path: /etc/systemd/system/hero-join.service
     content: |
@@ -93,7 +105,7 @@ write_files:
   - path: /etc/systemd/system/hero-leave.service
     content: |
       [Unit]
-      Description=Drain the Hero Supervisor node at shutdown
+      Description=Leave the Hero Supervisor cluster at shutdown
       Wants=hero-supervisor.service
       # Units stop in reverse order, so the node and the network are still up during the drain.
       After=hero-supervisor.service
@@ -101,7 +113,7 @@ write_files:
       Type=oneshot
       RemainAfterExit=yes
       EnvironmentFile=/etc/hero-supervisor/machine
-      ExecStop=/usr/local/sbin/hero-leave
+      ExecStop=/usr/bin/timeout ${DRAIN_TIMEOUT} /usr/local/sbin/hero-leave
       # DRAIN_TIMEOUT is the limit.
       TimeoutStopSec=infinity
 
