@@ -155,6 +155,8 @@ class Machine:
 
     def wait_until_off(self):
         wait_for(lambda: f"{self.label} to shut down:\n{self.log()[-3000:]}", lambda: not self.is_on)
+        # Closing sockets may keep the namespace alive, where it would respond for the next owner of its address.
+        subprocess.run(["ip", "link", "delete", self.port], capture_output=True)
         assert "init: powered off" in self.log(), self.log()
 
     def shut_down(self):
