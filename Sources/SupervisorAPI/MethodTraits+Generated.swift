@@ -113,6 +113,7 @@ extension MethodTraits {
     "work.finish": MethodTraits(scopes: [.worker, .user], subjects: [Subject(["lease"], "job")], isFrequent: true),
     "work.release": MethodTraits(scopes: [.worker, .user], subjects: [Subject(["lease"], "job")], isFrequent: true),
     "config.apply": MethodTraits(scopes: [.user, .register], subjects: [Subject(["name"], "named"), Subject(["dry_run"], "dry_run"), Subject(["prune"], "prune")]),
+    "config.export": MethodTraits(scopes: [.user, .read], isOpen: true),
     "node.features": MethodTraits(scopes: [.admin, .user, .register, .read, .worker], isOpen: true, acceptsTrigger: true),
     "files.commit": MethodTraits(scopes: [.user], leaseScopes: [.worker, .user], subjects: [Subject(["runner"], "runner"), Subject(["lease"], "job")]),
     "files.put": MethodTraits(scopes: [.user], leaseScopes: [.worker, .user]),

@@ -104,10 +104,6 @@ package struct ApplyPlan: Sendable {
     outcomes[kind.noun]?[name] as? Value
   }
 
-  private func owner(_ kind: DefinitionKind, _ name: ExactText) async -> ApplyRequest.Owner? {
-    await catalog.records.keeper?.record(kind.ownerRecord, name.rawValue)?.text.map { ApplyRequest.Owner(trusted: $0) }
-  }
-
   private mutating func planWanted<Writer: DefinitionWriter>(_ kind: DefinitionKind, _ writer: Writer) async throws {
     let isRelevant = kind.isKnownToAllClients || request.defines(kind)
     let configured: Set<ExactText> = isRelevant ? Set(try await writer.configured()) : []
@@ -125,7 +121,7 @@ package struct ApplyPlan: Sendable {
         throw kind.conflict(name, "exists for another runner")
       }
       if configured.contains(name) { throw kind.conflict(name, "is defined in a node's configuration") }
-      let former = await owner(kind, name)
+      let former = await kind.owner(of: name, catalog)
       if present != nil, let former, former != request.owner {
         throw kind.conflict(name, "was applied under the name \"\(former)\"")
       }
@@ -142,7 +138,7 @@ package struct ApplyPlan: Sendable {
     guard let wanted = request.definitions[kind.noun] else { return }
     let kept = configured.union(wanted.map { $0.key })
     for value in stored where !kept.contains(value.key) {
-      if await owner(kind, value.key) == request.owner { leftovers[kind.noun, default: []].append(value) }
+      if await kind.owner(of: value.key, catalog) == request.owner { leftovers[kind.noun, default: []].append(value) }
     }
   }
 

@@ -14,13 +14,13 @@ package struct ApplyRequest: Sendable {
   /// By `DefinitionKind.noun`. A kind that the client may not know is absent.
   private(set) var definitions: [String: [any Definition]] = [:]
 
-  private static let maximumEntries = 2000
+  static let maximumEntries = 2000
 
   package init(_ params: Params, _ catalog: CatalogWriters) throws {
     owner = try params.name("name")
+    let now = catalog.schedules.host.scheduleTime
     for kind in DefinitionKind.all where kind.isKnownToAllClients || params.optional(kind.list) != nil {
-      let writer = kind.writer(catalog)
-      definitions[kind.noun] = try Self.entries(of: kind, in: params).map { try writer.parse($0) }
+      definitions[kind.noun] = try Self.entries(of: kind, in: params).map { try kind.parse($0, now) }
     }
   }
 

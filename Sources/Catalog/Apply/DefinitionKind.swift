@@ -7,7 +7,9 @@ import JobModel
 package struct DefinitionKind: Sendable {
   package let noun: String
   /// The fields of an entry, besides `name`.
-  let fields: [String]
+  package let fields: [String]
+  /// The record that holds a definition; `nil` if that is not one record.
+  var record: RecordKind?
   /// The record that holds the name under which a definition was applied.
   package let ownerRecord: RecordKind
   /// A key needs all of these scopes to change it.
@@ -23,6 +25,8 @@ package struct DefinitionKind: Sendable {
   /// How many may exist in the cluster.
   var limit = Int.max
   var batchSize = 500
+  /// Parses an entry, at a time in seconds since 1970. It needs no cluster.
+  let parse: @Sendable (Params, _ now: Int64) throws -> any Definition
   let writer: @Sendable (CatalogWriters) -> any DefinitionWriter
 
   /// A kind follows those that it refers to. They are written in this order, and deleted in reverse.
@@ -30,27 +34,45 @@ package struct DefinitionKind: Sendable {
 
   package static let runnerDefaults = DefinitionKind(
     noun: "runner_defaults", fields: RunnerDefaults.fields, ownerRecord: .runnerDefaultsOwner, scopes: ["admin"],
-    feature: .runnerDefaults, isConfidential: false, isSingle: true, writer: { $0.runnerDefaults })
+    feature: .runnerDefaults, isConfidential: false, isSingle: true,
+    parse: { entry, _ in try RunnerDefaults().changed(by: entry) }, writer: { $0.runnerDefaults })
   /// Each registration is a call to the runner's owner. Those of a batch run concurrently.
   package static let runner = DefinitionKind(
     noun: "runner", fields: ["queue", "node"] + RunnerOverrides.fields, ownerRecord: .runnerOwner, scopes: ["register"],
-    feature: .apply, isConfidential: false, isKnownToAllClients: true, batchSize: 100, writer: { $0.runners })
+    feature: .apply, isConfidential: false, isKnownToAllClients: true, batchSize: 100,
+    parse: { entry, _ in try RunnerDefinition(entry) }, writer: { $0.runners })
   package static let template = DefinitionKind(
-    noun: "template", fields: Template.fields, ownerRecord: .templateOwner, scopes: ["user"], feature: .templates,
-    limit: TemplateWriter.maximumTemplates, writer: { $0.templates })
+    noun: "template", fields: Template.fields, record: .template, ownerRecord: .templateOwner, scopes: ["user"],
+    feature: .templates,
+    limit: TemplateWriter.maximumTemplates, parse: { entry, _ in try Template.validated(entry) },
+    writer: { $0.templates })
   package static let schedule = DefinitionKind(
-    noun: "schedule", fields: ["job"] + Schedule.fields, ownerRecord: .scheduleOwner, scopes: ["user"], feature: .apply,
-    isKnownToAllClients: true, limit: ScheduleWriter.maximumSchedules, writer: { $0.schedules })
+    noun: "schedule", fields: ["job"] + Schedule.fields, record: .schedule, ownerRecord: .scheduleOwner,
+    scopes: ["user"], feature: .apply,
+    isKnownToAllClients: true, limit: ScheduleWriter.maximumSchedules, parse: { try Schedule(entry: $0, at: $1) },
+    writer: { $0.schedules })
   package static let webhook = DefinitionKind(
-    noun: "webhook", fields: StoredWebhook.fields, ownerRecord: .webhookOwner, scopes: ["admin"],
+    noun: "webhook", fields: StoredWebhook.fields, record: .webhook, ownerRecord: .webhookOwner, scopes: ["admin"],
     feature: .storedWebhooks,
-    limit: WebhookWriter.maximumWebhooks, writer: { $0.webhooks })
+    limit: WebhookWriter.maximumWebhooks, parse: { entry, _ in try StoredWebhook(entry) }, writer: { $0.webhooks })
   package static let service = DefinitionKind(
-    noun: "service", fields: Service.fields, ownerRecord: .serviceOwner, scopes: ["register", "user"],
-    feature: .services, limit: ServiceWriter.maximumServices, writer: { $0.services })
+    noun: "service", fields: Service.fields, record: .service, ownerRecord: .serviceOwner,
+    scopes: ["register", "user"],
+    feature: .services, limit: ServiceWriter.maximumServices, parse: { entry, _ in try Service(entry) },
+    writer: { $0.services })
 
   /// Its key in a file and in `config.apply`.
   package var list: String { isSingle ? noun : noun + "s" }
+
+  /// Returns what a node would store for an entry, with its defaults; `nil` if the entry is invalid.
+  package func definition(of entry: JSONObject) -> JSON? {
+    try? parse(Params(entry), Timestamp.now.milliseconds / 1000).definition
+  }
+
+  /// The name under which a definition was applied.
+  func owner(of name: ExactText, _ catalog: CatalogWriters) async -> ApplyRequest.Owner? {
+    await catalog.records.keeper?.record(ownerRecord, name.rawValue)?.text.map { ApplyRequest.Owner(trusted: $0) }
+  }
 
   /// - Parameter reason: completes `The runner "NAME" …`.
   func conflict(_ name: ExactText, _ reason: String) -> JSONRPCError {
@@ -83,7 +105,6 @@ extension Definition {
 protocol DefinitionWriter: Sendable {
   associatedtype Value: Definition
 
-  func parse(_ entry: Params) throws -> Value
   /// All that exist, sorted by name.
   func stored() async -> [Value]
   /// The names that a node's configuration defines.

@@ -32,7 +32,6 @@ package struct RunnerDefaultsWriter: Sendable {
 }
 
 extension RunnerDefaultsWriter: DefinitionWriter {
-  func parse(_ entry: Params) throws -> RunnerDefaults { try RunnerDefaults().changed(by: entry) }
   func stored() async -> [RunnerDefaults] { [host.overrides.defaults].filter { !$0.isEmpty } }
   func configured() async throws -> [ExactText] { [] }
   func authorize(_ value: RunnerDefaults, _ access: any CatalogAccess) throws {}

@@ -14,8 +14,8 @@ struct RunnerDefinition: Definition {
   var definition: JSON { .object(JSONObject(members: [("queue", .string(queue.rawValue))] + overrides.members)) }
 }
 
-extension RunnerWriter: DefinitionWriter {
-  func parse(_ entry: Params) throws -> RunnerDefinition {
+extension RunnerDefinition {
+  init(_ entry: Params) throws {
     let name: RunnerName = try entry.name("name")
     var overrides = try entry.runnerOverrides(over: RunnerOverrides())
     if let node = try entry.optionalString("node") {
@@ -24,9 +24,11 @@ extension RunnerWriter: DefinitionWriter {
     }
     _ = try overrides.paused(true).checkedBody(field: entry.path)
     let queue: QueueName = try entry.optionalName("queue") ?? QueueName(trusted: name.rawValue)
-    return RunnerDefinition(runner: name, queue: queue, overrides: RunnerOverrides(text: overrides.text))
+    self.init(runner: name, queue: queue, overrides: RunnerOverrides(text: overrides.text))
   }
+}
 
+extension RunnerWriter: DefinitionWriter {
   func stored() async -> [RunnerDefinition] {
     await host.list.compactMap { name in
       host.queue(of: name).map {

@@ -2,17 +2,18 @@ import ExactText
 import JSONRPC
 import JobModel
 
-extension ScheduleWriter: DefinitionWriter {
-  func parse(_ entry: Params) throws -> Schedule {
-    let schedule = try entry.schedule(named: try entry.name("name"), over: nil, at: host.scheduleTime)
-    try entry.refuseMisleadingCron(of: schedule)
-    do throws(JSONRPCError) { _ = try schedule.checkedBody() } catch {
+extension Schedule {
+  init(entry: Params, at now: Int64) throws {
+    self = try entry.schedule(named: try entry.name("name"), over: nil, at: now)
+    try entry.refuseMisleadingCron(of: self)
+    do throws(JSONRPCError) { _ = try checkedBody() } catch {
       throw entry.invalid(
-        schedule.template == nil ? "job" : "params", expected: error.data?["expected"]?.stringValue ?? error.message)
+        template == nil ? "job" : "params", expected: error.data?["expected"]?.stringValue ?? error.message)
     }
-    return schedule
   }
+}
 
+extension ScheduleWriter: DefinitionWriter {
   func stored() -> [Schedule] { host.schedules.all.map(\.schedule) }
 
   func configured() -> [ExactText] {

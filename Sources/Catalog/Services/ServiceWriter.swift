@@ -251,7 +251,6 @@ package struct ServiceWriter: Sendable {
 }
 
 extension ServiceWriter: DefinitionWriter {
-  func parse(_ entry: Params) throws -> Service { try Service(entry) }
   func stored() -> [Service] { directory.all }
   func configured() -> [ExactText] { [] }
 

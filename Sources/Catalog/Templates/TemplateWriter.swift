@@ -133,7 +133,6 @@ package struct TemplateWriter: Sendable {
 }
 
 extension TemplateWriter: DefinitionWriter {
-  func parse(_ entry: Params) throws -> Template { try Template.validated(entry) }
   func stored() -> [Template] { directory.all }
   func configured() -> [ExactText] { [] }
 
@@ -144,6 +143,8 @@ extension TemplateWriter: DefinitionWriter {
   func check(_ value: Template, over present: Template?, in plan: inout ApplyPlan) async throws -> Template {
     let problem = try await doubt(about: value) { [plan] name in plan.outcome(.runner, ExactText(name.rawValue)) }
     if let problem { plan.warnings.append("template \(value.name) could not run on this node: \(problem)") }
+    // A template is stored as it was sent, and a file cannot spell all that the API can.
+    if let present, present.definition.isSpelling(of: value.definition) { return present }
     return value
   }
 

@@ -15,7 +15,7 @@ package struct WebhookWriter: Sendable {
   private static let maximumBytes = 32_768
 
   package func create(_ params: Params) async throws {
-    let hook = try parse(params)
+    let hook = try StoredWebhook(params)
     try await refuseConfigured(hook.name)
     try await save(hook.name) { (present) throws(JSONRPCError) in
       guard present == nil else { throw DefinitionKind.webhook.conflict(hook.key, "already exists") }
@@ -85,8 +85,6 @@ package struct WebhookWriter: Sendable {
 }
 
 extension WebhookWriter: DefinitionWriter {
-  func parse(_ entry: Params) throws -> StoredWebhook { try StoredWebhook(entry) }
-
   func stored() -> [StoredWebhook] { vault.webhooks.map { $0.hook } }
 
   func configured() async -> [ExactText] {

@@ -112,6 +112,7 @@ export const access = {
   "work.finish": {scopes: ["worker", "user"]},
   "work.release": {scopes: ["worker", "user"]},
   "config.apply": {scopes: ["user", "register"]},
+  "config.export": {scopes: ["user", "read"], open: true},
   "node.features": {scopes: ["admin", "user", "register", "read", "worker"], open: true},
   "files.commit": {scopes: ["user"]},
   "files.put": {scopes: ["user"]},

@@ -2,14 +2,22 @@ import EventLoop
 import JSONRPC
 import Supervisor
 
-// `config.apply`. Repeating the call completes one that was interrupted.
+// `config.export` and `config.apply`. Repeating the latter completes one that was interrupted.
 
 extension SupervisorAPI {
   var applyMethods: [String: Method<APICall>] {
     [
       "config.apply": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         try await apply(params, call)
-      }
+      },
+      "config.export": Method(parameters: ["name"], byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
+        let grant = try authenticator.admit(params, call)
+        let export = try await mapCatalogErrors { try await DefinitionExport(params, catalog, grant) }
+        return [
+          "definitions": .object(export.definitions), "names": JSON(strings: export.ownerNames),
+          "warnings": JSON(strings: export.warnings),
+        ]
+      },
     ]
   }
 

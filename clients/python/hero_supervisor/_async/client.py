@@ -676,6 +676,14 @@ class AsyncClient:
             params["runner_defaults"] = dict(runner_defaults)
         return dict(await self.call("config.apply", params))
 
+    async def export_config(self, name: Optional[str] = None) -> dict[str, Any]:
+        """Returns the `definitions` that were applied under a name, or else those that no file owns.
+
+        They are keyword arguments for `apply_config`, once each webhook has its `url` in place of `server`, and its
+        `signing_secret`. The result also has the `names` in use, and `warnings`.
+        """
+        return dict(await self.call("config.export", {} if name is None else {"name": name}))
+
     # Templates
 
     async def set_template(

@@ -677,6 +677,14 @@ class Client:
             params["runner_defaults"] = dict(runner_defaults)
         return dict(self.call("config.apply", params))
 
+    def export_config(self, name: Optional[str] = None) -> dict[str, Any]:
+        """Returns the `definitions` that were applied under a name, or else those that no file owns.
+
+        They are keyword arguments for `apply_config`, once each webhook has its `url` in place of `server`, and its
+        `signing_secret`. The result also has the `names` in use, and `warnings`.
+        """
+        return dict(self.call("config.export", {} if name is None else {"name": name}))
+
     # Templates
 
     def set_template(
