@@ -55,7 +55,7 @@ package struct HeroSupervisor: AsyncParsableCommand {
     version: Program.version,
     subcommands: [
       NodeCommand.self, WorkerCommand.self, RunnerCommand.self, JobCommand.self, ScheduleCommand.self,
-      ServiceCommand.self, TemplateCommand.self, ApplyCommand.self,
+      ServiceCommand.self, TemplateCommand.self, ApplyCommand.self, ExportCommand.self,
       EventsCommand.self, WebhookCommand.self, KeyCommand.self, SecretCommand.self, ClusterCommand.self,
       StoreCommand.self,
       ProfileCommand.self, ConfigCommand.self, HealthCommand.self, RPCCommand.self, VersionCommand.self,

@@ -1,62 +1,71 @@
 import JSONRPC
-import NodeSettings
 import Supervisor
 import Terminal
 
 /// The files of one `apply`, merged into the parameters of one call.
 struct AppliedFiles {
   private(set) var fields = JSONObject()
+  /// The secrets of webhooks that were not read, by their places in the files.
+  private(set) var unreadSecrets: [String] = []
   private var files: [DefinitionFile] = []
   /// The file and position of each entry, by its position in `fields`, such as `runners[3]`.
-  private var origins: [String: String] = [:]
+  private var origins: [String: (report: FileReport, path: String)] = [:]
 
-  private static let lists = DefinitionKind.all.map(\.list)
-
-  init(_ paths: [String]) throws(CommandFailure) {
-    for path in paths {
-      var file = try DefinitionFile(path, keys: ["name"] + Self.lists)
-      let full = path.hasPrefix("/") ? path : "\(DataDirectory.workingDirectory)/\(path)"
-      let directory = String(full[..<(full.lastIndex(of: "/") ?? full.startIndex)])
-      try file.resolveWebhooks(in: directory)
-      try file.resolvePayloads(in: directory)
-      try file.resolveTemplates()
+  /// - Throws: all errors of the files, if any of them keeps the call from being built.
+  init(_ given: [DefinitionFile], readsSecrets: Bool = true) throws(CommandFailure) {
+    for var file in given {
+      let (original, scripts) = (file, PayloadReferences(report: file.report, directory: file.directory))
+      file.changeEntries(of: "webhooks") { entry, path in
+        if !readsSecrets {
+          unreadSecrets += WebhookEntry.references(in: entry).map { original.report.place(of: "\(path).\($0)").path }
+        }
+        return WebhookEntry.resolve(entry, at: path, of: original, readsSecrets: readsSecrets)
+      }
+      for list in ["templates", "schedules", "services"] { file.changeEntries(of: list, scripts.resolved) }
+      file.changeEntries(of: "templates") { StepDefaults.resolve(template: $0, at: $1, original.report) }
       files.append(file)
     }
     let named = files.filter { $0.fields["name"] != nil }
-    if let other = named.first(where: { $0.fields["name"] != named[0].fields["name"] }) {
-      throw other.problem("name", "differs from that of \(named[0].name); use one name, or apply the files separately")
+    for other in named where other.fields["name"] != named[0].fields["name"] {
+      other.report.add("name", ": differs from that of \(named[0].name); use one name, or apply the files separately")
     }
     fields["name"] = named.first?.fields["name"]
-    for kind in DefinitionKind.all {
-      if kind.isSingle { try merge(single: kind.list) } else { try merge(kind.list) }
+    origins["name"] = (named.first ?? files.first).map { ($0.report, "name") }
+    if named.isEmpty {
+      files.first?.report.add(
+        "name", ": is required; add a line such as \"name: shop\", under which the cluster records the entries")
     }
+    for kind in DefinitionKind.all {
+      if kind.isSingle { merge(single: kind.list) } else { merge(kind.list) }
+    }
+    if !files.allSatisfy(\.report.isEmpty) { _ = try check() }
   }
 
-  private mutating func merge(single key: String) throws(CommandFailure) {
+  private mutating func merge(single key: String) {
     let giving = files.filter { $0.fields[key] != nil }
     guard let first = giving.first else { return }
-    if let other = giving.first(where: { $0.fields[key] != first.fields[key] }) {
-      throw other.problem(key, "is defined differently in \(first.name)")
+    for other in giving where other.fields[key] != first.fields[key] {
+      other.report.add(key, ": is defined differently in \(first.name)")
     }
     fields[key] = first.fields[key]
-    origins[key] = "\(first.name): \(key)"
+    origins[key] = (first.report, key)
   }
 
   /// Files may repeat each other's entries, but not contradict them.
-  private mutating func merge(_ list: String) throws(CommandFailure) {
+  private mutating func merge(_ list: String) {
     var merged: [JSON] = []
     var earlier: [JSON: (entry: JSON, file: String)] = [:]
     for file in files {
-      guard let value = file.fields[list] else { continue }
-      guard let entries = value.arrayValue, entries.allSatisfy({ $0.objectValue != nil }) else {
-        throw file.problem(list, "expected a list of mappings, each with a name")
-      }
+      let entries = file.fields[list]?.elements ?? []
+      if !entries.isEmpty { origins[list] = (file.report, list) }
       for (index, entry) in entries.enumerated() {
         if let name = entry["name"], let known = earlier[name] {
-          if known.entry == entry { continue }
-          throw file.problem("\(list)[\(index)]", "\(name.text) is defined differently in \(known.file)")
+          if known.entry != entry {
+            file.report.add("\(list)[\(index)]", ": \(name.text) is defined differently in \(known.file)")
+          }
+          continue
         }
-        origins["\(list)[\(merged.count)]"] = "\(file.name): \(list)[\(index)]"
+        origins["\(list)[\(merged.count)]"] = (file.report, "\(list)[\(index)]")
         merged.append(entry)
       }
       for entry in entries { if let name = entry["name"] { earlier[name] = (entry, file.name) } }
@@ -64,11 +73,38 @@ struct AppliedFiles {
     if !merged.isEmpty { fields[list] = .array(merged) }
   }
 
-  /// Returns where a parameter stands in the files, such as `b.yaml: runners[0].queue`.
-  func place(of field: String) -> String {
+  /// Checks the definitions without a node, and throws all errors of the files.
+  ///
+  /// A real `apply` calls it only after another error. The node has the last word, since it may know more time zones.
+  /// - Parameter refusal: what a node has objected to.
+  func check(after refusal: OfflineCheck.Fault? = nil) throws(CommandFailure) -> OfflineCheck {
+    let check = OfflineCheck(applying: fields)
+    for fault in (refusal.map { [$0] } ?? []) + check.faults {
+      let (report, path) = origin(of: fault.field)
+      report.add(path, fault.remark)
+    }
+    try FileReport.requireValid(files.map(\.report))
+    return check
+  }
+
+  /// Says where the files first use a runner or a template, which a node has not found.
+  func use(of noun: String, named name: JSON) -> String? {
+    for list in ["templates", "schedules", "services"] {
+      for (index, entry) in (fields[list]?.elements ?? []).enumerated() {
+        let steps = entry["steps"]?.objectValue?.members.map { ("steps.\($0.key).", JSON?.some($0.value)) } ?? []
+        guard let (prefix, _) = ([("", entry), ("job.", entry["job"])] + steps).first(where: { $0.1?[noun] == name })
+        else { continue }
+        let (report, path) = origin(of: "\(list)[\(index)].\(prefix)\(noun)")
+        return report.describe(path, ": define it under \(noun)s, or correct the name")
+      }
+    }
+    return nil
+  }
+
+  private func origin(of field: String) -> (report: FileReport, path: String) {
     let path = field.trimmingPrefix("params.")
     let entry = String(path.prefix { $0 != "." })
-    guard let origin = origins[entry] else { return "\(files.map(\.name).joined(separator: ", ")): \(path)" }
-    return "\(origin)\(path.dropFirst(entry.count))"
+    guard let origin = origins[entry] else { return (files[0].report, String(path)) }
+    return (origin.report, "\(origin.path)\(path.dropFirst(entry.count))")
   }
 }

@@ -9,26 +9,42 @@ struct ApplyCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "apply", abstract: "Set runners, templates, schedules, services and webhooks from a YAML file.",
     discussion: """
-      The file has a name, and lists of runners, templates, schedules, services and
-      webhooks. In place of a payload, `file` names a script, relative to the file.
-      Nothing is changed unless the whole file is valid. Several files with the same
-      name are merged. The command fails if a service does not become healthy.
-      runner_defaults is a mapping with the settings of `runner defaults`.
+      In the file, a flag of `schedule create`, `service create`, `runner register`
+      or `webhook create` is a key. Nothing is changed unless the whole file is
+      valid. Several files with the same name are merged. The command fails if a
+      service does not become healthy. A small file:
+
+        name: shop
+        schedules:
+          backup: {cron: "0 3 * * *", command: /opt/backup, timeout: 30m, retries: 3}
+        services:
+          web: {command: ./server, directory: /srv/shop, env: {PORT: 8000}}
 
       EXAMPLES
+        hero-supervisor apply -f hero.yaml --check
         hero-supervisor apply -f hero.yaml --dry-run
         hero-supervisor apply -f hero.yaml --prune
       """)
 
   @OptionGroup var client: ClientOptions
   @Option(name: .shortAndLong, help: "A file to apply; - reads standard input. Repeatable.", completion: .file())
-  var file: [String]
+  var file: [String] = []
+  @Flag(help: "Only validate the files, which may also be pipelines. Needs no node or key.") var check = false
   @Flag(name: [.long, .customShort("n")], help: "Print the changes without making them.") var dryRun = false
   @Flag(help: "Delete what was applied under the file's name and is no longer in it.") var prune = false
   @OptionGroup var progress: ServiceProgress
+  @Flag(help: "Print the JSON Schema of such files and of pipelines, for editors.") var schema = false
+
+  func validate() throws {
+    if schema, !file.isEmpty { throw ValidationError("--schema reads no file; --check validates one") }
+    if !schema, file.isEmpty { throw ValidationError("Missing expected argument '--file <file>'") }
+    if check, dryRun { throw ValidationError("pass either --check or --dry-run, which also asks a node") }
+  }
 
   func run() async throws {
-    let definitions = try AppliedFiles(file)
+    if schema { return StandardStreams.out(json: FileSchema().document) }
+    if check { return try FileCheck.run(file, printsJSON: client.json) }
+    let definitions = try AppliedFiles(file.map { try DefinitionFile($0, as: .definitions) })
     let result = try await send(definitions)
     for warning in result["warnings"]?.elements ?? [] { StandardStreams.error("warning: \(warning.cell)\n") }
     let changes = result["changes"]?.elements ?? []
@@ -77,7 +93,15 @@ struct ApplyCommand: AsyncParsableCommand {
       switch error {
       case .rpc(ErrorCode.invalidParams, let message, let data):
         let fault = JSONRPCError(code: ErrorCode.invalidParams, message: message, data: data).fault
-        throw .usage(fault.map { definitions.place(of: $0.field) + $0.remark } ?? message)
+        if let fault { _ = try definitions.check(after: fault) }
+        throw .usage(message)
+      case .rpc(ErrorCode.notFound, _, let data):
+        var failure = node.failure(error, calling: "config.apply")
+        let uses = ["runner", "template"].compactMap { noun in
+          data?[noun].flatMap { definitions.use(of: noun, named: $0) }
+        }
+        failure.hints = uses + failure.hints
+        throw failure
       case .rpc(ErrorCode.methodNotFound, _, _):
         throw CommandFailure(message: "the node does not support apply; upgrade it", status: .refused)
       default: throw node.failure(error, calling: "config.apply")

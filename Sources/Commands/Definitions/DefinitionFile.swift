@@ -3,52 +3,104 @@ import NodeSettings
 import Supervisor
 import Terminal
 
-/// A YAML file of runners, schedules or steps. The field decides a scalar's type, so `no` and `010` remain text.
+/// A YAML file for `apply`, or a pipeline, in the API's terms. Its errors collect in `report`.
 struct DefinitionFile {
-  let name: String
-  private(set) var fields = JSONObject()
-  /// The steps, runners and templates of the file.
-  private let definedNames: Set<String>
+  enum Kind { case definitions, pipeline }
 
-  /// The numeric fields, besides those that end in `seconds`.
-  private static let numbers = JobField.names(of: .number).union([
-    "concurrency", "starts", "factor", "jitter", "for", "count",
-  ])
-  private static let switches = JobField.names(of: .flag).union(["allow_private", "worker"])
-  private static let booleans = ["true": true, "yes": true, "on": true, "false": false, "no": false, "off": false]
-  /// The fields whose keys are the user's names, and whose values may be any text.
-  private static let namings = JobField.names(of: .names).union(["steps", "params", "env"]).subtracting(["resources"])
+  let report: FileReport
+  let kind: Kind
+  /// What its paths are relative to.
+  let directory: String
+  var fields = JSONObject()
 
-  /// - Parameter keys: the valid top-level keys. Those that begin with `x-` may hold anchors, and are dropped.
-  init(_ path: String, keys: [String]) throws(CommandFailure) {
+  var name: String { report.name }
+
+  /// - Parameter kind: `nil` decides by whether the file has `steps`.
+  /// - Throws: if the file cannot be read, or is not YAML.
+  init(_ path: String, as kind: Kind?) throws(CommandFailure) {
     let input = try InputText(path)
-    do throws(CommandFailure) { self = try DefinitionFile(input, keys: keys) } catch {
-      var failure = error
-      failure.hints = Self.pasteMarks(in: input) + failure.hints
-      throw failure
+    let full = path.hasPrefix("/") ? path : "\(DataDirectory.workingDirectory)/\(path)"
+    directory = String(full[..<(full.lastIndex(of: "/") ?? full.startIndex)])
+    report = FileReport(name: input.name)
+    let document: YAMLValue
+    do throws(CommandFailure) { document = try Self.parse(input) } catch {
+      throw .usage(error.message, hints: Self.pasteMarks(in: input) + error.hints)
+    }
+    self.kind = kind ?? (document["steps"] == nil ? .definitions : .pipeline)
+    // Such keys may hold anchors, or name the schema for an editor.
+    let members = document.members.filter { !$0.key.hasPrefix("x-") && $0.key != "$schema" }
+    let translator = FileTranslator(types: FieldTypes(of: document), report: report)
+    if self.kind == .pipeline {
+      fields = translator.object(members, .pipeline, path: "", at: .init(path: "", line: nil))
+    } else {
+      read(members, with: translator)
+    }
+    if input.text.utf8.contains(where: { $0 == 0xA0 || $0 == UInt8(ascii: "`") }) {
+      report.hints = Self.pasteMarks(in: input)
+    }
+    noteZeroTimeouts()
+  }
+
+  private static func parse(_ input: InputText) throws(CommandFailure) -> YAMLValue {
+    let (document, warnings) = try YAMLParser.parse(input.text, name: input.name)
+    for warning in warnings { StandardStreams.error("warning: \(warning)\n") }
+    guard case .mapping = document else {
+      throw .usage(
+        "\(input.name): expected a mapping with keys such as name, schedules and services, or steps for a pipeline")
+    }
+    return document
+  }
+
+  private mutating func read(_ members: [YAMLValue.Member], with translator: FileTranslator) {
+    for member in members where !translator.types.isOmitted(member.value, field: member.key) {
+      let place = FileReport.Place(path: member.key, line: member.line)
+      var key = FileSection.definitions[member.key]
+      if key == nil {
+        let (message, likely) = FileSection.definitions.explain(member.key)
+        report.add(place, ": \(message)")
+        key = likely
+      }
+      guard let list = key?.field else { continue }
+      guard fields[list] == nil else {
+        report.add(place, ": conflicts with \(report.place(of: list).path); keep one of them")
+        continue
+      }
+      report.note(list, at: place)
+      guard let section = FileSection.lists.first(where: { $0.key == list })?.value else {
+        fields[list] = translator.types.json(member.value, field: list)
+        continue
+      }
+      if list == DefinitionKind.runnerDefaults.list {
+        if case .mapping = member.value {} else { report.add(place, ": expected a mapping") }
+        fields[list] = .object(translator.object(member.value.members, section, path: list, at: place))
+        continue
+      }
+      let entries = translator.entries(member.value, section, at: place) { index, _ in "\(list)[\(index)]" }
+      fields[list] = .array(
+        entries.enumerated().map { completed($1.fields, named: $1.name, in: list, path: "\(list)[\($0)]") })
     }
   }
 
-  private init(_ input: InputText, keys: [String]) throws(CommandFailure) {
-    let (document, warnings) = try YAMLParser.parse(input.text, name: input.name)
-    for warning in warnings { StandardStreams.error("warning: \(warning)\n") }
-    guard case .mapping(let members) = document else {
-      throw .usage("\(input.name): expected a mapping with the keys \(keys.joined(separator: ", "))")
+  /// Adds an entry's name, and lets errors about a missing command use that word.
+  private func completed(_ given: JSONObject, named name: String?, in list: String, path: String) -> JSON {
+    var entry = JSONObject(members: (name.map { [("name", JSON.string($0))] } ?? []) + given.members)
+    if list == "schedules", entry["template"] == nil, entry["job"] == nil { entry["job"] = .object([:]) }
+    let job = list == "schedules" ? entry["job"] : list == "services" ? .object(entry) : .none
+    if let job, job["payload"] == nil, job["file"] == nil {
+      let place = report.place(of: path)
+      report.note(
+        "\(path)\(list == "schedules" ? ".job" : "").payload",
+        at: .init(path: "\(place.path).command", line: place.line))
     }
-    name = input.name
-    let templates = document["templates"]?.elements ?? []
-    let named = (document["runners"]?.elements ?? []) + templates
-    let steps: [String] = ([document] + templates).flatMap { $0["steps"]?.members.map(\.key) ?? [] }
-    definedNames = Set(named.compactMap { $0["name"]?.text }).union(steps)
-    fields = object(members.filter { !$0.key.hasPrefix("x-") })
-    do throws(InvalidDefinition) { try InvalidDefinition.refuseKeys(of: fields, otherThan: keys) } catch {
-      throw problem(error.path, error.message)
-    }
+    return .object(entry)
+  }
+
+  private func noteZeroTimeouts() {
     let zeros = Self.zeroTimeouts(in: .object(fields), at: "")
-    if let first = zeros.first {
-      let others = zeros.count > 1 ? " and \(zeros.count - 1) more" : ""
-      StandardStreams.error("note: \(name): \(first.dropFirst())\(others): \(TimeoutText.zeroNotice)\n")
-    }
+    guard let first = zeros.first else { return }
+    let others = zeros.count > 1 ? " and \(zeros.count - 1) more" : ""
+    let path = report.place(of: String(first.dropFirst())).path
+    StandardStreams.error("note: \(name): \(path)\(others): \(TimeoutText.zeroNotice)\n")
   }
 
   /// Returns the paths of the jobs' timeouts that are 0. A variable or a parameter of that name is never a number.
@@ -60,30 +112,10 @@ struct DefinitionFile {
     }
   }
 
-  /// Reads the payloads that are given as `file`.
-  mutating func resolvePayloads(in directory: String) throws(CommandFailure) {
-    fields = try PayloadReferences(file: self, directory: directory).resolved()
-  }
-
-  /// Copies the top-level defaults of each template into its job or steps.
-  mutating func resolveTemplates() throws(CommandFailure) {
-    guard var entries = fields["templates"]?.arrayValue else { return }
-    for index in entries.indices {
-      guard let entry = entries[index].objectValue else { continue }
-      entries[index] = .object(try StepDefaults.resolve(template: entry, at: "templates[\(index)].", in: self))
-    }
-    fields["templates"] = .array(entries)
-  }
-
-  /// Reads the variables and files that the webhooks refer to.
-  mutating func resolveWebhooks(in directory: String) throws(CommandFailure) {
-    guard var entries = fields["webhooks"]?.arrayValue else { return }
-    for index in entries.indices {
-      guard let entry = entries[index].objectValue else { continue }
-      let resolved = try WebhookEntry.resolve(entry, in: directory) { problem("webhooks[\(index)].\($0)", $1) }
-      entries[index] = .object(resolved)
-    }
-    fields["webhooks"] = .array(entries)
+  /// Replaces each entry of a list. `change` gets the entry's path.
+  mutating func changeEntries(of list: String, _ change: (JSONObject, String) -> JSONObject) {
+    guard let entries = fields[list]?.arrayValue else { return }
+    fields[list] = .array(entries.enumerated().map { .object(change($1.objectValue ?? [:], "\(list)[\($0)]")) })
   }
 
   /// Points out what copying from a web page leaves behind, which the parser's errors do not name.
@@ -95,42 +127,5 @@ struct DefinitionFile {
       fence.map { "line \($0.number) is a Markdown fence; remove it" },
       space.map { "line \($0.number) has a no-break space (U+00A0), which YAML does not treat as a space" },
     ].compactMap(\.self)
-  }
-
-  func problem(_ path: String, _ message: String) -> CommandFailure { .usage("\(name): \(path): \(message)") }
-
-  /// A field without a value counts as omitted. A name and a payload are always text, even `null`.
-  private func isOmitted(_ key: String, _ value: YAMLValue) -> Bool {
-    guard case .scalar(let text, true) = value, YAMLValue.nulls.contains(text) else { return false }
-    let isReference = ["runner", "template", "after", "input_from"].contains(key) && definedNames.contains(text)
-    return text.isEmpty || !(key == "name" || key == "payload" || isReference)
-  }
-
-  private func object(_ members: [(key: String, value: YAMLValue)]) -> JSONObject {
-    JSONObject(members: members.filter { !isOmitted($0.key, $0.value) }.map { ($0.key, json($0.value, field: $0.key)) })
-  }
-
-  private func json(_ value: YAMLValue, field: String) -> JSON {
-    switch value {
-    case .scalar(let text, _):
-      if Self.switches.contains(field), let isOn = Self.booleans[text.lowercased()] { return .bool(isOn) }
-      guard Self.numbers.contains(field) || field.hasSuffix("seconds") else { return .string(text) }
-      if let whole = Int64(text) { return .int(whole) }
-      if let number = Double(text), number.isFinite { return .double(number) }
-      // The API takes a job's timeout only as a number.
-      if field == "timeout", let seconds = TimeoutText.seconds(text) { return .double(seconds) }
-      if field == "default_timeout_seconds", TimeoutText.isNone(text) { return .int(0) }
-      return .string(text)
-    case .list(let elements): return .array(elements.map { json($0, field: field) })
-    case .mapping(let members):
-      if field == "check", let timeout = value["timeout"]?.text, TimeoutText.isNone(timeout) {
-        // A service's check has no such value, and the node's error should name what was written.
-        var check = object(members)
-        check["timeout"] = .string(timeout)
-        return .object(check)
-      }
-      guard Self.namings.contains(field) else { return .object(object(members)) }
-      return .object(JSONObject(members: members.map { ($0.key, json($0.value, field: "")) }))
-    }
   }
 }

@@ -1,58 +1,88 @@
+import ExactText
 import JSONRPC
 import Supervisor
 import Terminal
 
-/// The top-level `require`, `directory` and `env` of a pipeline or a template in a file. They are copied into its
-/// steps, so a node sees only ordinary steps.
+/// The job options at the top level of a pipeline or a template in a file. They are copied into its steps, so a node
+/// sees only ordinary steps.
 struct StepDefaults {
-  /// `env_vars` is how a step spells `env`.
-  static let keys = ["require", "directory", "env", "env_vars"]
+  private var fields: JSONObject
 
-  private(set) var variables = JSONObject()
-  private var placement = JSONObject()
+  /// The fields of a pipeline or template that are no defaults, or that the catalog passes on itself.
+  private static let ownFields = ["name"] + Template.fields
+  /// A step reads these before it becomes a job.
+  private static let localFields = ["inputs", "exclude", "stdin"]
 
-  /// - Parameter prefix: the path of `definition` in the file, with a final dot unless it is empty.
-  init(of definition: JSONObject, at prefix: String = "", in file: DefinitionFile) throws(CommandFailure) {
-    placement["directory"] = definition["directory"]
-    placement["require"] = definition["require"]
-    if let labels = definition["require"]?.stringValue { placement["require"] = JSON(strings: FlagValue.list(labels)) }
-    do throws(JSONRPCError) { _ = try Params(placement).jobOptions() } catch {
-      throw .usage("\(file.name): \(prefix)\(error.fault.map { $0.field + $0.remark } ?? error.message)")
+  var variables: JSONObject { fields["env_vars"]?.objectValue ?? [:] }
+
+  /// Reports the defaults that are invalid, and leaves them out.
+  init(of definition: JSONObject, at path: String, _ report: FileReport) {
+    fields = JSONObject(members: definition.members.filter { !(Self.ownFields + Self.localFields).contains($0.key) })
+    if let artifact = fields["artifacts"]?.stringValue { fields["artifacts"] = JSON(strings: [artifact]) }
+    for fault in OfflineCheck(job: fields, at: path).faults {
+      report.add(fault.field, fault.remark)
+      let name = fault.field.utf8.dropFirst(path.isEmpty ? 0 : path.utf8.count + 1).prefix { !".[".utf8.contains($0) }
+      fields[String(decoding: name, as: UTF8.self)] = nil
     }
-    let spellings = ["env", "env_vars"].filter { definition[$0] != nil }
-    guard let key = spellings.first else { return }
-    guard spellings.count == 1 else { throw file.problem(prefix + key, "conflicts with env_vars; keep one of them") }
-    guard let given = definition[key]?.objectValue, given.members.allSatisfy({ $0.value.stringValue != nil }) else {
-      throw file.problem(prefix + key, "expected a mapping from names to values")
-    }
-    variables = given
   }
 
   /// Adds the fields and variables that neither the step nor the command line sets.
-  /// - Parameter options: the job that the command line describes.
+  /// - Parameter options: the fields that the command line sets.
   func fill(_ step: inout JSONObject, below options: JSONObject = [:]) {
-    // Python workers take no job with a directory or labels.
-    if (step["executor"] ?? options["executor"]) != .string(ExecutorName.task.rawValue) {
-      for (key, value) in placement.members where step[key] == nil && options[key] == nil { step[key] = value }
+    let isTask = (step["executor"] ?? options["executor"] ?? fields["executor"]) == .string(ExecutorName.task.rawValue)
+    for (key, value) in fields.members {
+      // Python workers take no job with a directory or labels.
+      if isTask, key == "directory" || key == "require" { continue }
+      guard JobField.names(of: .names).contains(key), let entries = value.objectValue else {
+        if step[key] == nil, options[key] == nil { step[key] = value }
+        continue
+      }
+      // A variable and a secret of the same name exclude each other.
+      let taken = [step, options].flatMap { job in
+        (key == "resources" ? [key] : ["env_vars", "secret_env"]).map { job[$0] }
+      }
+      let added = entries.members.filter { entry in taken.allSatisfy { $0?[entry.key] == nil } }
+      // A value of the wrong shape is left for the node to refuse.
+      guard !added.isEmpty, let own = (step[key] ?? .object([:])).objectValue else { continue }
+      step[key] = .object(JSONObject(members: added + own.members))
     }
-    let taken = [step, options].flatMap { [$0["env_vars"], $0["secret_env"]] }
-    let added = variables.members.filter { variable in taken.allSatisfy { $0?[variable.key] == nil } }
-    // A value of the wrong shape is left for the node to refuse.
-    guard !added.isEmpty, let own = (step["env_vars"] ?? .object([:])).objectValue else { return }
-    step["env_vars"] = .object(JSONObject(members: added + own.members))
   }
 
-  /// Returns a template as the API takes it.
-  static func resolve(template: JSONObject, at prefix: String, in file: DefinitionFile) throws(CommandFailure)
-    -> JSONObject
-  {
-    let defaults = try StepDefaults(of: template, at: prefix, in: file)
+  /// Returns a pipeline's steps, with its local files in those that name none.
+  static func stepsWithLocalFiles(of pipeline: JSONObject) -> JSON? {
+    guard let steps = pipeline["steps"]?.objectValue else { return pipeline["steps"] }
+    let members = steps.members.map { name, step -> (String, JSON) in
+      var fields = step.objectValue ?? [:]
+      for key in localFields where fields[key] == nil && (key != "exclude" || fields["inputs"] != nil) {
+        fields[key] = pipeline[key]
+      }
+      return (name, .object(fields))
+    }
+    return .object(JSONObject(members: members))
+  }
+
+  /// Returns a template as the API takes it. Without a job or steps, its top level is its job.
+  static func resolve(template: JSONObject, at path: String, _ report: FileReport) -> JSONObject {
+    var resolved = JSONObject(members: template.members.filter { ownFields.contains($0.key) })
+    var rest = JSONObject(members: template.members.filter { !ownFields.contains($0.key) })
+    if template["job"] == nil, template["steps"] == nil {
+      for key in rest.keys { report.note("\(path).job.\(key)", at: report.place(of: "\(path).\(key)")) }
+      if rest["payload"] == nil { report.add(path, ": expected a mapping with command, file or steps") }
+      rest["payload"] = rest["payload"] ?? "x"
+      resolved["job"] = .object(rest)
+      return resolved
+    }
+    for key in ["payload", "unique"] where rest[key] != nil {
+      report.add(
+        "\(path).\(key)", ": cannot be set for all jobs; move it into \(template["job"] == nil ? "a step" : "job")")
+      rest[key] = nil
+    }
+    let defaults = StepDefaults(of: rest, at: path, report)
     func filled(_ step: JSON) -> JSON {
       guard var fields = step.objectValue else { return step }
       defaults.fill(&fields)
       return .object(fields)
     }
-    var resolved = JSONObject(members: template.members.filter { !keys.contains($0.key) })
     if let job = template["job"] { resolved["job"] = filled(job) }
     if let steps = template["steps"]?.objectValue {
       resolved["steps"] = .object(JSONObject(members: steps.members.map { ($0.key, filled($0.value)) }))

@@ -22,7 +22,6 @@ enum WebhookEntry {
         } catch {
           throw problem(field, error.message)
         }
-      case ("events", _?), ("to", _?): params[field] = .array([value])
       default: params[field] = value
       }
     }
@@ -30,6 +29,36 @@ enum WebhookEntry {
       StandardStreams.error("warning: Standard Webhooks libraries expect a signing secret of whsec_ and base64\n")
     }
     return params
+  }
+
+  /// Returns a file's entry as the API takes it. A field that cannot be read is reported, and gets a stand-in.
+  /// - Parameter readsSecrets: if `false`, references to variables and files get stand-ins too.
+  static func resolve(_ entry: JSONObject, at path: String, of file: DefinitionFile, readsSecrets: Bool) -> JSONObject {
+    var entry = entry
+    func replace(_ field: String) {
+      entry[field] = field != "url" ? .none : entry["to"] == nil ? "https://example.com" : "smtp://example.com"
+    }
+    if !readsSecrets { references(in: entry).forEach(replace) }
+    while true {
+      var failed = ""
+      do throws(CommandFailure) {
+        return try resolve(entry, in: file.directory) { field, reason in
+          failed = field
+          return .usage(reason)
+        }
+      } catch {
+        file.report.add("\(path).\(failed)", error)
+        replace(failed)
+      }
+    }
+  }
+
+  /// Returns the fields that name a variable or a file with a secret.
+  static func references(in entry: JSONObject) -> [String] {
+    ["url", "signing_secret"].filter { field in
+      guard let text = entry[field]?.stringValue else { return false }
+      if case .literal = SecretReference(text) { return false } else { return true }
+    }
   }
 
   /// - Parameter definition: a webhook as a node returns it.

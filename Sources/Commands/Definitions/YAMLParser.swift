@@ -6,13 +6,15 @@ import Terminal
 enum YAMLValue: Sendable {
   case scalar(String, isPlain: Bool)
   case list([YAMLValue])
-  case mapping([(key: String, value: YAMLValue)])
+  case mapping([Member])
+
+  typealias Member = (key: String, value: YAMLValue, line: Int)
 
   static let nulls: Set = ["", "~", "null", "Null", "NULL"]
 
   var text: String? { if case .scalar(let text, _) = self { text } else { nil } }
   var elements: [YAMLValue] { if case .list(let elements) = self { elements } else { [] } }
-  var members: [(key: String, value: YAMLValue)] { if case .mapping(let members) = self { members } else { [] } }
+  var members: [Member] { if case .mapping(let members) = self { members } else { [] } }
 
   subscript(key: String) -> YAMLValue? { members.first { $0.key == key }?.value }
 }
@@ -131,7 +133,7 @@ struct YAMLParser {
   }
 
   private mutating func mapping(depth: Int, parent: String?) throws(CommandFailure) -> YAMLValue {
-    var members: [(key: String, value: YAMLValue)] = []
+    var members: [YAMLValue.Member] = []
     var inherited = members
     var keys: Set<ExactText> = []
     var followsLoneKey = false
@@ -139,6 +141,7 @@ struct YAMLParser {
     while let first = try next(depth: depth) {
       guard case .scalar(let key, let isPlain) = first else { throw problem("a key must be text") }
       guard keys.insert(ExactText(key)).inserted else { throw problem("duplicate key \(quoted(key))") }
+      let keyLine = line
       // The events of `{a}` and `{a: }` are the same.
       let isLone = parser.pointee.state == YAML_PARSE_FLOW_MAPPING_EMPTY_VALUE_STATE
       if isLone, !followsLoneKey { warn(YAMLMistake.warning(aboutLone: key, after: previous, in: parent)) }
@@ -147,7 +150,7 @@ struct YAMLParser {
       previous = if case .scalar(let text, true) = value { (key, text) } else { nil }
       warn(YAMLMistake.warning(about: key, unquoted: previous?.text, in: parent))
       guard isPlain, key == "<<" else {
-        members.append((key, value))
+        members.append((key, value, keyLine))
         continue
       }
       var sources = [value]

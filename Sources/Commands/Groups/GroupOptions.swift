@@ -63,7 +63,9 @@ struct GroupOptions: ParsableArguments {
         "\(flag) cannot be combined with --template, which defines the jobs; pass values with --param")
     }
     for (flag, isGiven) in [("--yes", yes), ("--dry-run", dryRun), ("--from", !from.isEmpty)] where isGiven && !resume {
-      throw ValidationError("\(flag) needs --resume")
+      let check =
+        flag == "--dry-run" && pipeline != nil ? "; `hero-supervisor apply --check -f FILE` validates a pipeline" : ""
+      throw ValidationError("\(flag) needs --resume\(check)")
     }
     if resume { try checkResume(fields) }
     if eachLine == nil, null { throw ValidationError("--null needs --each-line") }
@@ -110,7 +112,7 @@ struct GroupOptions: ParsableArguments {
       return dryRun ? nil : try await call.start()
     }
     if eachNode { return try await EachNode.group(fields, client) }
-    let steps = try pipeline.map { (path) throws(CommandFailure) in try Pipeline(path) }
+    let steps = try pipeline.map { (path) throws(CommandFailure) in try Pipeline(DefinitionFile(path, as: .pipeline)) }
     let files = try FileItems(eachFile, excluding: fields.files.exclude, allowsEmpty: allowEmpty)
     let items = try eachFile.isEmpty ? self.items() : files.items
     guard steps != nil || items != nil else { return nil }

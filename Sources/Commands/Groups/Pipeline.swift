@@ -5,21 +5,38 @@ import Terminal
 /// A file of named steps that depend on each other.
 struct Pipeline {
   let file: DefinitionFile
-  /// Where relative paths start.
-  private let directory: String
   private let steps: [PipelineStep]
   private let stepDefaults: StepDefaults
 
-  init(_ path: String) throws(CommandFailure) {
-    file = try DefinitionFile(path, keys: ["runner", "strict", "steps"] + StepDefaults.keys)
+  /// Where relative paths start.
+  private var directory: String { "\(file.directory)/" }
+  var stepCount: Int { steps.count }
+  var runners: [String] {
+    steps.map { ($0.fields["runner"] ?? file.fields["runner"])?.cell ?? RunnerName.fallback.rawValue }
+  }
+
+  /// Whether a step's field is valid may depend on the command's options, so the node decides.
+  private static let dependentFields = [".strict", ".on_failure", ".start_before", ".payload"]
+
+  /// - Parameter isCheckedWhole: whether there are no options and no node, so that everything is checked here.
+  /// - Throws: all errors of the file.
+  init(_ file: DefinitionFile, isCheckedWhole: Bool = false) throws(CommandFailure) {
+    self.file = file
     if let strict = file.fields["strict"], strict.boolValue == nil {
-      throw file.problem("strict", "expected true or false, got \(quoted(strict.cell))")
+      file.report.add("strict", ": expected true or false, got \(quoted(strict.cell))")
     }
-    stepDefaults = try StepDefaults(of: file.fields, in: file)
-    directory = path.lastIndex(of: "/").map { String(path[...$0]) } ?? "./"
-    do throws(InvalidDefinition) { steps = try JobGraph.steps(file.fields["steps"]) } catch {
-      throw file.problem(error.path, error.message)
+    stepDefaults = StepDefaults(of: file.fields, at: "", file.report)
+    let written = StepDefaults.stepsWithLocalFiles(of: file.fields)
+    let faults = OfflineCheck(steps: written).faults
+    let isFaulty = !file.report.isEmpty || faults.contains { !Self.dependentFields.contains(where: $0.field.hasSuffix) }
+    let parsed = try? JobGraph.steps(written)
+    for fault in faults where isFaulty || isCheckedWhole || parsed == nil { file.report.add(fault.field, fault.remark) }
+    let scripts = PayloadReferences(report: file.report, directory: file.directory)
+    for (name, step) in written?.objectValue?.members ?? [] where isCheckedWhole {
+      _ = scripts.withPayload(step.objectValue ?? [:], at: "steps.\(name)")
     }
+    try FileReport.requireValid([file.report])
+    steps = parsed ?? []
   }
 
   /// Returns the name of a member that takes these fields from the command's options.
@@ -39,16 +56,22 @@ struct Pipeline {
     var common = template.fields["runner"] ?? file.fields["runner"]
     if common == nil, steps.contains(where: { $0.fields["runner"] == nil }) { common = try await node.defaultRunner() }
     var steps = self.steps
-    for index in steps.indices { stepDefaults.fill(&steps[index].fields, below: template.fields) }
+    // These have defaults, which must not hide the file's.
+    var given = template.fields
+    let flags = [
+      ("executor", options.flags.executor), ("timeout", options.flags.timeout), ("caller_id", options.flags.callerID),
+    ]
+    for (field, flag) in flags where flag == nil { given[field] = nil }
+    for index in steps.indices { stepDefaults.fill(&steps[index].fields, below: given) }
     let variables = (template.fields["env_vars"]?.objectValue?.keys ?? []) + stepDefaults.variables.keys
     warn(LiteralVariables(variables).warnings(about: .pipeline(steps)))
     let isStrict = options.flags.strict ?? file.fields["strict"]?.boolValue ?? false
     for var step in steps {
       if isStrict { step.fields.inheritStrict(executor: options.flags.executor) }
       guard let runner = step.fields["runner"] ?? common else {
-        var failure = file.problem("steps.\(step.name)", "no runner; set runner in the file, or pass --runner")
-        failure.hints.append(CommandFailure.createDefaultRunner)
-        throw failure
+        throw .usage(
+          file.report.describe("steps.\(step.name)", ": no runner; set runner in the file, or pass --runner"),
+          hints: [CommandFailure.createDefaultRunner])
       }
       if defaults[runner] == nil {
         var job = template

@@ -23,6 +23,10 @@ struct RetryFlags: ParsableArguments {
 
   var isEmpty: Bool { maxAttempts == nil && retryOn == nil && backoff == nil }
 
+  static func fields(retries: Int) -> JSONObject {
+    ["max_attempts": .int(Int64(retries + 1)), "retry_on": ["failed", "timeout", "signal"]]
+  }
+
   /// Adds a field for each option that was given.
   func add(to fields: inout JSONObject) throws(CommandFailure) {
     if let maxAttempts { fields["max_attempts"] = .int(Int64(maxAttempts)) }

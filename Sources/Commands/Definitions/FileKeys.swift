@@ -1,0 +1,249 @@
+import ExactText
+import Terminal
+
+/// A key of a YAML file, in all its spellings: a flag's name, the API's field, and other tools' words with that meaning.
+struct FileKey: Sendable {
+  /// What a value may look like besides the API's form.
+  enum Shape: Sendable {
+    case plain
+    /// A number of seconds, or a duration with units.
+    case duration
+    /// A script, or a list of words.
+    case command
+    /// A mapping, or `NAME=VALUE` once or in a list.
+    case pairs
+    /// A list, or its only element.
+    case list
+    /// The same, where the catalog itself takes both.
+    case listOrText
+    /// A list, or its elements with commas between them.
+    case commas
+    /// As their flags take them.
+    case backoff, limit, rate, unique, check, time, retries, sources, secretFile
+    /// Mappings with keys of their own.
+    case job, steps
+  }
+
+  /// Where the API has it; dots lead into objects.
+  private(set) var field: String
+  /// `export` and messages use the first.
+  let names: [String]
+  let shape: Shape
+
+  /// - Parameter names: separated by spaces. The field's name is one too, unless it is nested.
+  init(_ field: String, _ names: String = "", _ shape: Shape = .plain) {
+    let given = names.split(separator: " ").map(String.init)
+    self.names = given + (given.contains(field) || field.contains(".") || shape == .secretFile ? [] : [field])
+    (self.field, self.shape) = (field, shape)
+  }
+
+  fileprivate func inside(_ object: String) -> FileKey {
+    var key = self
+    key.field = "\(object).\(field)"
+    return key
+  }
+}
+
+/// A kind of mapping in a file, with its keys.
+struct FileSection: Sendable {
+  let noun: String
+  let keys: [FileKey]
+  /// What to write instead of keys that other tools have, or flags that cannot be keys here.
+  private let advice: [ExactText: String]
+  private let byName: [ExactText: FileKey]
+
+  private init(_ noun: String, _ keys: [FileKey], advice: KeyValuePairs<String, String> = [:]) {
+    (self.noun, self.keys) = (noun, keys)
+    byName = Dictionary(keys.flatMap { key in key.names.map { (ExactText($0), key) } }) { first, _ in first }
+    let rows = Array(advice) + Array(Self.commonAdvice)
+    self.advice = Dictionary(
+      rows.flatMap { row in row.key.split(separator: " ").map { (ExactText(String($0)), row.value) } }
+    ) { first, _ in first }
+  }
+
+  /// Takes hyphens for underscores, as in flags.
+  subscript(written: String) -> FileKey? { byName[ExactText(Self.underscored(written))] }
+
+  /// Returns what to say about an unknown key, and the key that was probably meant.
+  func explain(_ written: String) -> (message: String, likely: FileKey?) {
+    var plain = ""
+    for scalar in Self.underscored(written).unicodeScalars.prefix(80).drop(while: { $0 == "_" }) {
+      if scalar.properties.isUppercase, plain.last?.isLowercase == true { plain += "_" }
+      plain += scalar.properties.lowercaseMapping
+    }
+    let stem = plain.hasSuffix("_seconds") ? String(plain.dropLast(8)) : plain
+    if self[plain] == nil, let text = advice[ExactText(plain)] { return ("unknown key; \(text)", nil) }
+    let likely = self[plain] ?? self[stem] ?? suggestion(for: plain, among: keys.flatMap(\.names)).flatMap { self[$0] }
+    if let likely { return ("unknown key; did you mean \(quoted(likely.names[0]))?", likely) }
+    return ("unknown key; a \(noun) has \(keys.map { $0.names[0] }.joined(separator: ", "))", nil)
+  }
+
+  private static func underscored(_ text: String) -> String {
+    String(decoding: text.utf8.map { $0 == UInt8(ascii: "-") ? UInt8(ascii: "_") : $0 }, as: UTF8.self)
+  }
+}
+
+extension FileSection {
+  private static let retryKeys: [FileKey] = [
+    FileKey("retries", "", .retries), FileKey("max_attempts"), FileKey("retry_on", "", .commas),
+    FileKey("backoff", "", .backoff),
+  ]
+  private static let scriptKeys = [FileKey("payload", "command cmd run", .command), FileKey("file")]
+  private static let programKeys: [FileKey] = [
+    FileKey("runner"), FileKey("executor"), FileKey("args", "args arg", .list),
+    FileKey("env_vars", "env environment", .pairs), FileKey("secret_env", "", .pairs),
+    FileKey("directory", "directory working_dir workdir"), FileKey("resources", "resources resource", .pairs),
+  ]
+  /// What every kind of job has, and a pipeline may set for all its steps.
+  private static let optionKeys: [FileKey] =
+    programKeys + retryKeys + [
+      FileKey("timeout", "", .duration), FileKey("strict"), FileKey("priority"), FileKey("limit", "", .limit),
+      FileKey("require", "", .commas), FileKey("caller_id", "caller_id caller"),
+    ]
+  private static let uniqueKeys = [FileKey("unique", "", .unique), FileKey("unique.for", "unique_for", .duration)]
+  private static let artifacts = FileKey("artifacts", "artifacts artifact", .listOrText)
+  private static let submissionKeys: [FileKey] = [
+    FileKey("run_at", "", .time), FileKey("start_before", "", .time), FileKey("inputs", "inputs input", .listOrText),
+    FileKey("exclude", "", .listOrText), FileKey("stdin"),
+  ]
+  private static let scheduledJobKeys: [FileKey] =
+    scriptKeys + optionKeys + uniqueKeys + [
+      FileKey("artifacts", "artifacts artifact", .list), FileKey("context_id", "context_id context"),
+    ]
+
+  private static let commonAdvice: KeyValuePairs<String, String> = [
+    "image container containers build volumes":
+      "jobs and services are processes on a node; start a container in the command",
+    "ports expose networks": "no port is allocated; a program listens on its node's address",
+    "script commands exec exec_start entrypoint program shell": "write command: TEXT, or file: PATH for a local script",
+    "cpus cpu memory mem mem_limit gpus gpu": "write resources: {cpus: 2, memory: 4GiB, gpus: 1}",
+    "env_file secrets secret":
+      "write secret_env: {VARIABLE: NAME} for a value from `secret set`, or env for plain values",
+    "user": "the user is a setting of the executor, in the node's configuration",
+    "retry attempts max_retries backoff_limit": "write retries: N",
+    "retry_delay retry_interval delay": "write backoff: 30s for the delay before a retry",
+    "active_deadline_seconds time_limit timeout_minutes": "write timeout: 30m",
+    "node_selector constraint constraints labels runs_on": "write require: LABEL on a job or runner",
+    "enabled disabled paused suspend":
+      "a file does not record this; use `schedule pause`, `service stop` or `runner pause`",
+    "no_strict no_worker no_allow_private": "write the key without no_, and the value false",
+    "state revision next last last_run owner copies source":
+      "that is status; `hero-supervisor export` prints only definitions",
+  ]
+
+  static let runnerDefaults = FileSection("runner_defaults mapping", [FileKey("workers"), FileKey("concurrency")])
+
+  static let runner = FileSection(
+    "runner",
+    ["name", "queue", "node", "concurrency", "workers", "on_node_loss"].map { FileKey($0) } + retryKeys + [
+      FileKey("executors", "", .commas), FileKey("default_timeout_seconds", "default_timeout", .duration),
+      FileKey("lease_seconds", "lease", .duration), FileKey("rate", "", .rate), FileKey("require", "", .commas),
+      FileKey("prefer", "", .commas), FileKey("resources", "resources resource", .pairs),
+      FileKey("max_resources", "max_resources max_resource", .pairs),
+    ],
+    advice: ["timeout": "write default_timeout", "parallel parallelism slots max_concurrency": "write concurrency: N"])
+
+  static let scheduledJob = FileSection("schedule's job", scheduledJobKeys)
+
+  static let schedule = FileSection(
+    "schedule",
+    [
+      FileKey("name"), FileKey("cron", "cron schedule"), FileKey("every_seconds", "every interval", .duration),
+      FileKey("time_zone", "time_zone timezone tz"), FileKey("jitter_seconds", "jitter", .duration), FileKey("overlap"),
+      FileKey("catch_up"), FileKey("late_after_seconds", "late_after", .duration),
+      FileKey("warn_after_seconds", "warn_after", .duration), FileKey("template"),
+      FileKey("params", "params param", .pairs),
+      FileKey("job", "", .job),
+    ] + scheduledJobKeys.map { $0.inside("job") },
+    advice: [
+      "concurrency_policy concurrency prohibit_overlap": "write overlap: queue, skip, replace or allow",
+      "steps pipeline": "put the steps into a template, and write template: NAME", "node": "write require: node=NAME",
+      "on_calendar at when": "write cron: \"0 3 * * *\" or every: 5m", "description": "write it as a # comment",
+    ])
+
+  static let step = FileSection(
+    "step",
+    scriptKeys + optionKeys + uniqueKeys + submissionKeys + [
+      artifacts, FileKey("after", "after needs depends_on depends", .listOrText), FileKey("on_failure"),
+      FileKey("always"),
+      FileKey("allow_failure"), FileKey("input_from", "", .sources), FileKey("array", "", .listOrText),
+    ],
+    advice: [
+      "id context_id": "a step's id and context follow from the run's --id",
+      "if when": "write always: true, or on_failure: run",
+      "continue_on_error": "write allow_failure: true",
+      "matrix each_line each_file parallel": "write array: [a, b] or array: 1-10",
+      "node each_node": "write require: node=NAME",
+    ])
+
+  static let pipeline = FileSection(
+    "pipeline", [FileKey("steps", "", .steps), artifacts] + optionKeys + submissionKeys,
+    advice: [
+      "name id context_id after on_failure input_from must_exist":
+        "it differs between runs; pass the flag to `job run`, such as --id",
+      "unique unique_for array": "set it on a step", "jobs tasks": "write steps",
+      "schedules services runners templates webhooks": "this is a file for `hero-supervisor apply -f`",
+      "cron schedule every on": "to run it regularly, define it as a template with a schedule, and use `apply`",
+    ])
+
+  /// The catalog explains why a template cannot have some of these.
+  static let templateJob = FileSection(
+    "template's job",
+    scriptKeys + optionKeys + uniqueKeys + submissionKeys + [artifacts, FileKey("id"), FileKey("context_id")])
+
+  static let template = FileSection(
+    "template",
+    [
+      FileKey("name"), FileKey("description"), FileKey("params"), FileKey("job", "", .job),
+      FileKey("steps", "", .steps),
+    ]
+      + scriptKeys + optionKeys + uniqueKeys + [artifacts],
+    advice: [
+      "parameters inputs param": "write params: {NAME: {default: VALUE}}",
+      "cron schedule every": "define a schedule with template: NAME",
+    ])
+
+  static let service = FileSection(
+    "service",
+    [FileKey("name")] + scriptKeys + programKeys + [
+      FileKey("nodes"), FileKey("node"), FileKey("count", "count replicas numprocs"), FileKey("worker"),
+      FileKey("worker_runners", "worker_runners worker_runner", .list),
+      FileKey("stop_signal", "stop_signal stopsignal"),
+      FileKey("stop_target"), FileKey("stop_grace", "stop_grace stop_grace_period stopwaitsecs", .duration),
+      FileKey("check", "", .check), FileKey("check.interval", "check_interval", .duration),
+      FileKey("check.timeout", "check_timeout", .duration),
+      FileKey("check.start_period", "check_start_period", .duration),
+      FileKey("healthy_after", "", .duration),
+    ],
+    advice: [
+      "pin": "write node: NAME",
+      "restart restart_policy autorestart autostart retries": "a service is always restarted; remove it",
+      "healthcheck health_check liveness_probe readiness_probe": "write check: COMMAND",
+      "depends_on after needs": "services have no order; let the program wait for what it needs",
+      "deploy scale instances": "write count: N", "require": "set it on the service's runner, or write node: NAME",
+      "description": "write it as a # comment",
+    ])
+
+  static let webhook = FileSection(
+    "webhook",
+    ["name", "url", "format", "runner", "allow_private", "from", "signing_secret", "ca"].map { FileKey($0) } + [
+      FileKey("events", "events event", .list), FileKey("to", "", .list), FileKey("caller_id", "caller_id caller"),
+      FileKey("signing_secret", "signing_secret_file", .secretFile), FileKey("ca_file", "ca_file receiver_ca_file"),
+    ], advice: ["secret": "write signing_secret: env:NAME", "on": "write events"])
+
+  /// By `DefinitionKind.list`, in the order of an export.
+  static let lists: KeyValuePairs<String, FileSection> = [
+    "runner_defaults": runnerDefaults, "runners": runner, "templates": template, "schedules": schedule,
+    "services": service, "webhooks": webhook,
+  ]
+
+  static let definitions = FileSection(
+    "file for apply", [FileKey("name")] + lists.map { FileKey($0.key) },
+    advice: [
+      "steps": "this is a pipeline; run it with `hero-supervisor job run --pipeline FILE`",
+      "jobs tasks cronjobs": "write schedules for jobs that recur, or templates for those that you start",
+      "version api_version kind metadata spec":
+        "a file has a name, and schedules, services, templates, runners or webhooks",
+      "prune dry_run no_wait": "pass it to `apply` as a flag", "queues": "write runners",
+    ])
+}

@@ -1,0 +1,422 @@
+"""In a file, a flag is a key. All errors come at once, and `apply --check` needs no node."""
+
+import json
+import re
+import subprocess
+
+import jsonschema
+import pytest
+from live_nodes import BINARY, ENVIRONMENT, ROOT, Node, Sandbox
+
+SECRET = "whsec_" + "c2VjcmV0" * 5
+CONNECTION = {"endpoint", "secret-file", "ca-file", "tls-certificate", "tls-key", "profile", "json", "help", "version"}
+RETRY = {"max-attempts": "4", "retry-on": "failed,3", "backoff": "30s"}
+PROGRAM = {
+    "runner": "other",
+    "executor": "shell",
+    "env": "timeout=5m",
+    "arg": "010",
+    "secret-env": "T=token",
+    "directory": "/srv",
+    "resource": "memory=1GiB",
+}
+JOB = (
+    PROGRAM
+    | RETRY
+    | {
+        "timeout": "90m",
+        "caller-id": "me",
+        "strict": True,
+        "priority": "-3",
+        "limit": "k:10/1m",
+        "unique": "u",
+        "unique-for": "1h",
+        "require": "!spot,arch!=x",
+        "artifact": "out",
+        "file": "script.sh",
+    }
+)
+TIMING = {
+    "cron": "0 3 1 1 *",
+    "time-zone": "Europe/Berlin",
+    "jitter": "2m",
+    "overlap": "skip",
+    "catch-up": "all",
+    "late-after": "1h",
+    "warn-after": "2h",
+    "context-id": "nightly",
+}
+# For each command: its list in a file, groups of flags that go together, and the flags that cannot be keys.
+COMMANDS = {
+    "schedule create": (
+        "schedules",
+        [
+            JOB | TIMING,
+            {"every": "7d", "retries": "2", "file": "script.sh"},
+            {"every": "9d", "template": "t", "param": "A=no"},
+        ],
+        {"no-strict"},
+    ),
+    "service create": (
+        "services",
+        [
+            PROGRAM
+            | {
+                "file": "script.sh",
+                "nodes": "one",
+                "node": "n1",
+                "count": "0",
+                "worker": True,
+                "worker-runner": "default",
+                "stop-signal": "INT",
+                "stop-target": "main",
+                "stop-grace": "1m",
+                "check": "true",
+                "check-interval": "3s",
+                "check-timeout": "2",
+                "check-start-period": "1m",
+                "healthy-after": "4s",
+            }
+        ],
+        {"pin", "no-worker", "no-wait"},
+    ),
+    "runner register": (
+        "runners",
+        [
+            RETRY
+            | {
+                "queue": "q",
+                "concurrency": "3",
+                "executors": "shell,echo",
+                "on-node-loss": "fail",
+                "default-timeout": "none",
+                "workers": "both",
+                "lease": "1m",
+                "rate": "10/m",
+                "require": "!spot",
+                "prefer": "a,b",
+            },
+            {"retries": "1", "resource": "cpus=1", "max-resource": "cpus=2", "queue": "sized"},
+        ],
+        set(),
+    ),
+    "webhook create": (
+        "webhooks",
+        [
+            {
+                "url": "http://127.0.0.1:9/",
+                "format": "slack",
+                "event": "node.failed",
+                "runner": "other",
+                "caller": "me",
+                "allow-private": True,
+                "signing-secret-file": "secret",
+                "receiver-ca-file": "ca.pem",
+            },
+            {"url": "smtp://127.0.0.1:9", "from": "a@b", "to": "c@d", "event": "node.failed", "allow-private": True},
+        ],
+        {"no-allow-private"},
+    ),
+}
+STEP = JOB | {
+    "run-at": "2020-01-01 09:00",
+    "start-before": "+1h",
+    "after": "first",
+    "on-failure": "run",
+    "input": "script.sh",
+    "exclude": "*.o",
+    "stdin": "script.sh",
+    "input-from": "in=first",
+    "array": "1-2",
+}
+# They choose the run, or what the command does with it.
+NO_STEP_KEYS = {
+    "id",
+    "context-id",
+    "must-exist",
+    "each-line",
+    "each-file",
+    "each-node",
+    "null",
+    "allow-empty",
+    "pipeline",
+    "template",
+    "param",
+    "resume",
+    "from",
+    "dry-run",
+    "yes",
+    "no-strict",
+}
+
+
+@pytest.fixture(scope="module")
+def node():
+    with Sandbox() as sandbox:
+        config = {"runners": [{"name": "default"}, {"name": "other"}], "secrets": {"keys": ["5a" * 32]}}
+        node = Node(sandbox, BINARY, "n1", config).start()
+        node.call("template.set", name="t", params={"A": {}}, job={"payload": "true"})
+        node.call("secret.set", runner="other", name="token", value="swordfish")
+        files = {"script.sh": "echo hi\n", "secret": SECRET, "ca.pem": "-----BEGIN CERTIFICATE-----\n"}
+        for name, text in files.items():
+            (sandbox.path / name).touch(0o600)
+            (sandbox.path / name).write_text(text)
+        yield node
+
+
+def flags_of(words):
+    command = json.loads(subprocess.check_output([BINARY, *words.split(), "--experimental-dump-help"]))["command"]
+    names = [name for argument in command["arguments"] for name in argument.get("names", [])]
+    return {name["name"] for name in names if name["kind"] == "long"} - CONNECTION
+
+
+def as_keys(flags):
+    return "{" + ", ".join(f"{flag}: {json.dumps(value)}" for flag, value in flags.items()) + "}"
+
+
+def write(node, text, name="hero.yaml"):
+    (node.sandbox.path / name).write_bytes(text if isinstance(text, bytes) else text.encode())
+    return name
+
+
+def check(path, *flags, cwd=None):
+    """Runs without a node, a key or the variables that files name."""
+    environment = ENVIRONMENT | {"HERO_ENDPOINTS": "unix:/nowhere"}
+    command = [BINARY, "apply", "--check", "-f", path, *flags]
+    return subprocess.run(command, env=environment, cwd=cwd, capture_output=True, text=True)
+
+
+def errors(node, text):
+    """Returns the errors by line, which must be the same with and without a node."""
+    done = check(write(node, text), cwd=node.sandbox.path)
+    command = ["job", "run", "--pipeline"] if re.search("^steps:", text, re.M) else ["apply", "-f"]
+    real = node.cli(*command, "hero.yaml", check=False)
+    assert (done.returncode, real.returncode, done.stdout, real.stderr) == (2, 2, "", done.stderr)
+    return {int(line): text for text, line in re.findall(r"hero\.yaml: (.*) \(line (\d+)\)$", done.stderr, re.M)}
+
+
+@pytest.mark.parametrize("words", COMMANDS)
+def test_each_flag_is_a_key_with_the_same_effect(node, words):
+    kind, groups, others = COMMANDS[words]
+    assert flags_of(words) == others.union(*groups)
+    for number, flags in enumerate(groups):
+        arguments = [f"--{flag}" if value is True else f"--{flag}={value}" for flag, value in flags.items()]
+        node.cli(*words.split(), f"{kind}{number}", *arguments)
+        text = f"name: {kind}{number}\n{kind}:\n  {kind}{number}: {as_keys(flags)}\n"
+        validate(text)
+        [change] = json.loads(node.cli("apply", "-f", write(node, text), "--dry-run", "--json").stdout)["changes"]
+        assert change["action"] == "adopt" and change["before"] == change["after"]
+
+
+def test_each_job_flag_is_a_key_of_a_step_and_a_default_of_its_pipeline(node):
+    assert flags_of("job submit") == NO_STEP_KEYS | set(STEP) | {"retries"}
+    step = STEP | {"directory": "/"}
+    own = ["file", "after", "input-from", "array", "on-failure", "unique", "unique-for"]
+    defaults = "".join(f"{flag}: {json.dumps(value)}\n" for flag, value in step.items() if flag not in own)
+    inherited = as_keys({flag: step[flag] for flag in own if "unique" not in flag})
+    jobs = []
+    for name, top, last in (
+        ("own", "", as_keys({f: v for f, v in step.items() if "unique" not in f})),
+        ("top", defaults, inherited),
+    ):
+        text = f"{top}steps:\n  first: {{command: 'true', runner: other}}\n  last: {last}\n"
+        validate(text)
+        node.cli("job", "submit", "--id", name, "--pipeline", write(node, text))
+        jobs.append(node.call("job.get", job_id=f"{name}.last.2"))
+    expected = {
+        "runner": "other",
+        "payload": "echo hi\n",
+        "timeout": 5400,
+        "caller_id": "me",
+        "strict": True,
+        "priority": -3,
+        "max_attempts": 4,
+        "retry_on": ["failed", 3],
+        "require": ["!spot", "arch!=x"],
+        "args": ["010"],
+        "artifacts": ["out"],
+        "secret_env": {"T": "token"},
+        "directory": "/",
+        "resources": {"memory": 2**30},
+    }
+    for job in jobs:
+        assert {field: job[field] for field in expected} == expected
+        assert (job["env_vars"]["timeout"], job["backoff"]["seconds"], job["limit"]["rate"]["starts"]) == ("5m", 30, 10)
+        assert (
+            job["stdin"] and job["inputs"] and job["run_at"] < job["start_before"] and list(job["input_from"]) == ["in"]
+        )
+
+
+def test_a_step_and_the_command_line_override_the_defaults(node):
+    text = "timeout: 1m\nretries: 2\npriority: 5\nsteps:\n- {name: a, run: [echo, a b], retries: 0}\n- {name: b, run: x, needs: a}"
+    node.cli("job", "submit", "--id", "over", "--pipeline", write(node, text), "--timeout", "2m")
+    a, b = (node.call("job.get", job_id=f"over.{name}") for name in "ab")
+    assert (a["payload"], a["timeout"], a["priority"], a["max_attempts"]) == ("echo 'a b'", 120, 5, 1)
+    assert (b["after"], b["max_attempts"], b["retry_on"]) == (["over.a"], 3, ["failed", "timeout", "signal"])
+
+
+MISTAKES = """name: shop
+schedules:
+  backup:
+    cron: "0 3 * * 9x"
+    timeZone: Europe/Berlin
+    comand: /opt/backup
+    timeout: soon
+    retries: 3
+    max_attempts: 2
+    env: hunter2
+  bare:
+    every: 5m
+  both: {every: 1h, command: a, job: {payload: b}}
+services:
+- name: web
+  command: ./server
+  stop_grace_seconds: 5
+  restart: always
+  count: two
+templates:
+  t:
+    retries: many
+    steps:
+      a: {command: x, priority: 500}
+      b: {command: x, after: nothing}
+webhooks:
+  ops: {url: "ftp://user:hunter2@example.com/", format: xml}
+runners: {r: {rate: fast, lease: 0}}
+version: 3
+"""
+
+
+def test_all_errors_come_at_once(node):
+    found = errors(node, MISTAKES)
+    expected = {
+        4: "schedules.backup.cron: ",
+        5: 'timeZone: unknown key; did you mean "time_zone"',
+        6: 'did you mean "command"',
+        7: "schedules.backup.timeout: ",
+        8: "conflicts with schedules.backup.max_attempts",
+        10: "NAME=VALUE",
+        11: "schedules.bare.command: is required",
+        13: "conflicts with schedules.both.command",
+        17: 'did you mean "stop_grace"',
+        18: "always restarted",
+        19: "services[0].count",
+        22: "a number from 0",
+        24: "templates.t.steps.a.priority",
+        25: 'unknown step "nothing"',
+        27: "webhooks.ops.",
+        28: "runners.r.",
+        29: "version: unknown key",
+    }
+    assert found.keys() == expected.keys() and all(expected[line] in found[line] for line in found), found
+    text = check("hero.yaml", cwd=node.sandbox.path).stderr
+    assert "hunter2" not in text and all(key in text for key in ("ops.url", "ops.format", "r.rate", "r.lease"))
+
+
+@pytest.mark.parametrize(
+    "text, expected",
+    [
+        ("name: a\nschedules:\n  s: {every: 0, command: x}\n  t: {cron: x, command: x}", {3: "s.every", 4: "t.cron"}),
+        (
+            "name: a\nschedules: {s: {every: 1m, template: t, param: B=1}}\ntemplates: {t: {cmd: x}}\nx: 1",
+            {2: "B", 4: "x"},
+        ),
+        ("name: a\nservices:\n  web: ./server", {3: "such as {command:"}),
+        ("name: a\nservices:\n  web: {name: api, command: x}", {3: "differs from its key"}),
+        ("name: a\nschedules:\n  s: {every: 1m, time_zone: UTC, time-zone: UTC, file: gone}", {3: ""}),
+        (
+            "timeout: x\nsteps:\n  a: {cmd: x, limit: k}\n  b: {after: a}\n  c: {cmd: x, priority: 101}",
+            {1: "timeout", 3: "a.limit", 4: "command or file", 5: "c.priority"},
+        ),
+    ],
+)
+def test_errors_name_the_written_key(node, text, expected):
+    found = errors(node, text)
+    assert found.keys() == expected.keys() and all(expected[line] in found[line] for line in found), found
+
+
+def test_a_missing_runner_is_found_by_the_node_and_located(node):
+    name = write(node, "name: a\nschedules:\n  s:\n    every: 1m\n    command: x\n    runner: nobody")
+    assert "whether the runner nobody exists" in check(name, cwd=node.sandbox.path).stdout
+    done = node.cli("apply", "-f", name, check=False)
+    assert (
+        done.returncode == 4
+        and "schedules.s.runner: define it under runners, or correct the name (line 6)" in done.stderr
+    )
+
+
+def test_a_check_reads_no_secret(node):
+    name = write(node, "name: a\nwebhooks:\n  ops: {url: 'env:UNSET', signing_secret_file: /nowhere, format: slack}")
+    done = check(name, "--json", cwd=node.sandbox.path)
+    assert (
+        done.stderr == ""
+        and "webhooks.ops.url, webhooks.ops.signing_secret_file" in json.loads(done.stdout)["unchecked"][0]
+    )
+
+
+SHOP = """name: saved
+schedules:
+  backup:
+    cron: "0 3 1 1 *"
+    retries: 3
+    command: |
+      echo "grüße"
+      echo done
+    env: {PORT: 8000}
+"""
+
+
+def test_a_file_means_the_same_however_it_was_saved(node):
+    node.cli("apply", "-f", write(node, SHOP))
+    windows = SHOP.replace("\n", "\r\n")
+    spaced = re.sub(r'(?m)(3|"|})$(?<!ße")', r"\1  ", SHOP)
+    for saved in windows.encode("utf-8-sig"), windows.encode("utf-16"), SHOP.rstrip(), f"---\n{spaced}...\n":
+        assert node.cli("apply", "-f", write(node, saved)).stdout == "no changes\n", saved
+    assert errors(node, windows + "    timout: 1m\r\n").keys() == {10}
+
+
+def validate(text):
+    import yaml
+
+    schema = json.loads((ROOT / "docs/reference/hero.schema.json").read_text())
+    jsonschema.Draft7Validator(schema).validate(json.loads(json.dumps(yaml.safe_load(text), default=str)))
+
+
+def examples():
+    """Yields the path and text of each file for `apply` and each pipeline in the manual and the examples."""
+    for path in sorted(ROOT.glob("examples/**/*.yaml")):
+        yield path, path.read_text()
+    for path in sorted([ROOT / "README.md", *ROOT.glob("docs/**/*.md"), *ROOT.glob("examples/**/*.md")]):
+        for text in re.findall(r"^```yaml.*?\n(.*?)^```", path.read_text(), re.M | re.S):
+            if re.search("^(steps|schedules|services|templates|runners|webhooks|runner_defaults):", text, re.M):
+                yield path, text
+
+
+def test_every_example_fits_the_schema():
+    found = list(examples())
+    assert len(found) > 15
+    for path, text in found:
+        print(path)
+        validate(text)
+        if path.suffix == ".yaml":
+            assert check(path).returncode == 0
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "schedule: {}",
+        "schedules: {a: {comand: x}}",
+        "schedules: {a: {overlap: never}}",
+        "schedules: [{cron: x}]",
+        "services: {a: {count: two}}",
+        "runners: {a: {concurrency: 0}}",
+        "steps: {a: {retries: -1}}",
+        "steps: {a: {timeout: soon}}",
+        "templates: {t: {steps: {a: {strict: maybe}}}}",
+        "steps: {a: {backoff: {sec: 1}}}",
+    ],
+)
+def test_the_schema_refuses_a_mistake(text):
+    with pytest.raises(jsonschema.ValidationError):
+        validate(text)
