@@ -59,7 +59,7 @@ package struct HeroSupervisor: AsyncParsableCommand {
       EventsCommand.self, WebhookCommand.self, KeyCommand.self, SecretCommand.self, ClusterCommand.self,
       StoreCommand.self,
       ProfileCommand.self, ConfigCommand.self, HealthCommand.self, RPCCommand.self, VersionCommand.self,
-      ManualCommand.self,
+      StatusCommand.self, ManualCommand.self,
     ])
 
   package init() {}

@@ -59,8 +59,7 @@ package enum MessageText {
   /// Returns a reason in `JobDetails.waiting` with what to do about it; `nil` if the wait is likely to end by itself.
   package static func warning(forWaiting reason: String) -> String? {
     // These include their remedy.
-    let complete = ["a job needs ", "a job requires ", "a job's ", "the store was imported with --paused"]
-    if complete.contains(where: reason.begins) { return reason }
+    if isUnplaceable(reason) || reason.begins("the store was imported with --paused") { return reason }
     return remedy(forWaiting: reason).map { "\(reason); \($0)" }
   }
 
@@ -73,6 +72,36 @@ package enum MessageText {
     if reason.hasSuffix(" is paused") { return "resume the runner" }
     if reason.hasSuffix(" is stopped") { return "start the runner" }
     return "add a node that qualifies, or lower the runner's requirements"
+  }
+
+  // MARK: Jobs that no node can run
+
+  /// How a reason begins that blames a job's own resources or labels, and how it begins once the job is named.
+  private static let unplaceableOpenings: KeyValuePairs<String, String> = [
+    "a job needs ": "it needs ", "a job requires ": "it requires ", "a job's ": "its ",
+  ]
+  private static let unplaceableName = (before: "job \"", after: "\" cannot run: ")
+
+  /// Whether a reason for waiting blames a job's own resources or labels.
+  package static func isUnplaceable(_ reason: String) -> Bool { unplaceableOpenings.contains { reason.begins($0.key) } }
+
+  /// Names the job in such a reason. A problem has no other place for the id on its way between nodes.
+  package static func naming(_ job: JobID, in reason: String) -> String {
+    guard let (old, new) = unplaceableOpenings.first(where: { reason.begins($0.key) }) else { return reason }
+    let rest = String(decoding: reason.utf8.dropFirst(old.utf8.count), as: UTF8.self)
+    return "\(unplaceableName.before)\(job)\(unplaceableName.after)\(new)\(rest)"
+  }
+
+  /// Splits a result of `naming`; `nil` for any other text.
+  package static func unplaceableJob(in cause: String) -> (id: String, reason: String)? {
+    guard cause.begins(unplaceableName.before) else { return nil }
+    let rest = Array(cause.utf8.dropFirst(unplaceableName.before.utf8.count))
+    // The id may contain the separator too.
+    guard let end = rest.indices.last(where: { rest[$0...].starts(with: unplaceableName.after.utf8) }) else {
+      return nil
+    }
+    let reason = rest[end...].dropFirst(unplaceableName.after.utf8.count)
+    return (String(decoding: rest[..<end], as: UTF8.self), String(decoding: reason, as: UTF8.self))
   }
 
   // MARK: Endings

@@ -32,6 +32,7 @@ extension MethodTraits {
     "cluster.members": MethodTraits(scopes: [.user, .register, .read], isOpen: true, needsAllRunners: true),
     "cluster.status": MethodTraits(scopes: [.user, .register, .read], isOpen: true, needsAllRunners: true),
     "cluster.problems": MethodTraits(scopes: [.user, .read], isOpen: true),
+    "cluster.attention": MethodTraits(scopes: [.user, .register, .read], isOpen: true),
     "cluster.slots": MethodTraits(scopes: [.user, .register, .read], isOpen: true, needsAllRunners: true),
     "node.drain": MethodTraits(scopes: [.admin], subjects: [Subject(["node"], "node")]),
     "runner.move": MethodTraits(scopes: [.admin], subjects: [Subject(["name"], "runner"), Subject(["node"], "node")]),

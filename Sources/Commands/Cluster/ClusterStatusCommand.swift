@@ -21,6 +21,9 @@ struct ClusterStatusCommand: AsyncParsableCommand {
       that the cluster has too many nodes for SQLite. "data" names the oldest release
       that you can go back to, and "replaced" the members that new nodes have replaced.
 
+      `hero-supervisor status` also lists failed scheduled runs, and exits with 1 if
+      anything needs attention.
+
       EXAMPLES
         hero-supervisor cluster status
         hero-supervisor cluster status --json | jq -e '.unreachable == []'

@@ -84,6 +84,7 @@ struct JobGroup: Sendable {
   func detach(_ client: ClientOptions) async throws(CommandFailure) {
     if source == .template { return client.print(id: .string(run.prefix)) }
     try await submit()
+    await node.warnOfUnplaceable(members.lazy.map { (id: $0.id, fields: $0.template) })
     if members.isEmpty, !client.json { return }
     guard client.json else { return StandardStreams.out(name: members.map(\.id).joined(separator: "\n")) }
     StandardStreams.out(json: ["context_id": .string(run.context), "ids": .array(members.map { .string($0.id) })])

@@ -144,6 +144,7 @@ extension JobFields {
       }
     }
     client.print(id: .string(id))
+    await node.warnOfUnplaceable([(id, job.fields)])
   }
 }
 

@@ -131,7 +131,7 @@ struct JobShow: AsyncParsableCommand {
   private static let maximumWidth = 200
 
   /// Returns the start of the first line and a count of the remaining ones.
-  private static func summary(_ text: String) -> String {
+  static func summary(_ text: String) -> String {
     let lines = text.utf8.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false).map { Substring($0) }
     let rest = lines.dropFirst().filter { !$0.isEmpty }.count
     return String((lines.first ?? "").prefix(maximumWidth + 1)).cut(toWidth: maximumWidth)

@@ -34,8 +34,12 @@ struct WaitingReason {
     if !StandardStreams.errorIsTerminal { pause = min(pause * 2, .seconds(60)) }
     guard since.duration(to: .now) >= Self.patience else { return reason }
     if let reason, let warning = MessageText.warning(forWaiting: reason), reported.insert(reason).inserted {
-      console.notice("warning: job \(id) cannot start yet: \(warning)".printableBelow + "\n")
+      console.notice(Self.warning(about: id, warning))
     }
     return reason
+  }
+
+  static func warning(about id: String, _ reason: String) -> String {
+    "warning: job \(id) cannot start yet: \(reason)".printableBelow + "\n"
   }
 }

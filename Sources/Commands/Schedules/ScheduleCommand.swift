@@ -14,7 +14,7 @@ struct ScheduleCommand: ParsableCommand {
       """,
     subcommands: [
       ScheduleCreate.self, ScheduleUpdate.self, ScheduleList.self, ScheduleShow.self, ScheduleLogs.self,
-      SchedulePause.self,
+      ScheduleStatus.self, SchedulePause.self,
       ScheduleResume.self, ScheduleTrigger.self, ScheduleDelete.self, ScheduleImportCrontab.self,
     ])
 
@@ -173,8 +173,10 @@ struct ScheduleList: AsyncParsableCommand {
 
 struct ScheduleShow: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "show", abstract: "Show a schedule, its last 20 outcomes and next times.",
+    commandName: "show", abstract: "Show a schedule, its last 20 outcomes and next times as JSON.",
     discussion: """
+      `schedule status` prints a table.
+
       EXAMPLES
         hero-supervisor schedule show nightly
       """)
@@ -183,14 +185,7 @@ struct ScheduleShow: AsyncParsableCommand {
   @Argument(help: "The schedule.", completion: .scheduleName) var name: String
 
   func run() async throws {
-    let node = try NodeConnection.open(client)
-    do throws(CommandFailure) {
-      StandardStreams.out(json: try await node.call("schedule.get", ["name": .string(name), "runs": 20]))
-    } catch {
-      // Version 0.1.0 rejects `runs`.
-      guard error.code == ErrorCode.invalidParams else { throw error }
-      StandardStreams.out(json: try await node.call("schedule.get", ["name": .string(name)]))
-    }
+    StandardStreams.out(json: try await NodeConnection.open(client).schedule(named: name))
   }
 }
 

@@ -31,6 +31,7 @@ export const access = {
   "cluster.members": {scopes: ["user", "register", "read"], open: true, allRunners: true},
   "cluster.status": {scopes: ["user", "register", "read"], open: true, allRunners: true},
   "cluster.problems": {scopes: ["user", "read"], open: true},
+  "cluster.attention": {scopes: ["user", "register", "read"], open: true},
   "cluster.slots": {scopes: ["user", "register", "read"], open: true, allRunners: true},
   "node.drain": {scopes: ["admin"]},
   "runner.move": {scopes: ["admin"]},

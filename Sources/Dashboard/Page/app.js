@@ -59,7 +59,8 @@ function showView({keepsFocus = false} = {}) {
   main.replaceChildren(error);
   showFrame(route);
   if (!session.holder) {
-    main.append(h("h1", {}, "Log in"), h("p", {}, "Enter your API key."), keys.loginForm());
+    main.append(h("h1", {}, "Log in"), h("p", {}, "Enter your API key."), keys.loginForm(),
+      h("p", {class: "none"}, "If you have not created one, use the key in ", h("code", {}, "admin.secret"), " in the node's data directory."));
     main.querySelector("input").focus();
     if (logoutWarning) notify(logoutWarning, true);
     return;

@@ -14,6 +14,7 @@ export class CallError extends Error {
 export class ConnectionLost extends Error {}
 
 export const UNAUTHORIZED = -32001;
+export const METHOD_NOT_FOUND = -32601;
 export const INVALID_PARAMS = -32602;
 
 const LONGEST_PAUSE_MS = 8000;

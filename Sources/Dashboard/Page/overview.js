@@ -7,18 +7,16 @@ import {follow, watchCluster} from "./feed.js";
 import {count} from "./format.js";
 import {Nodes} from "./nodes.js";
 import {showPlots} from "./plots.js";
-import {describeProblem, findProblems, problemItem, problemsOfSchedules} from "./problems.js";
+import {loadProblems, problemItem} from "./problems.js";
 import {keepFresh, PROMPTLY, REGULARLY} from "./refresh.js";
 import {session} from "./session.js";
 import {Totals} from "./totals.js";
 import {Webhooks} from "./webhooks.js";
 
-/** The noteworthy job events other than failures. */
-const TURNS = ["job.requeued", "job.unstarted", "job.moved", "job.deleted"];
+/** The noteworthy job events other than failures. Not deletions: resuming a run deletes its jobs to replace them. */
+const TURNS = ["job.requeued", "job.unstarted", "job.moved"];
 const SHOWN = 10;
 const SHOWN_PROBLEMS = 6;
-/** Schedules are polled rarely, because their changes also arrive as events. */
-const SCHEDULES_PAUSE_MS = 30000;
 
 export function show(main, {query}, signal, report) {
   const summary = h("p", {class: "summary", role: "status"}, "Loading …");
@@ -36,25 +34,15 @@ export function show(main, {query}, signal, report) {
     keepFresh(async () => totals.show(await connection.call("jobs.overview")), signal, report, PROMPTLY);
     follow({kinds: TURNS}, 50, signal, events => news.add(events));
   }
-  let [reported, schedules] = [[], []];
-  const watchSchedules = onChange => keepFresh(async () => {
-    if (!session.may("schedule.list")) return "final";
-    schedules = await connection.call("schedule.list");
-    onChange();
-  }, signal, report, {shortest: SCHEDULES_PAUSE_MS});
-  const watchProblems = onChange => keepFresh(async () => {
-    if (!session.may("cluster.problems")) return "final";
-    reported = (await connection.call("cluster.problems")).problems;
-    onChange();
+  let members, status, found;
+  const refreshProblems = keepFresh(async () => {
+    if (!session.may("cluster.attention")) return "final";
+    found = await loadProblems();
+    problems.show(found);
+    open.hidden = !found.length;
+    draw();
   }, signal, report, REGULARLY);
   if (!session.may("cluster.members")) {
-    const drawOwn = () => {
-      const found = [...reported.map(describeProblem), ...problemsOfSchedules(schedules, reported)];
-      problems.show(found);
-      open.hidden = !found.length;
-    };
-    watchProblems(drawOwn);
-    watchSchedules(drawOwn);
     summary.textContent = "Your key does not have access to cluster status.";
     return;
   }
@@ -64,12 +52,10 @@ export function show(main, {query}, signal, report) {
   // Polled separately from the nodes: a long runner list is fetched less often, and unresponsive nodes delay the
   // webhook list.
   let [runners, slots] = [[], []];
-  watchProblems(draw);
   keepFresh(async () => {
     slots = await connection.call("cluster.slots");
     draw();
   }, signal, report, PROMPTLY);
-  const refreshSchedules = watchSchedules(draw);
   keepFresh(async () => {
     hooks.show(await connection.call("webhook.list"));
   }, signal, report, REGULARLY);
@@ -77,7 +63,6 @@ export function show(main, {query}, signal, report) {
     runners = await connection.call("get_all_runner_status");
     draw();
   }, signal, report);
-  let members, status;
   const refresh = keepFresh(async () => {
     [members, status] = await Promise.all([
       connection.call("cluster.members"), connection.call("cluster.status"),
@@ -87,12 +72,10 @@ export function show(main, {query}, signal, report) {
 
   function draw() {
     if (!members) return;
-    const found = findProblems(members, status, runners, reported, schedules);
-    problems.show(found);
-    open.hidden = !found.length;
-    const words = summarize(members, status, found.length > 0);
+    const isWell = found?.length === 0;
+    const words = summarize(members, status, isWell);
     if (summary.textContent !== words) summary.textContent = words;
-    summary.classList.toggle("well", !found.length);
+    summary.classList.toggle("well", isWell);
     showFailover(failover, status.failover ?? {});
     nodes.show(members, slots, runners, query, refresh);
     news.add(members.map(changeOf));
@@ -101,16 +84,16 @@ export function show(main, {query}, signal, report) {
   watchCluster(signal, change => {
     // Node changes come from `cluster.members` instead, which includes their times.
     if (change.runner || change.schedule) news.add([change]);
-    if (change.schedule) refreshSchedules();
+    refreshProblems();
     refresh();
     refreshRunners();
   });
 }
 
-function summarize(members, {node, runners}, hasProblems) {
+function summarize(members, {node, runners}, isWell) {
   const alive = members.filter(member => member.state === "alive").length;
   const nodes = members.length > 1 ? `${alive} of ${members.length} nodes are alive` : `${node} is alive`;
-  return `${nodes}, with ${count(runners.total, "runner")}.${hasProblems ? "" : " No problems detected."}`;
+  return `${nodes}, with ${count(runners.total, "runner")}.${isWell ? " No problems detected." : ""}`;
 }
 
 /** Says what a failure costs. The node's text has commands between backticks. */

@@ -25,7 +25,7 @@ export function showPlots(signal, report) {
     if (text === shown || signal.aborted) return;
     shown = text;
     element.hidden = ![...history.completed, ...history.failed, ...history.wait_seconds].some(Boolean);
-    jobs.replaceChildren(...plotJobs(history), h("small", {}, gaps));
+    jobs.replaceChildren(...plotJobs(history), h("small", {}, "Counts jobs that ran in the last hour. Failed includes timeouts. ", gaps));
     times.replaceChildren(...plotTimes(history), h("small", {}, gaps));
   }, signal, report, {shortest: PAUSE_MS});
   return element;

@@ -5,7 +5,7 @@ import {connection} from "./connection.js";
 import {cell, h, showList, table} from "./dom.js";
 import {exactSpan, jobLink, ownerNote, preciseSpan, state, templateLink, until} from "./format.js";
 import {parametersText} from "./parameters.js";
-import {describeProblem, problemItem} from "./problems.js";
+import {loadProblems, problemItem} from "./problems.js";
 import {keepFresh, PROMPTLY, REGULARLY} from "./refresh.js";
 import {address} from "./route.js";
 import {drawRuns} from "./runchart.js";
@@ -52,11 +52,9 @@ export function show(main, {name}, signal, report) {
     draw();
   }, signal, report, PROMPTLY);
   keepFresh(async () => {
-    if (!session.may("cluster.problems")) return "final";
-    // The schedule's state already shows `schedule_failing`.
-    const own = (await connection.call("cluster.problems")).problems
-      .filter(({kind, subject}) => subject === name && kind.startsWith("schedule_") && kind !== "schedule_failing");
-    showList(problems, own, ({kind}) => kind, problem => problemItem({...describeProblem(problem), href: null}));
+    // The schedule's state and runs already show the other kinds.
+    const own = (await loadProblems({schedule: name})).filter(({kind}) => kind.startsWith("schedule_") && kind !== "schedule_failing");
+    showList(problems, own, ({kind}) => kind, problem => problemItem({...problem, href: null}));
   }, signal, report, REGULARLY);
 }
 

@@ -11,7 +11,8 @@ export class Totals {
   #sample = h("small");
   #tiles = h("div", {class: "tiles"});
   #gaps = h("small", {class: "warning"});
-  element = h("section", {"aria-label": "Totals"}, this.#tiles, this.#gaps);
+  element = h("section", {"aria-label": "Totals"}, this.#tiles,
+    h("small", {}, "Totals count all stored jobs. Failed includes those that were stopped or never ran. "), this.#gaps);
   failures = h("section", {"aria-label": "Latest failures"}, h("h2", {}, "Latest failures ", this.#sample), this.#groups.element);
 
   /** Shows the result of `jobs.overview`. */
@@ -24,7 +25,7 @@ export class Totals {
       {title: "Oldest wait", value: wait ? span(wait.seconds) : "none", filter: {status: "queued", runner: wait?.runner}},
     ], item => item.title, tile);
     this.#gaps.textContent = unreachable ? `The totals omit jobs on unreachable nodes: ${someOf(unreachable)}.` : "";
-    this.#sample.textContent = sampled ? `${count(sampled, "job")}, by reason` : "none";
+    this.#sample.textContent = sampled ? `${count(sampled, "job")} that failed or timed out, except because of another job` : "none";
     this.#groups.show(failures);
   }
 }

@@ -25,7 +25,10 @@ extension LocalJobs {
       for needs in await runners[0].queue.waitingNeeds {
         var found: [Problem] = []
         for runner in active {
-          guard let (cause, remedy) = await obstacle(to: needs, at: runner) else { break }
+          guard let (reason, remedy) = await obstacle(to: needs, at: runner) else { break }
+          // The keys of the queue's other runners must not learn the job's id.
+          let job = needs.runner == runner.name ? await runner.queue.firstWaiting(with: needs) : nil
+          let cause = job.map { MessageText.naming($0, in: reason) } ?? reason
           found.append(
             Problem(
               .queueUnserved, subject: runner.name.rawValue, runner: runner.name, cause: cause + unseen, remedy: remedy)

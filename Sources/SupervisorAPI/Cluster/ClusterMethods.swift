@@ -24,10 +24,10 @@ extension SupervisorAPI {
       "cluster.problems": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(params, call)
         let (problems, unreachable) = await registry.problemChecks.problems()
-        let visible = problems.filter { $0.problem.runner.map(grant.allows) ?? (grant.runners == nil) }
-        let list = visible.map { JSON.problem($0, isLimited: grant.runners != nil) }
+        let list = problems.filter { grant.allows($0.problem) }.map { JSON.problem($0, for: grant) }
         return call.marking(["problems": .array(list)], lacking: unreachable)
       },
+      "cluster.attention": attentionMethod,
       "cluster.slots": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.admit(params, call)
         let (nodes, unreachable) = await registry.survey.activities()
@@ -101,11 +101,11 @@ extension JSON {
     ]
   }
 
-  fileprivate static func problem(_ open: OpenProblem, isLimited: Bool) -> JSON {
+  fileprivate static func problem(_ open: OpenProblem, for grant: Grant) -> JSON {
     [
       "kind": .string(open.problem.kind.rawValue), "subject": .string(open.problem.subject), "since": time(open.since),
       "cause": .string(open.problem.cause),
-      "remedy": .string(isLimited ? open.problem.limitedRemedy : open.problem.remedy),
+      "remedy": .string(grant.remedy(for: open.problem)),
       "reported_by": nodeNames(open.reporters),
     ]
   }
@@ -149,10 +149,10 @@ extension JSON {
 
   /// Encodes a path fault: traffic from the member `from` does not reach the member `to`.
   private static func link(_ report: ReportedFault) -> JSON {
-    let (observer, peer) = (JSON.string(report.observer.rawValue), JSON.string(report.fault.peer.rawValue))
-    let (from, to) = report.fault.kind == .noUDPTo ? (observer, peer) : (peer, observer)
+    let (from, to) = report.ends
     return [
-      "from": from, "to": to, "missing": report.fault.kind == .noLink ? "link" : "udp", "seen_by": observer,
+      "from": .string(from.rawValue), "to": .string(to.rawValue),
+      "missing": report.fault.kind == .noLink ? "link" : "udp", "seen_by": .string(report.observer.rawValue),
       "reason": .string(report.fault.reason),
     ]
   }

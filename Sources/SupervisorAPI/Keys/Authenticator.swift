@@ -106,6 +106,15 @@ public final class Authenticator: Sendable {
     _ = try admit([scope], secret: try params.optionalString("secret"), call, isNew: false)
   }
 
+  /// Whether the key of an admitted call could also call another method that only reads.
+  func allows(_ method: String, _ params: Params, _ call: APICall) -> Bool {
+    let (traits, secret) = (MethodTraits.of(method), try? params.optionalString("secret"))
+    guard traits.isOpen || Self.presentedKey(secret, call) != nil,
+      let grant = try? admit(traits.scopes, secret: secret, call, isNew: false, method: method)
+    else { return false }
+    return !traits.needsAllRunners || grant.allowsAllRunners
+  }
+
   /// Counts a call that creates these jobs against the rate limit of each distinct `caller_id` among them.
   /// - Throws: `unavailable` (-32009) if one of them is over its rate. The call then counts for none of them.
   func countCall(creating jobs: some Sequence<Job>) throws(JSONRPCError) {

@@ -142,7 +142,8 @@ def test_responses_have_only_declared_fields(node):
     call("node.status", node="n1")
     for method in (
         "jobs.count jobs.overview events.list template.list schedule.list service.list key.list key.current "
-        "secret.list runner.defaults cluster.status cluster.members cluster.problems node.features node.history"
+        "secret.list runner.defaults cluster.status cluster.members cluster.problems node.features node.history "
+        "cluster.attention"
     ).split():
         call(method)
     assert sorted(faults) == []

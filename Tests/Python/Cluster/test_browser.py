@@ -41,7 +41,7 @@ def page(node):
 
 def log_in(page, node):
     page.load()
-    page.sees("Enter your API key.")
+    page.sees("Enter your API key.", "admin.secret")
     page.press((node.data / "admin.secret").read_text().strip(), Keys.ENTER)
     page.sees("Log out")
 
@@ -560,12 +560,43 @@ def test_stop_and_retry_without_a_plan(page, node, code):
     assert {job["status"] for job in node.jobs(caller_id=name)} == {"failed"}
 
 
-def test_a_replaced_member_needs_no_attention(page, node):
+def test_the_overview_names_a_job_that_cannot_run_and_shows_it_first_on_a_phone(page, node):
+    submit(node, "too-big", resources={"gpus": 99})
+    page.go("#/")
+    page.sees("Job too-big cannot run", "it needs gpus=99", "Totals count all stored jobs.")
+    page.resize(390, 740)
+    try:
+        above = """const top = label => document.querySelector(`[aria-label=${label}]`).getBoundingClientRect().top;
+            return top("Problems") < top("Totals")"""
+        page.until("the problems above the totals", lambda: page.browser.execute_script(above))
+    finally:
+        page.resize(1280, 900)
+    page.click("Job too-big cannot run")
+    page.find("//h1[.='too-big']")
+    node.call("job.stop", job_id="too-big")
+
+
+def test_a_resumed_run_does_not_appear_as_deleted(page, node, tmp_path):
+    file = tmp_path / "pipeline.yaml"
+    file.write_text(f"steps: {{load: {{payload: test -e {tmp_path}/fixed}}}}")
+    node.run("job", "run", "--pipeline", file, "--id", "again", status=1)
+    (tmp_path / "fixed").touch()
+    node.run("job", "run", "--pipeline", file, "--resume", "again")
+    page.go("#/")
+    page.sees("n1 joined the cluster")
+    page.settle()
+    assert "was deleted" not in page.text()
+
+
+def test_a_webhook_has_one_row(page):
     script = """
-        const [members, status, done] = arguments;
-        const source = new URL("problems.js", document.querySelector("script[type=module]").src);
-        import(source).then(page => done(page.findProblems(members, status, [], [], []).map(({text}) => text)))"""
-    gone = [{"name": "old", "state": "failed"}, {"name": "left", "state": "left", "draining": True}]
-    status = node.call("cluster.status") | {"replaced": ["old", "left"]}
-    members = [*gone, {"name": "lost", "state": "failed"}]
-    assert page.browser.execute_async_script(script, members, status) == ["lost is down"]
+        const [entries] = arguments;
+        return import("/dashboard/webhooks.js").then(({Webhooks}) => {
+          const hooks = new Webhooks();
+          hooks.show(entries);
+          return [...hooks.element.querySelectorAll("tbody tr")].map(row => [...row.cells].map(c => c.textContent));
+        })"""
+    entry = {"name": "crm", "server": "crm.example", "delivered": 2, "waiting": 1}
+    entries = [entry | {"node": "n1"}, entry | {"node": "n2", "problem": "refused"}]
+    rows = page.browser.execute_script(script, entries)
+    assert rows == [["crm", "n1, n2", "config", "crm.example", "4", "2", "n2: refused"]]

@@ -81,7 +81,7 @@ def runners(t):
     with applied(t, "runners", [{"name": name} for name in t.names], {"concurrency": 2}, total=50):
         for method in ("list_runners", "get_all_runner_status", "get_all_status", "worker.list", "jobs.overview"):
             t.measure_call(method, "of many runners")
-        for method in ("cluster.status", "cluster.problems", "cluster.slots", "node.history"):
+        for method in ("cluster.status", "cluster.problems", "cluster.attention", "cluster.slots", "node.history"):
             t.measure_call(method, "with many runners")
         with t.measure("/metrics with many runners"):
             assert t.node.http("GET", "/metrics")[0] == 200
@@ -103,6 +103,7 @@ def schedules(t):
     with applied(t, "schedules", rare_schedules(t), {"overlap": "allow"}):
         t.measure_call("schedule.list", runs=20)
         t.measure_command("schedule list")
+        t.measure_call("cluster.attention", "with many schedules")
 
 
 @scenario()

@@ -164,7 +164,7 @@ def test_a_job_stays_within_its_runner(node):
     wait_for_reason(node, "over", "must be at most memory=512.0 MiB")
     node.cli("runner", "set", "default", "--max-resource", "memory=2G")
     assert output(node, "over") == ""
-    wait_for("the problem", lambda: "a job requires node=n1" in str(node.call("cluster.problems")))
+    wait_for("the problem", lambda: '"outside" cannot run: it requires node=n1' in str(node.call("cluster.problems")))
 
     for bad in {"resources": {"cpu": 1}}, {"require": "a"}, {"directory": "a"}, {"directory": "/\0"}:
         error = node.respond("jobs.create", {"job": job("bad", "default", **bad)})["error"]

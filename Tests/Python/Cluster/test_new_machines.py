@@ -94,10 +94,12 @@ def test_a_node_that_came_first_replaces_one_member_and_ends_its_warnings(sandbo
     for command in (["service", "list"], ["service", "logs", "web"], ["webhook", "list"], ["cluster", "status"]):
         assert n1.cli(*command).stderr == "", command
     assert "unreachable" not in n1.call("node.history")
+    assert n1.call("cluster.attention") == {"items": [], "omitted": 0, "restricted": False}
 
     cluster.kill(n3)
     assert [problem["subject"] for problem in wait_for("the report", lambda: problems(n4, "node_down"))] == ["n3"]
     assert n1.call("cluster.status")["unreachable"] == ["n3"]
+    assert [item["subject"] for item in n1.call("cluster.attention")["items"] if item["kind"] == "node_down"] == ["n3"]
 
     # A machine with the name of a replaced member is new too.
     cluster.wipe(n2)

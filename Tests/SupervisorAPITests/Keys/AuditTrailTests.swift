@@ -113,7 +113,7 @@ struct AuditTrailTests {
         ("get_runner_logs", ["r"]),
         ("job.get", ["e"]), ("job.history", ["e"]), ("events.list", []),
         ("cluster.members", []), ("cluster.status", []), ("cluster.slots", []), ("cluster.problems", []),
-        ("node.history", []),
+        ("node.history", []), ("cluster.attention", []),
         ("webhook.list", []), ("service.list", []), ("template.list", []),
         ("rpc.discover", []), ("node.status", ["n1"]), ("token.list", ["secret": .string(Key.admin)]),
         ("secret.list", ["secret": .string(Key.admin)]), ("key.list", ["secret": .string(Key.admin)]),

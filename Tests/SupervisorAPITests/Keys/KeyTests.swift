@@ -63,6 +63,7 @@ struct KeyTests {
     ("jobs.list", [.user, .read], [], .list),
     ("jobs.overview", [.user, .read], ["runner": "r"], .runner),
     ("cluster.problems", [.user, .read], [], .nothing),
+    ("cluster.attention", [.user, .register, .read], [], .nothing),
     ("jobs.count", [.user, .read], ["runner": "r"], .runner),
     ("worker.list", [.user, .read], ["runner": "r"], .runner),
     ("work.fetch", [.user, .worker], ["runner": "r", "worker": "w"], .runner),

@@ -823,6 +823,10 @@ class AsyncClient:
         """Returns the open `problems`, and the members that are `unreachable`, if any."""
         return dict(await self.call("cluster.problems", []))
 
+    async def cluster_attention(self, *, schedule: str | None = None) -> dict[str, Any]:
+        """Returns the `items` that the dashboard and `status` list, or only those about one schedule."""
+        return dict(await self.call("cluster.attention", _given({"schedule": schedule})))
+
     async def cluster_slots(self) -> list[dict[str, Any]]:
         """Returns the used and total slots of each live member."""
         return list(await self.call("cluster.slots", []))

@@ -824,6 +824,10 @@ class Client:
         """Returns the open `problems`, and the members that are `unreachable`, if any."""
         return dict(self.call("cluster.problems", []))
 
+    def cluster_attention(self, *, schedule: str | None = None) -> dict[str, Any]:
+        """Returns the `items` that the dashboard and `status` list, or only those about one schedule."""
+        return dict(self.call("cluster.attention", _given({"schedule": schedule})))
+
     def cluster_slots(self) -> list[dict[str, Any]]:
         """Returns the used and total slots of each live member."""
         return list(self.call("cluster.slots", []))

@@ -1,0 +1,109 @@
+import ArgumentParser
+import JSONRPC
+import SupervisorClient
+import Terminal
+
+/// `hero-supervisor status`: what needs attention, as the dashboard lists it.
+struct StatusCommand: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "status", abstract: "Show what needs attention.",
+    discussion: """
+      Lists what the dashboard shows under Problems, the worst first: nodes that are
+      down, failing services, schedules whose last run failed, jobs that cannot run.
+      Each item names the command that tells more.
+
+      EXAMPLES
+        hero-supervisor status
+        hero-supervisor status --json | jq -r '.items[].text'
+
+      EXIT STATUS
+        0 nothing needs attention
+        1 something does
+        3 no node could be reached
+        4 the node rejected the request
+      """)
+
+  @OptionGroup var client: ClientOptions
+  /// Taken only to name the right commands, since `systemctl status` takes a name.
+  @Argument(help: .private) var names: [String] = []
+
+  func run() async throws {
+    if let name = names.first {
+      let commands = ["service show", "schedule status", "job show", "runner status"]
+      throw CommandFailure.usage(
+        "status takes no name, got \(quoted(name)); to see one thing, use one of these:",
+        hints: commands.map { Self.command($0, name) })
+    }
+    let answer = try await Self.attention(try NodeConnection.open(client))
+    guard let items = answer.result["items"]?.arrayValue else {
+      throw CommandFailure.unexpected("cluster.attention", answer.result)
+    }
+    if client.json { StandardStreams.out(json: answer.result) } else { StandardStreams.out(Self.text(answer.result)) }
+    answer.missing.warn(one: "the list may be incomplete", several: "the list may be incomplete")
+    if !items.isEmpty { throw ExitCode(ExitStatus.failed.rawValue) }
+  }
+
+  private static func attention(_ node: NodeConnection) async throws(CommandFailure)
+    -> (result: JSON, missing: MissingMembers)
+  {
+    do throws(CommandFailure) {
+      let answer = try await node.answer(to: "cluster.attention", .array([]))
+      return (answer.result, MissingMembers(answer))
+    } catch {
+      guard error.code == ErrorCode.methodNotFound else { throw error }
+    }
+    let answer = try await node.answer(to: "cluster.problems", .array([]))
+    StandardStreams.error(
+      "note: the node is older than 0.5.0, so this lists only its problems; "
+        + "`hero-supervisor schedule list` shows failed runs\n")
+    let items = (answer.result["problems"]?.elements ?? []).map { problem -> JSON in
+      let (kind, subject) = (problem[cell: "kind"], problem[cell: "subject"])
+      let see: JSON = ["type": "cluster", "name": JSON.null]
+      return [
+        "kind": .string(kind), "subject": .string(subject), "severity": "warning",
+        "text": .string("\(subject): \(kind.replacing("_", with: " "))"),
+        "detail": .string("\(problem[cell: "cause"]). Remedy: \(problem[cell: "remedy"])."),
+        "since": problem["since"] ?? JSON.null, "see": see,
+      ]
+    }
+    return (["items": .array(items), "omitted": 0, "restricted": false], MissingMembers(answer))
+  }
+
+  private static func text(_ result: JSON) -> String {
+    var blocks = (result["items"]?.elements ?? []).map { describe($0) + "  see: \(nextCommand(for: $0))\n" }
+    if blocks.isEmpty {
+      return result["restricted"] == true
+        ? "Nothing that this key can see needs attention.\n" : "Nothing needs attention.\n"
+    }
+    if let omitted = result["omitted"]?.intValue, omitted > 0 { blocks.append("and \(omitted) more\n") }
+    return blocks.joined(separator: "\n")
+  }
+
+  /// Returns an item's headline and detail as lines.
+  static func describe(_ item: JSON) -> String {
+    let age = item["since"]?.stringValue == nil ? "" : " (\(ShortTime.since(item["since"])) ago)"
+    let detail = item["detail"]?.stringValue ?? ""
+    return "\(item[cell: "severity"]): \(item[cell: "text"])\(age)".printable() + "\n"
+      + (detail.isEmpty ? "" : "  \(detail.printableBelow)\n")
+  }
+
+  private static func nextCommand(for item: JSON) -> String {
+    let name = item["see"]?["name"]?.stringValue
+    let line =
+      switch item["see"]?["type"]?.stringValue {
+      case "job": command(item["kind"] == "last_run_failed" ? "job logs" : "job show", name)
+      case "schedule": command("schedule status", name)
+      case "service": command("service show", name)
+      case "runner": command("runner status", name)
+      case "webhook": command("webhook list")
+      case "node": command("cluster members")
+      default: command("cluster status")
+      }
+    return line.printable()
+  }
+
+  private static func command(_ words: String, _ name: String? = nil) -> String {
+    guard let name else { return "hero-supervisor \(words)" }
+    return "hero-supervisor \(words) \(name.utf8.first == UInt8(ascii: "-") ? "-- " : "")\(shellWord(name))"
+  }
+}

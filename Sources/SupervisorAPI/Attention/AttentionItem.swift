@@ -1,0 +1,60 @@
+import ExactText
+import JSONRPC
+import Supervisor
+
+/// Something that an operator should look at, worded for the dashboard and for `status`.
+struct AttentionItem {
+  /// What to look at next. Clients turn it into a link or a command.
+  enum Reference {
+    case job(String)
+    case schedule(String)
+    case service(String)
+    /// `nil` for several runners.
+    case runner(String?)
+    case webhook(String)
+    case node(String)
+    case cluster
+  }
+
+  let kind: String
+  let subject: String
+  let text: String
+  var detail = ""
+  var since: Timestamp?
+  /// Whether work is at a standstill somewhere.
+  var isCritical = false
+  var see = Reference.cluster
+
+  private static let maximumDetailBytes = 4000
+
+  var json: JSON {
+    [
+      "kind": .string(kind), "subject": .string(subject), "severity": isCritical ? "critical" : "warning",
+      "text": .string(text), "detail": .string(detail.shortened(toBytes: Self.maximumDetailBytes)),
+      "since": .time(since), "see": see.json,
+    ]
+  }
+
+  /// Lists the first five names, and counts the others.
+  static func some(of names: [some Name]) -> String {
+    names.prefix(5).map(\.rawValue).joined(separator: ", ") + (names.count > 5 ? " and \(names.count - 5) more" : "")
+  }
+
+  static func count(_ number: Int, _ noun: String) -> String { "\(number) \(noun)\(number == 1 ? "" : "s")" }
+}
+
+extension AttentionItem.Reference {
+  fileprivate var json: JSON {
+    let (type, name): (String, String?) =
+      switch self {
+      case .job(let id): ("job", id)
+      case .schedule(let name): ("schedule", name)
+      case .service(let name): ("service", name)
+      case .runner(let name): ("runner", name)
+      case .webhook(let name): ("webhook", name)
+      case .node(let name): ("node", name)
+      case .cluster: ("cluster", nil)
+      }
+    return ["type": .string(type), "name": name.map(JSON.string) ?? JSON.null]
+  }
+}
