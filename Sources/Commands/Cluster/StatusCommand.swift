@@ -70,7 +70,9 @@ struct StatusCommand: AsyncParsableCommand {
   }
 
   private static func text(_ result: JSON) -> String {
-    var blocks = (result["items"]?.elements ?? []).map { describe($0) + "  see: \(nextCommand(for: $0))\n" }
+    var blocks = (result["items"]?.elements ?? []).map { item in
+      describe(item) + nextCommands(for: item).map { "  see: \($0.printable())\n" }.joined()
+    }
     if blocks.isEmpty {
       return result["restricted"] == true
         ? "Nothing that this key can see needs attention.\n" : "Nothing needs attention.\n"
@@ -87,19 +89,18 @@ struct StatusCommand: AsyncParsableCommand {
       + (detail.isEmpty ? "" : "  \(detail.printableBelow)\n")
   }
 
-  private static func nextCommand(for item: JSON) -> String {
+  private static func nextCommands(for item: JSON) -> [String] {
     let name = item["see"]?["name"]?.stringValue
-    let line =
-      switch item["see"]?["type"]?.stringValue {
-      case "job": command(item["kind"] == "last_run_failed" ? "job logs" : "job show", name)
-      case "schedule": command("schedule status", name)
-      case "service": command("service show", name)
-      case "runner": command("runner status", name)
-      case "webhook": command("webhook list")
-      case "node": command("cluster members")
-      default: command("cluster status")
-      }
-    return line.printable()
+    return switch item["see"]?["type"]?.stringValue {
+    case "job" where item["kind"] == "last_run_failed": [command("job show", name), command("job logs", name)]
+    case "job": [command("job show", name)]
+    case "schedule": [command("schedule status", name)]
+    case "service": [command("service show", name)]
+    case "runner": [command("runner status", name)]
+    case "webhook": [command("webhook list")]
+    case "node": [command("cluster members")]
+    default: [command("cluster status")]
+    }
   }
 
   private static func command(_ words: String, _ name: String? = nil) -> String {

@@ -25,7 +25,7 @@ export class Totals {
       {title: "Oldest wait", value: wait ? span(wait.seconds) : "none", filter: {status: "queued", runner: wait?.runner}},
     ], item => item.title, tile);
     this.#gaps.textContent = unreachable ? `The totals omit jobs on unreachable nodes: ${someOf(unreachable)}.` : "";
-    this.#sample.textContent = sampled ? `${count(sampled, "job")} that failed or timed out, except because of another job` : "none";
+    this.#sample.textContent = sampled ? `${count(sampled, "job")} that failed or timed out; those whose dependency failed are left out` : "none";
     this.#groups.show(failures);
   }
 }

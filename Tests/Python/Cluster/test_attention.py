@@ -7,6 +7,7 @@ import shlex
 import threading
 
 import pytest
+from database import outage
 from harness import Cluster, exchange, members, paused, settled, submit
 from live_nodes import KEY, job, wait_for
 
@@ -59,10 +60,11 @@ def test_status_lists_a_failed_run_until_it_is_repaired(node, tmp_path):
     done = node.cli("status", check=False)
     assert (done.returncode, done.stderr) == (1, "")
     assert done.stdout.startswith("warning: The last run of backup failed (")
-    assert follow(node, done.stdout) == ["no tape\n"]
+    shown, logs = follow(node, done.stdout)
+    assert "exit status 1" in shown and logs == "no tape\n"
     done = node.cli("status", "--json", check=False)
     assert (done.returncode, json.loads(done.stdout)) == (1, attention(node))
-    with Client(node.address, secret=KEY) as client:
+    with Client(node.address, KEY) as client:
         assert [item["see"] for item in client.cluster_attention()["items"]] == [{"type": "job", "name": run}]
         assert client.cluster_attention(schedule="other")["items"] == []
     node.cli("cluster", "status")
@@ -105,7 +107,7 @@ def test_a_key_sees_only_what_other_methods_show_it(node):
     assert (first, second) == ("Schedule orphan is failing", "2 paused runners with queued jobs")
     assert sorted(runs) == ["The last run of mine failed", "The last run of theirs failed"]
     assert texts(node, schedule="orphan") == [first]
-    assert len(follow(node, node.cli("status", check=False).stdout)) == 4
+    assert len(follow(node, node.cli("status", check=False).stdout)) == 6
     assert not attention(node, new_key(node, "reader"))["restricted"]
 
     limited = new_key(node, "limited", runners=["mine"])
@@ -241,6 +243,21 @@ def test_schedule_status_is_a_table(node):
     node.call("config.apply", name="shop", templates=[template], schedules=[schedule])
     node.call("schedule.pause", name="hourly")
     text = shown("hourly")
-    for row in "state paused", "every 3600 s", "template report", "parameter WHO=me", "applied from shop", "no runs yet":
+    assert text.endswith("\nno runs yet\n")
+    for row in "state paused", "every 3600 s", "template report", "parameter WHO=me", "applied from shop":
         assert f"\n{row}\n" in text
     assert node.cli("schedule", "status", "missing", check=False).returncode == 4
+
+
+def test_status_responds_while_the_database_is_down(sandbox, new_store):
+    store = new_store("postgres")
+    cluster = Cluster(sandbox, store, 1)
+    [node] = cluster.nodes
+    cluster.runner("default", node)
+    trigger(node, "backup", "false")
+    node.call("runner.pause", name="default")
+    assert texts(node) == ["The last run of backup failed"]
+    with outage(store):
+        wait_for("the problem", lambda: "The database is unavailable to n1" in texts(node))
+        done = node.cli("status", check=False)
+        assert done.returncode == 1 and "critical: The database is unavailable" in done.stdout
