@@ -18,6 +18,12 @@ package struct HeroSupervisor: AsyncParsableCommand {
         hero-supervisor job run --runner default 'echo hello'
         hero-supervisor job list --status failed
 
+      SHORT FORMS
+      `run`, `ps` and `logs` stand for `job run`, `job list` and `job logs`. The verbs
+      list, show, create, update and delete work wherever a noun has that operation.
+      -h prints a summary of a command, and --help all of it. Connection options and
+      --json may precede the command.
+
       ENDPOINTS
       Pass --endpoint, or set HERO_ENDPOINTS to a comma-separated list. An endpoint
       is HOST:PORT, https://HOST:PORT or unix:PATH. The default is the local node:
@@ -65,13 +71,39 @@ package struct HeroSupervisor: AsyncParsableCommand {
   package init() {}
 
   /// Parses the arguments that follow the program's name.
-  /// - Throws: `CommandFailure` for an unknown command, or the parser's error, which may be a request for help.
+  /// - Throws: `CommandFailure` for a mistake, or `CleanExit` with the text that was requested.
   package static func command(from arguments: [String]) async throws -> any ParsableCommand {
-    if let unknown = UnknownCommand(arguments, of: self) { throw unknown.failure }
-    // Asynchronous parsing would start the global executor's threads, which wake an idle node every second.
-    let node = arguments.first == "node" ? try? NodeCommand.parse(Array(arguments.dropFirst())) : nil
-    let command: any ParsableCommand = if let node { node } else { try await asyncParseAsRoot(arguments) }
-    RepeatedOptions.warn(in: arguments, of: type(of: command))
+    let invocation = try Invocation(arguments)
+    let command = try await parse(invocation)
+    // The parser returns its own `help` command for -h and --help.
+    let options = invocation.rest.prefix { $0 != "--" }
+    let isShort = type(of: command)._commandName == "help" && options.contains("-h") && !options.contains("--help")
+    if !invocation.isRequest, isShort || !type(of: command).configuration.subcommands.isEmpty {
+      throw CleanExit.message(ShortHelp(invocation: invocation).text)
+    }
+    MisreadOptions.warn(in: invocation.rest, of: type(of: command))
     return command
+  }
+
+  private static func parse(_ invocation: Invocation) async throws -> any ParsableCommand {
+    // Asynchronous parsing would start the global executor's threads, which wake an idle node every second.
+    if invocation.arguments.first == "node", let node = try? NodeCommand.parse(invocation.rest) { return node }
+    var scriptError: (any Error)?
+    if let words = ShellCommandWords(invocation) {
+      do {
+        let command = try await asyncParseAsRoot(words.arguments)
+        if words.areScript(of: command) { return command }
+      } catch { scriptError = error }
+    }
+    do { return try await asyncParseAsRoot(invocation.arguments) } catch {
+      let isScriptRequest = invocation.arguments.first?.hasPrefix("--generate-completion-script") == true
+      let root: any ParsableCommand.Type = isScriptRequest ? CompletionRoot.self : self
+      let code = root.exitCode(for: error)
+      if code.isSuccess { throw CleanExit.message(root.fullMessage(for: error)) }
+      guard code == .validationFailure, !isScriptRequest, !invocation.isRequest else { throw error }
+      let mistake = UsageMistake(invocation)
+      guard let scriptError, mistake.hasScriptAfterTerminator else { throw mistake.failure(error) }
+      throw mistake.failure(scriptError, ignoresSurplus: true)
+    }
   }
 }

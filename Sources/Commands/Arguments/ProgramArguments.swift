@@ -1,4 +1,3 @@
-import ArgumentParser
 import ExactText
 import Glibc
 import NodeSettings
@@ -66,41 +65,5 @@ package enum ProgramArguments {
       }
     }
     return "$'\(text.joined())'" + (bytes.count > 60 ? "…" : "")
-  }
-}
-
-/// An argument in subcommand position that names no subcommand.
-struct UnknownCommand {
-  private let word: String
-  /// The commands before `word`, starting with the program's name.
-  private let group: [String]
-  private let validCommands: [String]
-
-  /// Finds the first unknown subcommand; returns `nil` if the arguments name a valid command or omit it.
-  init?(_ arguments: [String], of root: any ParsableCommand.Type) {
-    var command = root
-    var group: [String] = [root._commandName]
-    for argument in arguments {
-      let commands = command.configuration.subcommands
-      // Leave options, and the arguments of a leaf command, to the parser.
-      guard !commands.isEmpty, !argument.hasPrefix("-"), argument != "help" else { return nil }
-      guard let next = commands.first(where: { $0._commandName == argument }) else {
-        word = argument
-        self.group = group
-        validCommands = commands.filter { $0.configuration.shouldDisplay }.map { $0._commandName }
-        return
-      }
-      command = next
-      group.append(argument)
-    }
-    return nil
-  }
-
-  /// The usage error, which lists the valid commands and suggests a close match.
-  var failure: CommandFailure {
-    let suggestion = didYouMean(word, among: validCommands).map { "\($0) " } ?? ""
-    return CommandFailure.usage(
-      "\(group.joined(separator: " ")) has no command \(quoted(word))",
-      hints: ["\(suggestion)available commands: \(validCommands.joined(separator: ", "))"])
   }
 }

@@ -22,6 +22,9 @@ extension CommandFailure {
     case .notSecured(_, let reason): self.init(message: "\(error)", hints: reason.hints, status: .unreachable)
     case .rpc(let code, let message, let data):
       self.init(code: code, message: message, data: data, hasKey: hasKey)
+      if code == ErrorCode.notFound, method == "job.logs" {
+        hints.append("for a service or schedule, use `hero-supervisor service logs` or `hero-supervisor schedule logs`")
+      }
     // 502 and 504 mean that a proxy could not reach a node, or lost its connection.
     case .connectionLost, .timedOut, .httpStatus(_, status: 502, _), .httpStatus(_, status: 504, _):
       self.init(
@@ -58,27 +61,35 @@ extension CommandFailure {
       text = "API key required. Set HERO_SECRET or use --secret-file."
       hints.append("the local node's admin.secret is used automatically only over its socket, unix:PATH")
     case ErrorCode.methodNotFound: hints.append("`hero-supervisor rpc rpc.discover` lists the methods of this node")
-    case ErrorCode.notFound where data?["key"] != nil:
-      hints.append("`hero-supervisor key list` shows the existing keys")
-    case ErrorCode.notFound where data?["token"] != nil:
-      hints.append("`hero-supervisor cluster token list` shows the existing tokens")
-    case ErrorCode.notFound where data?["job"] != nil:
-      hints.append("`hero-supervisor job list` shows the existing jobs")
-    case ErrorCode.notFound where data?["schedule"] != nil:
-      hints.append("`hero-supervisor schedule list` shows the existing schedules")
-    case ErrorCode.notFound where data?["service"] != nil:
-      hints.append("`hero-supervisor service list` shows the existing services")
-    case ErrorCode.notFound where data?["template"] != nil:
-      hints.append("`hero-supervisor template list` shows the existing templates")
-    case ErrorCode.notFound where data?["webhook"] != nil:
-      hints.append("`hero-supervisor webhook list` shows the webhooks of each node")
-    case ErrorCode.notFound where data?["node"] != nil, ErrorCode.unreachable: hints.append(Self.seeMembers)
-    case ErrorCode.notFound where data?["runner"] == "default": hints.append(Self.createDefaultRunner)
-    case ErrorCode.notFound: hints.append("`hero-supervisor runner list` shows the existing runners")
+    case ErrorCode.unreachable: hints.append(Self.seeMembers)
+    case ErrorCode.notFound:
+      let hint = Self.lists.first { data?[$0.key] != nil }
+      let isDefaultRunner = hint?.key == "runner" && data?["runner"] == "default"
+      if let hint { hints.append(isDefaultRunner ? Self.createDefaultRunner : hint.value) }
     default: break
     }
     self.init(message: text, hints: hints, status: .refused, code: code)
     job = data?["job"]?.stringValue
+  }
+
+  /// Describes an error that the command itself has found in a node's response.
+  init(_ error: JSONRPCError) { self.init(code: error.code, message: error.message, data: error.data, hasKey: true) }
+
+  /// Where to look for each kind of thing that was not found.
+  private static var lists: KeyValuePairs<String, String> {
+    [
+      "key": "`hero-supervisor key list` shows the existing keys",
+      "token": "`hero-supervisor cluster token list` shows the existing tokens",
+      "job": "`hero-supervisor job list` shows the existing jobs",
+      "artifact": "`hero-supervisor job artifacts ID --list` shows a job's artifacts",
+      "schedule": "`hero-supervisor schedule list` shows the existing schedules",
+      "service": "`hero-supervisor service list` shows the existing services",
+      "template": "`hero-supervisor template list` shows the existing templates",
+      "secret": "`hero-supervisor secret list` shows the existing secrets and their runners",
+      "webhook": "`hero-supervisor webhook list` shows the webhooks of each node",
+      "node": seeMembers,
+      "runner": "`hero-supervisor runner list` shows the existing runners",
+    ]
   }
 
   /// Returns the flag or argument that sets an API field, such as `--retry-on` for `params.job.retry_on[0]`.

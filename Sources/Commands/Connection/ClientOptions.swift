@@ -45,6 +45,15 @@ struct ClientOptions: ParsableArguments {
   @Flag(help: "Print JSON.")
   var json = false
 
+  /// The options that take a value.
+  static let optionNames = ["--endpoint", "--secret-file", "--ca-file", "--tls-certificate", "--tls-key", "--profile"]
+
+  /// Returns how many words the option that begins with `word` has; 0 if it is none of these options.
+  static func wordCount(of word: String) -> Int {
+    if optionNames.contains(word) { return 2 }
+    return word == "--json" || optionNames.contains { word.utf8.starts(with: "\($0)=".utf8) } ? 1 : 0
+  }
+
   /// The default API address, used when no endpoint is given and the data directory shows no sign of a node.
   private static let defaultEndpoint = "\(HostPort.defaultAPI)"
 

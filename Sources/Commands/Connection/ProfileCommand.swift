@@ -19,7 +19,7 @@ struct ProfileCommand: ParsableCommand {
         hero-supervisor profile use prod
         hero-supervisor job list --profile staging
       """,
-    subcommands: [ProfileAdd.self, ProfileUse.self, ProfileList.self, ProfileRemove.self])
+    subcommands: [ProfileAdd.self, ProfileUse.self, ProfileList.self, ProfileShow.self, ProfileRemove.self])
 }
 
 struct ProfileAdd: ParsableCommand {
@@ -151,20 +151,41 @@ struct ProfileList: ParsableCommand {
   func run() throws {
     let saved = try ClientProfiles(environment: processEnvironment())
     let profiles = saved.profiles.sorted { $0.key < $1.key }
-    if json {
-      let entries = profiles.map { name, profile -> JSON in
-        [
-          "name": .string(name), "current": .bool(name == saved.current),
-          "endpoints": .array(profile.endpoints.map(JSON.string)), "has_key": .bool(profile.key != nil),
-          "has_ca": .bool(profile.authorities != nil),
-        ]
-      }
-      return StandardStreams.out(json: .array(entries))
-    }
+    if json { return StandardStreams.out(json: .array(profiles.map { saved.summary($0.key, $0.value) })) }
     let rows = profiles.map { name, profile -> [String] in
       [name, name == saved.current ? "yes" : "no", profile.endpoints.joined(separator: ",")]
     }
     StandardStreams.out(table: Table(["PROFILE", "CURRENT", "ENDPOINTS"], rows: rows).rendered)
+  }
+}
+
+struct ProfileShow: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "show", abstract: "Show a profile, without its key.",
+    discussion: """
+      EXAMPLES
+        hero-supervisor profile show prod
+      """)
+
+  @Argument(help: "The profile's name. (default: the current profile)", completion: .profileName) var name: String?
+  @Flag(help: "Print JSON.") var json = false
+
+  func run() throws {
+    let saved = try ClientProfiles(environment: processEnvironment())
+    guard let name = name ?? saved.current else {
+      throw CommandFailure.usage("no profile is current", hints: ["`hero-supervisor profile list` shows the profiles"])
+    }
+    ListEntry.print(saved.summary(name, try saved.require(name)), asJSON: json)
+  }
+}
+
+extension ClientProfiles {
+  fileprivate func summary(_ name: String, _ profile: ClientProfile) -> JSON {
+    [
+      "name": .string(name), "current": .bool(name == current),
+      "endpoints": .array(profile.endpoints.map(JSON.string)), "has_key": .bool(profile.key != nil),
+      "has_ca": .bool(profile.authorities != nil),
+    ]
   }
 }
 

@@ -17,7 +17,7 @@ struct KeyCommand: ParsableCommand {
         hero-supervisor key list
         hero-supervisor key revoke ci
       """,
-    subcommands: [KeyCreate.self, KeyList.self, KeyRevoke.self])
+    subcommands: [KeyCreate.self, KeyList.self, KeyShow.self, KeyRevoke.self])
 }
 
 struct KeyCreate: AsyncParsableCommand {
@@ -129,6 +129,23 @@ struct KeyList: AsyncParsableCommand {
     let table = Table(["NAME", "STATE", "SCOPES", "RUNNERS", "CREATED", "EXPIRES", "CREATOR"], rows: rows)
     StandardStreams.out(
       table: lists.isWide ? table.rendered : table.rendered(dropping: ["CREATED", "CREATOR", "RUNNERS"]))
+  }
+}
+
+struct KeyShow: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "show", abstract: "Show a created key's rights and state, but not the key itself.",
+    discussion: """
+      EXAMPLES
+        hero-supervisor key show ci
+      """)
+
+  @OptionGroup var client: ClientOptions
+  @Argument(help: "The key's name.", completion: .keyName) var name: String
+
+  func run() async throws {
+    let keys = try ListEntry.find("key", name, in: await client.call("key.list", .object([:])))
+    ListEntry.print(keys[0], asJSON: client.json)
   }
 }
 

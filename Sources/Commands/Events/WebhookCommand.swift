@@ -13,7 +13,9 @@ struct WebhookCommand: ParsableCommand {
         hero-supervisor webhook create ops --url env:SLACK_URL --format slack
         hero-supervisor webhook list
       """,
-    subcommands: [WebhookList.self, WebhookCreate.self, WebhookUpdate.self, WebhookDelete.self, WebhookTest.self])
+    subcommands: [
+      WebhookList.self, WebhookShow.self, WebhookCreate.self, WebhookUpdate.self, WebhookDelete.self, WebhookTest.self,
+    ])
 }
 
 struct WebhookCreate: AsyncParsableCommand {
@@ -144,5 +146,30 @@ struct WebhookList: AsyncParsableCommand {
     let header = ["WEBHOOK", "NODE", "SERVER", "DELIVERED", "WAITING", "PROBLEM"]
     let rows = webhooks.elements.map { $0.cells("name", "node", "server", "delivered", "waiting", "problem") }
     StandardStreams.out(table: Table(header, rightAligned: ["DELIVERED", "WAITING"], rows: rows).rendered)
+  }
+}
+
+struct WebhookShow: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "show", abstract: "Show a webhook's events and deliveries on each node.",
+    discussion: """
+      Only the scheme and host of its URL are shown. --json prints an array with an
+      object for each node.
+
+      EXAMPLES
+        hero-supervisor webhook show ops
+      """)
+
+  @OptionGroup var client: ClientOptions
+  @Argument(help: "The webhook's name.") var name: String
+
+  func run() async throws {
+    let answer = try await NodeConnection.open(client).answer(to: "webhook.list", .array([])).warnIfIncomplete()
+    let entries = try ListEntry.find("webhook", name, in: answer.result)
+    if client.json { return StandardStreams.out(json: .array(entries)) }
+    for (index, entry) in entries.enumerated() {
+      if index > 0 { StandardStreams.out("\n") }
+      ListEntry.print(entry, asJSON: false)
+    }
   }
 }

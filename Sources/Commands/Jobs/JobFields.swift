@@ -16,7 +16,7 @@ struct JobBasics: ParsableArguments {
   @Option(help: "The job id. Repeating the command with the same id creates no second job. (default: a random UUID)")
   var id: String?
 
-  @Argument(help: "The script or data for the executor; - reads it from standard input.")
+  @Argument(help: "The script or data for the executor, or a command after --; - reads it from standard input.")
   var payload: String?
 
   func validate() throws {

@@ -12,12 +12,16 @@ struct JobRun: AsyncParsableCommand {
       empty directory on the node or worker. Send files with --input and --stdin.
       Each --artifact is downloaded to the current directory, or to --output.
 
+      Several words after -- form a shell command, with each word quoted. A single
+      word is the script itself, and may contain pipes and variables.
+
       Ctrl-C stops waiting, but the job continues unless --stop-on-interrupt is
       given. If the job is retried, the new output follows the old, with a notice on
       standard error. --json prints only the last attempt's result.
 
       EXAMPLES
-        hero-supervisor job run --runner default 'echo hello'
+        hero-supervisor job run 'echo hello'
+        hero-supervisor job run --timeout 5m -- ls -l /srv
         hero-supervisor job run --runner default --env WHO=you 'echo "hi $WHO"'
         hero-supervisor job run --runner default -e python --file a.py > a.csv
         hero-supervisor job run --runner default --timeout 2.5 'sleep 60'

@@ -12,8 +12,16 @@ enum LocalFileHint {
     guard let path = words.first(where: { word in lines.contains { names(word, in: $0) } && isFile(word) }) else {
       return nil
     }
-    let flag = words.count == 1 ? "run it with --file" : "send it with --input"
-    return "\(path) is a local file, but jobs start in an empty directory on their node; \(flag) \(shellWord(path))"
+    let advice = words.count == 1 ? howToRun(path) : "send it with --input \(shellWord(path))"
+    return "\(path) is a local file, but jobs start in an empty directory on their node; \(advice)"
+  }
+
+  private static func howToRun(_ path: String) -> String {
+    let word = shellWord(path)
+    if [".yaml", ".yml", ".json"].contains(where: path.hasSuffix) {
+      return "run its steps with --pipeline \(word), or store its definitions with `hero-supervisor apply -f \(word)`"
+    }
+    return "run it with \(path.hasSuffix(".py") ? "--executor python " : "")--file \(word)"
   }
 
   /// Whether a line has the path, possibly made absolute. Its first word is the program that complains.

@@ -13,7 +13,8 @@ struct RunnerCommand: ParsableCommand {
         hero-supervisor runner stop default --force
       """,
     subcommands: [
-      RunnerRegister.self, RunnerList.self, RunnerStatusCommand.self, RunnerStart.self, RunnerStop.self,
+      RunnerRegister.self, RunnerList.self, RunnerShow.self, RunnerStatusCommand.self,
+      RunnerStart.self, RunnerStop.self,
       RunnerMove.self, RunnerPause.self, RunnerResume.self, RunnerSet.self, RunnerDefaultsCommand.self,
       RunnerRemove.self, RunnerWorkersCommand.self,
     ])

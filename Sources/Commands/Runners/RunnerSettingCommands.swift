@@ -36,6 +36,32 @@ struct RunnerResume: AsyncParsableCommand {
   func run() async throws { try await client.change(name, by: "runner.resume", "resumed") }
 }
 
+/// `hero-supervisor runner show`
+struct RunnerShow: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "show", abstract: "Show a runner's settings.",
+    discussion: """
+      `runner status` shows its node, state and job counts.
+
+      EXAMPLES
+        hero-supervisor runner show reports
+      """)
+
+  @OptionGroup var client: ClientOptions
+  @Argument(help: "The runner name.", completion: .runnerName) var name: String
+
+  func run() async throws {
+    let settings = try await client.call("runner.get", ["name": .string(name)])
+    if client.json { StandardStreams.out(json: settings) } else { Self.print(settings) }
+  }
+
+  static func print(_ settings: JSON) {
+    for (key, value) in settings.objectValue?.members ?? [] {
+      StandardStreams.out("\(key): \(key.hasSuffix("resources") ? ResourceFlags.text(value) : value.cell)\n")
+    }
+  }
+}
+
 /// `hero-supervisor runner set`
 struct RunnerSet: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -73,9 +99,7 @@ struct RunnerSet: AsyncParsableCommand {
       ? try await node.call("runner.update", .object(params))
       : try await node.call("runner.get", ["name": .string(name)])
     if client.json { return StandardStreams.out(json: settings) }
-    for (key, value) in settings.objectValue?.members ?? [] {
-      StandardStreams.out("\(key): \(key.hasSuffix("resources") ? ResourceFlags.text(value) : value.cell)\n")
-    }
+    RunnerShow.print(settings)
     changes.noteSingleNode(name, settings)
   }
 }

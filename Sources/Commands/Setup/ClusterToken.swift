@@ -16,7 +16,7 @@ struct ClusterToken: ParsableCommand {
         hero-supervisor cluster token list
         hero-supervisor cluster token revoke 3f9c1a7be204
       """,
-    subcommands: [Create.self, List.self, Revoke.self])
+    subcommands: [Create.self, List.self, Show.self, Revoke.self])
 
   struct Create: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -71,6 +71,24 @@ struct ClusterToken: ParsableCommand {
     }
   }
 
+  struct Show: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "Show a join token's state, without its secret.",
+      discussion: """
+        EXAMPLES
+          hero-supervisor cluster token show 3f9c1a7be204
+        """)
+
+    @OptionGroup var client: ClientOptions
+    @Argument(help: "The id that `cluster token list` shows, or the token itself.") var id: String
+
+    func run() async throws {
+      let id = try ClusterToken.id(of: id)
+      let tokens = try ListEntry.find("token", id, by: "id", in: await client.call("token.list", .object([:])))
+      ListEntry.print(tokens[0], asJSON: client.json)
+    }
+  }
+
   struct Revoke: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "Revoke a join token on all nodes.",
@@ -85,12 +103,17 @@ struct ClusterToken: ParsableCommand {
     @Argument(help: "The id that `cluster token list` shows, or the token itself.") var id: String
 
     func run() async throws {
-      let id = JoinToken(text: id)?.id ?? id
-      // The id is logged, so a damaged token must not pass as one.
-      guard id.utf8.allSatisfy({ Character(UnicodeScalar($0)).isHexDigit }) else {
-        throw CommandFailure.usage("expected a complete token, or an id from `hero-supervisor cluster token list`")
-      }
+      let id = try ClusterToken.id(of: id)
       try await client.perform("token.revoke", ["id": .string(id)], confirmation: "revoked \(id)")
     }
+  }
+
+  private static func id(of text: String) throws(CommandFailure) -> String {
+    let id = JoinToken(text: text)?.id ?? text
+    // The id is logged, so a damaged token must not pass as one.
+    guard id.utf8.allSatisfy({ Character(UnicodeScalar($0)).isHexDigit }) else {
+      throw .usage("expected a complete token, or an id from `hero-supervisor cluster token list`")
+    }
+    return id
   }
 }

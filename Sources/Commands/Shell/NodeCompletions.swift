@@ -68,7 +68,7 @@ enum NodeCompletions {
 
   /// Extracts the endpoint and credential options from a partial command line; `nil` if they are invalid.
   static func options(in words: [String]) -> ClientOptions? {
-    let names = ["--endpoint", "--secret-file", "--ca-file", "--tls-certificate", "--tls-key", "--profile"]
+    let names = ClientOptions.optionNames
     var found: [String] = []
     for (index, word) in words.enumerated() where names.contains(String(word.prefix { $0 != "=" })) {
       if word.contains("=") {

@@ -1,0 +1,22 @@
+import ArgumentParser
+import Terminal
+
+/// Warns about options that parse, but do not mean what the user thinks. Scripts may rely on them, so they are no errors.
+enum MisreadOptions {
+  static func warn(in arguments: [String], of command: any ParsableCommand.Type) {
+    let words = arguments.prefix { $0 != "--" }
+    let isVariable = words.indices.dropLast().contains { index in
+      words[index] == "-e" && words[..<index].last != "--arg" && words[index + 1].utf8.contains(UInt8(ascii: "="))
+    }
+    if isVariable { StandardStreams.error("warning: -e selects the executor; set a variable with --env NAME=VALUE\n") }
+
+    // The parser keeps only the last value of an option that takes one.
+    let names = words.filter { $0.hasPrefix("-") }.map { String($0.prefix { $0 != "=" }) }
+    let repeated = Dictionary(grouping: names) { $0 }.filter { $0.value.count > 1 }.keys
+    if repeated.isEmpty { return }
+    let single = Parameter.all(of: command).filter { $0.takesValue && !$0.isRepeating }
+    for name in repeated.sorted() where single[name: name] != nil {
+      StandardStreams.error("warning: \(name) is repeated; only its last value is used\n")
+    }
+  }
+}
