@@ -1,7 +1,7 @@
 import ArgumentParser
 import Terminal
 
-/// Warns about options that parse, but do not mean what the user thinks. Scripts may rely on them, so they are no errors.
+/// Warns about options that parse but are probably mistakes. Scripts may rely on them, so they are not errors.
 enum MisreadOptions {
   static func warn(in arguments: [String], of command: any ParsableCommand.Type) {
     let words = arguments.prefix { $0 != "--" }

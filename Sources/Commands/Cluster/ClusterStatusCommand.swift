@@ -19,7 +19,7 @@ struct ClusterStatusCommand: AsyncParsableCommand {
       cluster's problems follow the table; they do not change the exit status.
       "failover" says whether the jobs of a failed node run elsewhere, and "size"
       that the cluster has too many nodes for SQLite. "data" names the oldest release
-      that you can go back to, and "replaced" the members that new nodes have replaced.
+      that you can go back to, and "replaced" the members that new nodes replaced.
 
       EXAMPLES
         hero-supervisor cluster status

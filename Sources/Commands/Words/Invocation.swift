@@ -88,8 +88,8 @@ struct Invocation {
       return .usage(message, hints: [hint])
     }
     let commands = (path.isEmpty ? CompletionRoot.self : command).visibleSubcommands.map { $0._commandName }
-    let suggestion = didYouMean(word, among: commands).map { "\($0) " } ?? ""
-    return .usage(message, hints: ["\(suggestion)available commands: \(commands.joined(separator: ", "))"])
+    let suggestion = didYouMean(word, among: commands).map { [$0] } ?? []
+    return .usage(message, hints: suggestion + ["available commands: \(commands.joined(separator: ", "))"])
   }
 
   /// The hint for `delete job ID` and `get jobs`, as kubectl has them.

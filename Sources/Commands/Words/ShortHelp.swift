@@ -8,7 +8,7 @@ struct ShortHelp {
   private static let everydayOptions = [
     "--cron", "--every", "--time-zone", "--status", "--follow", "--runner", "--detach", "--env", "--timeout",
     "--retries", "--file", "--id", "--directory", "--count", "--check", "--resource", "--input", "--run-at",
-    "--pipeline",
+    "--pipeline", "--executor",
   ]
 
   let invocation: Invocation
@@ -47,7 +47,7 @@ struct ShortHelp {
     let column = (commands.map { $0._commandName.count }.max() ?? 0) + 4
     let list = commands.flatMap { Self.entry("  " + $0._commandName, $0.configuration.abstract, column: column) }
     let lines = heading("<command> [options]") + ["", "Commands"] + list
-    let footer = ["", "Add -h to a command for a summary, or see `\(invocation.name) --help`."]
+    let footer = ["", "Add -h to a command, or see `\(invocation.name) --help`."]
     return lines + (lines.count + examples.count + footer.count <= Self.height ? examples : []) + footer
   }
 

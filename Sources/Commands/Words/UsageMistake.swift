@@ -69,6 +69,7 @@ struct UsageMistake {
   }
 
   private func refusal(_ error: any Error) -> CommandFailure {
+    if invocation.isGroup { return .usage("a command is missing") }
     var hints: [String] = []
     if arguments.isEmpty, slots.first?.isRequired == true, ["show", "status", "logs"].contains(invocation.path.last) {
       hints = ["`hero-supervisor \(invocation.path.dropLast().joined(separator: " ")) list` shows all of them"]
@@ -85,16 +86,18 @@ struct UsageMistake {
     if advice == nil, command == "secret set" { return surplus }
     var hints = (advice ?? hint(for: "OPTION")).map { [$0] } ?? []
     if invocation.isGroup, hints.isEmpty { hints = ["options follow the command"] }
-    // After a single word, the option may be meant for that program.
-    if let script = scriptIndex, !invocation.rest[script].utf8.contains(UInt8(ascii: " ")) { hints += scriptHint }
-    return .usage("\(invocation.name) has no option \(quoted(name))", hints: hints)
+    // After a single word, a long option may be meant for that program, and a short one almost always is.
+    if let script = scriptIndex, !invocation.rest[script].utf8.contains(UInt8(ascii: " ")), !scriptHint.isEmpty {
+      hints = (name.hasPrefix("--") ? hints : []) + scriptHint
+    }
+    return .usage("\(command.isEmpty ? invocation.name : command) has no option \(quoted(name))", hints: hints)
   }
 
   /// The arguments are not repeated, because a misplaced one is often a secret.
   private var surplus: CommandFailure {
     let expected = slots.isEmpty ? "no arguments" : "only \(slots.map(\.title).joined(separator: " "))"
     let hints = scriptHint.isEmpty ? hint(for: "ARGUMENT").map { [$0] } ?? [] : scriptHint
-    return .usage("too many arguments: \(invocation.name) takes \(expected)", hints: hints)
+    return .usage("too many arguments: \(command) takes \(expected)", hints: hints)
   }
 
   private func hint(for word: String) -> String? {

@@ -62,6 +62,7 @@ extension WordTable {
       `runner set NAME --concurrency N`, `runner pause NAME`
       task tasks container alloc : these are jobs: `run COMMAND`, `ps`, `job show ID`; Python tasks need a worker, \
       see docs/guides/python-workers.md
+      python celery : `run --executor python CODE` runs a script; for tasks, see docs/guides/python-tasks.md
       pipeline pipelines workflow dag : `run --pipeline FILE` runs a pipeline, and `template list` shows stored ones
       array : `run --array 1-10 COMMAND` runs an array
       validate check lint : use `apply --check -f FILE` for definitions, or `config check FILE` for a configuration

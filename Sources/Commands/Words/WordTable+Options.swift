@@ -42,6 +42,8 @@ extension WordTable {
       "job stop, job delete, job retry": """
       -y --yes : ids need no confirmation; `--all` acts on every job that the filters select, without asking
       --failed : use `--status failed`
+      """,
+      "job stop, job delete": """
       -f --force -s --signal -9 : `job stop ID` sends SIGTERM and then SIGKILL; `job delete ID` then deletes the job
       """,
       "schedule create, schedule update": """
@@ -99,6 +101,12 @@ extension WordTable {
       --validate : use `--check`
       --filename -k -R --recursive ARGUMENT : use `--file FILE`, once for each file
       """,
+      "job wait, job result": """
+      --timeout -t : the wait has no limit; run the command under timeout(1)
+      """,
+      "events": """
+      --since --until : use `--limit N`
+      """,
       "status": """
       ARGUMENT : use `job show ID`, `service show NAME` or `schedule status NAME`
       """,
@@ -137,6 +145,7 @@ extension WordTable {
       --stderr --stdout : use `--stream stderr` or `--stream stdout`
       -w -f --follow : use `--watch`
       -w --watch -F : use `--follow`
+      -w --watch : run the command under watch(1), or see `events --follow`
       -d --detach --no-block : use `--no-wait`
       --wait : omit it: the command waits unless you pass `--no-wait`
       -f --force : use `--yes`

@@ -22,9 +22,9 @@ struct WordTable {
     /// The text, with the program's name in front of each command.
     var hint: String {
       let parts = text.split(separator: "`", omittingEmptySubsequences: false).enumerated().map { index, part in
-        index.isMultiple(of: 2) || part.hasPrefix("-") ? String(part) : "`hero-supervisor \(part)`"
+        index.isMultiple(of: 2) || part.hasPrefix("-") ? String(part) : "hero-supervisor \(part)"
       }
-      return parts.joined()
+      return parts.joined(separator: "`")
     }
 
     /// The options that the text recommends for the command that was typed.

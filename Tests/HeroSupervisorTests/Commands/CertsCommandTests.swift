@@ -75,7 +75,7 @@ struct CertsCommandTests {
     for (arguments, words) in [
       (["issue", "a/b", "--authority", authority], "NAME must be 1 to 64 letters"),
       (["issue", "ca", "--authority", authority], "NAME must be"),
-      (["issue", "-x", "--authority", authority], "Missing expected argument"),
+      (["issue", "-x", "--authority", authority], "has no option \"-x\""),
       (["issue", "n", "--authority", authority, "--ip", "10.0.0"], "--ip must be a numeric address, got \"10.0.0\""),
       (["issue", "n", "--authority", authority, "--dns", "a b"], "cannot issue n: \"a b\" is not a valid host name"),
       (["issue", "n", "--authority", authority, "--days", "0"], "--days must be a number from 1 to 36500, got 0"),
