@@ -105,7 +105,7 @@ def test_the_python_client(node):
         del stored["steps"]
         assert client.templates() == [stored]
         assert client.apply_config("py", templates=[PLAIN])["changes"][0]["action"] == "adopt"
-        assert client.export_config("py")["definitions"] == {"templates": [PLAIN]}
+        assert client.export_config("py")["definitions"] == {"templates": [PLAIN | {"params": {}}]}
         client.delete_template("t")
         assert client.templates() == []
 
