@@ -50,7 +50,7 @@ package protocol CatalogHost: Actor {
   var list: [RunnerName] { get }
   nonisolated var sizedRunners: [RunnerName] { get }
 
-  nonisolated func size(of name: RunnerName, queue: QueueName, overrides: RunnerOverrides) -> ResourceAmounts?
+  nonisolated func settings(of name: RunnerName, queue: QueueName, overrides: RunnerOverrides) -> RunnerSettings
   nonisolated func queue(of name: RunnerName) -> QueueName?
   nonisolated func isConfigured(_ name: RunnerName, queue: QueueName) -> Bool
   nonisolated func isMember(_ name: NodeName) -> Bool
@@ -71,6 +71,10 @@ package protocol CatalogHost: Actor {
 }
 
 extension CatalogHost {
+  nonisolated func size(of name: RunnerName, queue: QueueName, overrides: RunnerOverrides) -> ResourceAmounts? {
+    settings(of: name, queue: queue, overrides: overrides).size
+  }
+
   /// Throws while this node may not know all runners.
   func requireReady() async throws(JSONRPCError) {
     if let reason = await unreadiness { throw .unavailable(reason, retryAfterMilliseconds: 500) }

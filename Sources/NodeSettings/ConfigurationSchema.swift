@@ -113,14 +113,14 @@ struct ConfigurationSchema {
     section.fill(&api.server.corsOrigins, "cors_origins", .list(of: .origin, what: "origins or \"*\""))
     section.fill(
       &api.server.trustedProxies, "trusted_proxies", .list(of: .addressRange, what: "addresses or CIDR blocks"))
-    section.fill(&api.server.maxRequestBytes, "max_request_bytes", .int(1024...(1 << 30)))
-    section.fill(&api.maxResponseBytes, "max_response_bytes", .int(1024...(1 << 30)))
+    section.fill(&api.server.maxRequestBytes, "max_request_bytes", .bytes(1024...(1 << 30)))
+    section.fill(&api.maxResponseBytes, "max_response_bytes", .bytes(1024...(1 << 30)))
     // A key inside a body is unknown until the body is read, so the unauthenticated share must hold the largest message.
     let defaults = HTTPServerConfiguration()
     let headroom = defaults.maxUnauthenticatedBytes - defaults.maxRequestBytes
     let share = max(api.server.maxRequestBytes, api.maxResponseBytes, defaults.maxRequestBytes) + headroom
     api.server.maxBufferedBytes = max(defaults.maxBufferedBytes, 2 * share)
-    section.fill(&api.server.maxBufferedBytes, "max_buffered_bytes", .int((32 << 20)...(1 << 40)))
+    section.fill(&api.server.maxBufferedBytes, "max_buffered_bytes", .bytes((32 << 20)...(1 << 40)))
     api.server.maxUnauthenticatedBytes = min(share, api.server.maxBufferedBytes / 2)
     section.fill(&api.maxBatch, "max_batch", .int(1...1_000_000))
     section.fill(&api.server.maxConnections, "max_connections", .int(1...1_000_000))
@@ -231,8 +231,8 @@ struct ConfigurationSchema {
   private static func readJobs(_ section: inout SettingReader, node: NodeName) -> JobsConfiguration {
     // `instance` marks the jobs' processes so that orphans can be found. The node or worker sets it when it starts.
     var jobs = JobsConfiguration(options: JobSettings(node: node, instance: ""))
-    section.fill(&jobs.options.maxOutputBytes, "max_output_bytes", .int(0...(1 << 30)))
-    section.fill(&jobs.options.fileLimits.bytes, "max_file_bytes", .int(0...(1 << 34)))
+    section.fill(&jobs.options.maxOutputBytes, "max_output_bytes", .bytes(0...(1 << 30)))
+    section.fill(&jobs.options.fileLimits.bytes, "max_file_bytes", .bytes(0...(1 << 34)))
     section.fill(&jobs.options.fileLimits.count, "max_files", .int(0...100_000))
     section.fill(&jobs.options.uploadTime, "upload_seconds", seconds: 1...604_800)
     section.fill(&jobs.options.killGrace, "kill_grace_seconds", seconds: 0...3600)
@@ -245,7 +245,7 @@ struct ConfigurationSchema {
     section.fill(&jobs.options.hidesUnrequestedGPUs, "hide_unrequested_gpus", .bool)
     section.fill(&jobs.options.priorityAging, "priority_aging", .int(0...1_000_000))
     jobs.options.maxWaitingPerCaller = section.optional("max_waiting_per_caller", .int(1...1_000_000))
-    jobs.options.maxWaitingBytesPerCaller = section.optional("max_waiting_bytes_per_caller", .int(1...(1 << 50)))
+    jobs.options.maxWaitingBytesPerCaller = section.optional("max_waiting_bytes_per_caller", .bytes(1...(1 << 50)))
     jobs.options.maxRunningPerCaller = section.optional("max_running_per_caller", .int(1...1_000_000))
     return jobs
   }
@@ -255,7 +255,7 @@ struct ConfigurationSchema {
     retention.interval = .seconds(TestDelays.capped(Int(retention.interval.components.seconds)))
     section.fill(&retention.days, "days", .days(0...36_500))
     section.fill(&retention.maximumJobs, "max_jobs", .int(1...(.max)))
-    retention.maximumBytes = section.optional("max_bytes", .int(1...(1 << 50)))
+    retention.maximumBytes = section.optional("max_bytes", .bytes(1...(1 << 50)))
     section.fill(&retention.events, "events", .int(1000...(.max)))
     return retention
   }

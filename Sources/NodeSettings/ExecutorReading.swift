@@ -65,12 +65,12 @@ struct ExecutorReading {
   /// processes together; the others are limits of setrlimit(2).
   private static func limits(_ section: inout SettingReader) -> ResourceLimits {
     ResourceLimits(
-      memoryBytes: section.optional("memory_bytes", .int((1 << 20)...(.max))),
+      memoryBytes: section.optional("memory_bytes", .bytes((1 << 20)...(.max))),
       cpuSeconds: section.optional("cpu_seconds", .wholeSeconds(1...(.max))),
       openFiles: section.optional("open_files", .int(8...(1 << 30))),
       processes: section.optional("processes", .int(1...(1 << 22))),
       group: ControlGroups.Limits(
-        memoryBytes: section.optional("memory_max_bytes", .int((1 << 20)...(.max))),
+        memoryBytes: section.optional("memory_max_bytes", .bytes((1 << 20)...(.max))),
         processors: section.optional("cpu_max", .number(0.01...10_000)),
         processes: section.optional("processes_max", .int(1...(1 << 22)))))
   }

@@ -22,7 +22,7 @@ extension SettingKind<SandboxSettings?> {
           let kind = SettingKind<[String]>.list(of: .absolutePath, what: "absolute paths")
           settings.readablePaths = kind.read(member, place, findings) ?? []
         case "tmp_bytes":
-          let kind = SettingKind<Int>.int((1 << 20)...(1 << 40))
+          let kind = SettingKind<Int>.bytes((1 << 20)...(1 << 40))
           settings.memoryBytes = kind.read(member, place, findings) ?? settings.memoryBytes
         default:
           let hint = didYouMean(key, among: keys) ?? "valid keys: \(keys.joined(separator: ", "))"

@@ -97,6 +97,18 @@ extension SettingKind<Int> {
     return simple(expected, show: { .int(Int64($0)) }, parse: { $0.asInt.flatMap { range.contains($0) ? $0 : nil } })
   }
 
+  /// A size: a whole number of bytes, or text with a unit.
+  static func bytes(_ range: ClosedRange<Int>) -> SettingKind {
+    simple(
+      "\(int(range).expected) (bytes, or a size such as \"64MiB\")", show: { .int(Int64($0)) },
+      parse: { node in
+        // A fraction without a unit is a mistake.
+        let sized = node.asDouble == nil ? node.asString.flatMap { SizeText.bytes(trimmed($0)) } : nil
+        let bytes = node.asInt ?? sized.flatMap { Int(exactly: $0.rounded(.down)) }
+        return bytes.flatMap { range.contains($0) ? $0 : nil }
+      })
+  }
+
   /// A duration that must be a whole number of seconds.
   static func wholeSeconds(_ range: ClosedRange<Int>) -> SettingKind {
     simple(

@@ -14,9 +14,10 @@ extension RunnerRegistry: CatalogHost {
     local.overrides.sized + local.configured.values.filter { !$0.resources.isEmpty }.map(\.name)
   }
 
-  /// The `RunnerSettings.size` that a runner would have with these overrides.
-  package nonisolated func size(of name: RunnerName, queue: QueueName, overrides: RunnerOverrides) -> ResourceAmounts? {
-    overrides.applied(to: local.settings(for: name, queue: queue), withheld: []).size
+  /// The settings that a runner would have on this node with these overrides.
+  package nonisolated func settings(of name: RunnerName, queue: QueueName, overrides: RunnerOverrides) -> RunnerSettings
+  {
+    overrides.applied(to: local.settings(for: name, queue: queue), withheld: [])
   }
 
   /// Returns the runners in the configuration of any member that is up.

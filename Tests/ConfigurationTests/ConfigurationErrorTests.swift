@@ -56,7 +56,8 @@ struct ConfigurationErrorTests {
       ])
     #expect(
       problems(#"{"api": {"max_buffered_bytes": 1000}}"#) == [
-        "api.max_buffered_bytes: expected a whole number from 33554432 to 1099511627776, got 1000 (c.json)"
+        "api.max_buffered_bytes: expected a whole number from 33554432 to 1099511627776"
+          + #" (bytes, or a size such as "64MiB"), got 1000 (c.json)"#
       ])
     #expect(problems(#"{"api": {"max_request_bytes": 200000000, "max_buffered_bytes": 400000000}}"#) == [])
   }

@@ -117,7 +117,6 @@ package struct ApplyPlan: Sendable {
     var pacer = Pacer(on: catalog.schedules.host.loop)
     for case let value as Writer.Value in request.definitions[kind.noun] ?? [] {
       await pacer.pace()
-      if let template = value as? Template { warnings += template.warnings }
       let (name, present) = (value.key, all.updateValue(value, forKey: value.key))
       for runner in value.neededRunners { try access.require(runner) }
       try writer.authorize(value, access)
@@ -130,6 +129,7 @@ package struct ApplyPlan: Sendable {
         throw kind.conflict(name, "was applied under the name \"\(former)\"")
       }
       let (before, after) = (present?.definition, try await writer.check(value, over: present, in: &self).definition)
+      warnings += settingWarnings(about: value, of: kind)
       guard before != after || former == nil else { continue }
       changes.append(Change(noun: kind.noun, value: value, formerOwner: former, before: before, after: after))
     }
@@ -144,6 +144,21 @@ package struct ApplyPlan: Sendable {
     for value in stored where !kept.contains(value.key) {
       if await owner(kind, value.key) == request.owner { leftovers[kind.noun, default: []].append(value) }
     }
+  }
+
+  private func settingWarnings(about value: any Definition, of kind: DefinitionKind) -> [String] {
+    let finder = SettingWarnings(runner: { name in
+      guard let runner: RunnerDefinition = value as? RunnerDefinition ?? outcome(.runner, ExactText(name)) else {
+        return nil
+      }
+      let settings = catalog.schedules.host.settings(
+        of: runner.runner, queue: runner.queue, overrides: runner.overrides)
+      return JSONObject(members: RunnerOverrides(settings, isPaused: false).members)
+    })
+    if let template = value as? Template { return finder.about(template) }
+    var entry = value.definition.objectValue ?? [:]
+    entry["name"] = .string(value.key.rawValue)
+    return finder.about(entry, of: kind)
   }
 
   private mutating func planDeletions<Writer: DefinitionWriter>(_ kind: DefinitionKind, _ writer: Writer) async throws {

@@ -2,19 +2,19 @@ import ExactText
 import JSONRPC
 
 /// Finds `$NAME` and `${NAME}` in the fields of jobs that no shell expands.
-package struct LiteralVariables {
+struct LiteralVariables {
   private let names: Set<[UInt8]>
 
   private static let maximumWarnings = 20
 
   /// - Parameter names: the variables of a run, besides those that the node sets.
-  package init(_ names: [String]) { self.names = Set(names.map { Array($0.utf8) }) }
+  init(_ names: [String]) { self.names = Set(names.map { Array($0.utf8) }) }
 
-  package func warnings(about graph: JobGraph) -> [String] {
+  func warnings(about graph: JobGraph) -> [String] {
     var found: [String] = []
     func search(_ job: JSONObject, at path: String) {
       for (key, value) in job.members where key != "payload" {
-        guard let name = reference(in: value) else { continue }
+        guard let name = reference(in: value, isVariable: key == "env_vars") else { continue }
         found.append("\(path).\(key): $\(name) is not expanded in this field; use it in the payload")
       }
     }
@@ -30,21 +30,43 @@ package struct LiteralVariables {
     return Array(found.prefix(Self.maximumWarnings)) + ["and \(found.count - Self.maximumWarnings) more of this kind"]
   }
 
-  private func reference(in value: JSON) -> String? {
-    for element in value.arrayValue ?? value.objectValue?.members.map({ $0.value }) ?? [] {
-      if let name = reference(in: element) { return name }
+  /// Searches only the values of `env_vars`.
+  func warnings(aboutVariablesOf job: JSONObject) -> [String] {
+    let found = (job["env_vars"]?.objectValue?.members ?? []).compactMap { variable, value in
+      reference(in: value, isVariable: true).map {
+        "$\($0) is not expanded in the value of \(variable.shortened(toBytes: 64)); export the variable in the command"
+      }
     }
-    var rest = Array((value.stringValue ?? "").utf8)[...]
+    return Array(found.prefix(Self.maximumWarnings))
+  }
+
+  /// - Parameter isVariable: if so, any name counts that is written as in a shell, and is not part of a word or hash.
+  private func reference(in value: JSON, isVariable: Bool) -> String? {
+    for element in value.arrayValue ?? value.objectValue?.members.map({ $0.value }) ?? [] {
+      if let name = reference(in: element, isVariable: isVariable) { return name }
+    }
+    let text = Array((value.stringValue ?? "").utf8)
+    var rest = text[...]
     while let sign = rest.firstIndex(of: UInt8(ascii: "$")) {
       rest = rest[(sign + 1)...]
-      if rest.first == UInt8(ascii: "{") { rest.removeFirst() }
+      let hasBrace = rest.first == UInt8(ascii: "{")
+      if hasBrace { rest.removeFirst() }
       let name = Array(rest.prefix(65).prefix(while: Self.isNameByte))
-      if names.contains(name) || name.starts(with: "HERO_".utf8) { return String(decoding: name, as: UTF8.self) }
+      let isSeparate = sign == 0 || " :;,=/@\"".utf8.contains(text[sign - 1])
+      let isUsual = isVariable && (hasBrace || isSeparate) && Self.isUpperCaseName(name)
+      if isUsual || names.contains(name) || name.starts(with: "HERO_".utf8) {
+        return String(decoding: name, as: UTF8.self)
+      }
     }
     return nil
   }
 
-  private static func isNameByte(_ byte: UInt8) -> Bool {
+  private static func isUpperCaseName(_ name: [UInt8]) -> Bool {
+    name.count > 1 && (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains(name[0])
+      && !name.contains { (UInt8(ascii: "a")...UInt8(ascii: "z")).contains($0) }
+  }
+
+  static func isNameByte(_ byte: UInt8) -> Bool {
     switch Unicode.Scalar(byte) {
     case "A"..."Z", "a"..."z", "0"..."9", "_": true
     default: false

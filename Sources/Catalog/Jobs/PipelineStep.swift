@@ -16,6 +16,8 @@ package struct PipelineStep: Sendable {
   let items: [JobGraph.Item]?
   private(set) var after: [String]
   let sources: [(directory: String, step: String)]
+  /// Whether the step was written with `after` or `input_from`, even an empty one.
+  let declaresOrder: Bool
 
   /// These do not pass into the job. Where a job names uploads and jobs, they name local files and steps.
   private static let ownKeys = ["file", "stdin", "inputs", "exclude", "after", "input_from", "array"]
@@ -63,6 +65,7 @@ package struct PipelineStep: Sendable {
     exclude = try texts("exclude")
     if inputs.isEmpty, !exclude.isEmpty { throw InvalidDefinition("\(path).exclude", "needs inputs") }
     after = try texts("after")
+    declaresOrder = object["after"] != nil || object["input_from"] != nil
     items = try object["array"].map { (value) throws(InvalidDefinition) in
       try Self.arrayItems(value, at: "\(path).array")
     }

@@ -364,6 +364,12 @@ extension Schedule {
     return times(from: first, to: now).dropLast(kept).last
   }
 
+  /// Whether the catch-up policy keeps a missed firing if the schedule is resumed at `now`.
+  package func runsOnResume(after last: Firing?, at now: Int64) -> Bool {
+    guard isPaused, catchUp == .all || catchUp == .one else { return false }
+    return next(after: max(last?.time ?? createdAt, createdAt)).map { $0 <= now } ?? false
+  }
+
   /// Returns the firing times from `first` to `now`. If more than `maximumCaughtUp` are missed, the earliest may be left
   /// out: the search goes back from `now`, because the range may span years.
   func times(from first: Int64, to now: Int64) -> [Int64] {

@@ -32,7 +32,6 @@ extension ScheduleWriter: DefinitionWriter {
       }
     } else {
       try await checkJob(of: schedule, in: &plan)
-      plan.warnings += ScriptWarnings.about(schedule.job).map { "schedule \(schedule.name): \($0)" }
     }
     if case .cron(let cron, _) = schedule.timing, let warning = cron.warning {
       plan.warnings.append("schedule \(schedule.name): \(warning)")

@@ -66,8 +66,7 @@ extension Template {
     let runBytes = template.size.bytes(with: defaults, id: name.rawValue, caller: "")
     try require(runBytes, atMost: RunSize.maximumBytes, "bytes in the jobs of one run", at: place)
     template.samples = try template.firstJobs(with: defaults, at: given.path)
-    template.jobWarnings = LiteralVariables(template.parameters.map(\.name)).warnings(about: template.graph)
-    template.jobWarnings += ScriptWarnings.about(template.graph)
+    template.jobWarnings = SettingWarnings().about(template.graph, variables: template.parameters.map(\.name))
     return template
   }
 

@@ -73,4 +73,13 @@ extension StoredWebhook: Definition {
     for field in credentials.keys { object[field] = .string(changedCredentials.contains(field) ? "*** (new)" : "***") }
     return .object(object)
   }
+
+  /// Like `definition`, and marks the credentials that `successor` replaces.
+  package func definition(replacedBy successor: StoredWebhook) -> JSONObject {
+    var object = definition.objectValue ?? [:]
+    for (field, value) in credentials.members where successor.credentials[field] != value {
+      object[field] = "*** (old)"
+    }
+    return object
+  }
 }

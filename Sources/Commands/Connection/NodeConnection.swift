@@ -159,14 +159,16 @@ extension ClientOptions {
   }
 
   /// Makes one call and prints `confirmation`, or the result with `--json`.
-  func perform(_ method: String, _ params: JSON, confirmation: String) async throws(CommandFailure) {
-    let result = try await call(method, params)
+  func perform(_ method: String, _ params: JSON, confirmation: String, on node: NodeConnection? = nil)
+    async throws(CommandFailure)
+  {
+    let result = if let node { try await node.call(method, params) } else { try await call(method, params) }
     StandardStreams.out(json ? result.pretty() : "\(confirmation)\n")
   }
 
   /// Calls a method whose only parameter is `name`, and prints `done` (such as "revoked") and the name.
-  func change(_ name: String, by method: String, _ done: String) async throws {
-    try await perform(method, ["name": .string(name)], confirmation: "\(done) \(name)")
+  func change(_ name: String, by method: String, _ done: String, on node: NodeConnection? = nil) async throws {
+    try await perform(method, ["name": .string(name)], confirmation: "\(done) \(name)", on: node)
   }
 
   /// Prints a job's id on its own line, or as a JSON string with `--json`.

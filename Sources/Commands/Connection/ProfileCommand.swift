@@ -64,13 +64,25 @@ struct ProfileAdd: ParsableCommand {
     }
     let environment = processEnvironment()
     let profile = try checkedProfile(environment)
+    var former: ClientProfile?
     try ClientProfiles.change(environment: environment) { saved in
       guard force || saved.profiles[name] == nil else {
         throw CommandFailure.usage("profile \(name) already exists", hints: ["--force replaces it"])
       }
-      saved.profiles[name] = profile
+      former = saved.profiles.updateValue(profile, forKey: name)
     }
+    UpdateReport("profile \(name)").print(from: former.map(Self.settings), to: Self.settings(profile))
     StandardStreams.out("added \(name)\n")
+  }
+
+  private static func settings(_ profile: ClientProfile) -> JSON {
+    var object: JSONObject = ["endpoints": .array(profile.endpoints.map(JSON.string))]
+    let texts = [
+      ("key", profile.key?.reveal()), ("ca", profile.authorities), ("tls_certificate", profile.tlsCertificate),
+      ("tls_key", profile.tlsKey),
+    ]
+    for case (let field, let text?) in texts { object[field] = .string(text) }
+    return .object(object)
   }
 
   private func checkedProfile(_ environment: [String: String]) throws -> ClientProfile {

@@ -50,9 +50,15 @@ struct SecretSet: AsyncParsableCommand {
     guard let value = String(validating: bytes, as: UTF8.self), !bytes.contains(0) else {
       throw CommandFailure.usage("the value is not UTF-8 text without NUL", hints: ["encode it with base64"])
     }
+    let node = try NodeConnection.open(client)
+    let others = await node.lookUp("secret.list", ["runner": .string(runner)])?.elements ?? []
     try await client.perform(
       "secret.set", ["runner": .string(runner), "name": .string(name), "value": .string(value)],
-      confirmation: "set \(name)")
+      confirmation: "set \(name)", on: node)
+    if others.contains(where: { $0["name"] == .string(name) }) {
+      // No node reveals the old value, so it counts as different.
+      UpdateReport("secret \(name)").print(from: ["value": "old"], to: ["value": "new"])
+    }
     let last = keepNewline ? value.last { !$0.isNewline } : value.last
     for (verb, character) in [("begins", value.first), ("ends", last)] where character?.isWhitespace == true {
       StandardStreams.error("warning: the value \(verb) with whitespace, which is part of the secret\n")

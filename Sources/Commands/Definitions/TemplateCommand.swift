@@ -100,7 +100,10 @@ struct TemplateDeleteCommand: AsyncParsableCommand {
   @Argument(help: "The template.", completion: .templateName) var name: String
 
   func run() async throws {
-    let result = try await client.call("template.delete", ["name": .string(name)])
+    let node = try NodeConnection.open(client)
+    let before = await node.lookUp("template.get", name: name)
+    let result = try await node.call("template.delete", ["name": .string(name)])
+    UpdateReport("template \(name)").warnIfOwned(before)
     StandardStreams.out(client.json ? result.pretty() : "deleted \(name)\n")
     for key in result["keys"]?.elements ?? [] {
       StandardStreams.error("warning: the key \(key.cell.printable()) has lost its access to this template\n")

@@ -1,5 +1,6 @@
 import ArgumentParser
 import JSONRPC
+import Supervisor
 import Terminal
 
 /// `hero-supervisor webhook …`: the servers that are notified when jobs end.
@@ -58,11 +59,12 @@ struct WebhookUpdate: AsyncParsableCommand {
   var unset: [String] = []
 
   func run() async throws {
-    for field in unset where !Self.optionalFields.contains(field) {
-      throw CommandFailure.usage(
-        "--unset: expected one of \(Self.optionalFields.joined(separator: ", ")), got \(quoted(field))")
-    }
-    let result = try await fields.send("webhook.update", name: name, unset: unset, client)
+    let unset = try UnsetFields(unset, among: Self.optionalFields).fields
+    var definition = try await fields.send("webhook.update", name: name, unset: unset, client).objectValue ?? [:]
+    let before = definition["previous"]
+    definition["previous"] = Optional.none
+    let result = JSON.object(definition)
+    UpdateReport("webhook \(name)").print(from: before, to: result, fields: StoredWebhook.fields)
     StandardStreams.out(client.json ? result.pretty() : "updated \(name)\n")
   }
 }
@@ -78,7 +80,12 @@ struct WebhookDelete: AsyncParsableCommand {
   @OptionGroup var client: ClientOptions
   @Argument(help: "The webhook's name.") var name: String
 
-  func run() async throws { try await client.change(name, by: "webhook.delete", "deleted") }
+  func run() async throws {
+    let node = try NodeConnection.open(client)
+    let before = await node.lookUp("webhook.list", .array([]))?.elements.first { $0["name"] == .string(name) }
+    try await client.change(name, by: "webhook.delete", "deleted", on: node)
+    UpdateReport("webhook \(name)").warnIfOwned(before)
+  }
 }
 
 struct WebhookTest: AsyncParsableCommand {

@@ -21,6 +21,7 @@ struct EachNode {
     var template = try fields.job(id: prefix)
     try await NamedDependencies(fields, on: node).expand(in: &template)
     try await node.completeRunner(of: &template.fields)
+    await fields.warn(about: template, on: node)
     let names = try await EachNode(.object(template.fields), on: node).select()
     if fields.id != nil, let notice = await template.adoptTimes(of: run.id(of: names[0]), on: node) {
       StandardStreams.error(notice)

@@ -49,6 +49,9 @@ struct GroupOptions: ParsableArguments {
   @Flag(help: "With --resume: print what would be kept, run and discarded, and change no job.") var dryRun = false
   @Flag(help: "With --resume: rerun steps that have or may have completed without asking.") var yes = false
 
+  /// Whether `--stdin -` is not allowed.
+  var takesNoInput: Bool { pipeline != nil || template != nil }
+
   func check(_ fields: JobFields) throws {
     let count = [array, eachLine, eachFile.first, pipeline, template].count { $0 != nil }
     if count > 1 {
@@ -107,7 +110,12 @@ struct GroupOptions: ParsableArguments {
       var call = try TemplateCall(name, parameters: param, id: runID(fields), callerID: fields.flags.callerID, client)
       try await call.setOptions(fields, resumes: resume)
       if resume { try await call.prepareToResume(choices) }
-      return dryRun ? nil : try await call.start()
+      if dryRun { return nil }
+      var earlier: String?
+      if !resume, let id = fields.id { earlier = await EarlierRun.note(ofJob: id, on: try NodeConnection.open(client)) }
+      let group = try await call.start()
+      if let earlier { StandardStreams.error(earlier) }
+      return group
     }
     if eachNode { return try await EachNode.group(fields, client) }
     let steps = try pipeline.map { (path) throws(CommandFailure) in try Pipeline(path) }
@@ -117,9 +125,12 @@ struct GroupOptions: ParsableArguments {
     let prefix = runID(fields) ?? "\(steps == nil ? "array" : "pipeline")-\([UInt8].random(count: 8).hexadecimal)"
     let run = JobGraph.Run(prefix: prefix, context: fields.flags.contextID)
     let node = try NodeConnection.open(client)
-    var template = try fields.job(id: prefix, sendsItems: !eachFile.isEmpty)
+    var template = try fields.job(id: prefix)
     try await NamedDependencies(fields, on: node).expand(in: &template)
-    if steps == nil { try await node.completeRunner(of: &template.fields) }
+    if steps == nil {
+      try await node.completeRunner(of: &template.fields)
+      await fields.warn(about: template, sendsItems: !eachFile.isEmpty, on: node)
+    }
     let sample = steps?.firstStep(without: template.offsets.map(\.field)) ?? items?.first.map { "\($0.0)" }
     if fields.id != nil, !resume, let sample, let notice = await template.adoptTimes(of: run.id(of: sample), on: node) {
       StandardStreams.error(notice)

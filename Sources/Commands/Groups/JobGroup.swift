@@ -53,6 +53,7 @@ struct JobGroup: Sendable {
     if source == .template { return }
     var rest = members.filter { !kept.contains($0.id) }[...]
     var accepted = 0
+    let earlier = mayExist && kept.isEmpty ? await EarlierRun.note(of: self) : nil
     do throws(CommandFailure) {
       while !rest.isEmpty, !Task.isCancelled {
         var (jobs, bytes): ([JSON], Int) = ([], 0)
@@ -78,6 +79,7 @@ struct JobGroup: Sendable {
       }
       throw failure
     }
+    if let earlier { StandardStreams.error(earlier) }
   }
 
   /// Submits the jobs and prints their ids.

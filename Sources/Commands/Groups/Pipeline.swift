@@ -41,7 +41,6 @@ struct Pipeline {
     var steps = self.steps
     for index in steps.indices { stepDefaults.fill(&steps[index].fields, below: template.fields) }
     let variables = (template.fields["env_vars"]?.objectValue?.keys ?? []) + stepDefaults.variables.keys
-    warn(LiteralVariables(variables).warnings(about: .pipeline(steps)))
     let isStrict = options.flags.strict ?? file.fields["strict"]?.boolValue ?? false
     for var step in steps {
       if isStrict { step.fields.inheritStrict(executor: options.flags.executor) }
@@ -67,7 +66,10 @@ struct Pipeline {
         into: &step.fields)
       complete.append(step)
     }
-    warn(ScriptWarnings.about(.pipeline(complete), over: template.fields, inputs: options.files.paths))
+    warn(
+      await node.settingWarnings(.fields) {
+        $0.about(.pipeline(complete), over: template.fields, inputs: options.files.paths, variables: variables)
+      })
     return .pipeline(complete)
   }
 

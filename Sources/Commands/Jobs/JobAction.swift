@@ -1,3 +1,4 @@
+import JSONRPC
 import NodeSettings
 import Supervisor
 import SupervisorAPI
@@ -17,6 +18,8 @@ struct JobAction: Sendable {
   var order = JobOrder.any
   /// The method with which a node plans and carries out the action for many jobs.
   var planMethod: String?
+  /// Parameters of its dry run that narrow the selection, so that the action cannot do without a plan.
+  var planFields = JSONObject()
 
   static let start = JobAction(
     method: "job.start", verb: "start", done: "queued", allowedStates: [.created], defaultStates: [.created])
@@ -32,14 +35,13 @@ struct JobAction: Sendable {
     defaultStates: [.failed, .timeout], order: .dependenciesFirst, planMethod: "jobs.retry")
 
   /// The states to look for.
-  /// - Parameter status: the value of `--status`, if given.
-  func states(_ status: String?) throws(CommandFailure) -> [JobStatus] {
-    guard let wanted = status.flatMap({ JobStatus(exactly: $0) }) else { return defaultStates }
-    guard allowedStates.contains(wanted) else {
+  /// - Parameter wanted: those of `--status`.
+  func states(_ wanted: [JobStatus]) throws(CommandFailure) -> [JobStatus] {
+    if let state = wanted.first(where: { !allowedStates.contains($0) }) {
       let words = allowedStates.map(\.rawValue).joined(separator: ", ")
-      throw .usage("cannot \(verb) jobs with status \(wanted.rawValue)", hints: ["--status may be \(words)"])
+      throw .usage("cannot \(verb) jobs with status \(state.rawValue)", hints: ["--status may be \(words)"])
     }
-    return [wanted]
+    return wanted.isEmpty ? defaultStates : wanted
   }
 }
 
@@ -50,6 +52,8 @@ struct JobTally: Equatable {
   /// Jobs that matched the filter but were deleted or changed state before the call.
   var changed = 0
   var refused = 0
+  /// The selected jobs that someone had stopped.
+  var stopped = 0
 
   /// Returns the summary line, or `nil` for a single job that has a line of its own.
   func summary(_ action: JobAction) -> String? {
@@ -57,7 +61,8 @@ struct JobTally: Equatable {
     guard total > 0 else { return "no job matches" }
     let count = done == total ? counted(total, "job") : "\(done) of \(counted(total, "job"))"
     let rest = changed > 0 ? "; skipped \(changed) whose status changed" : ""
-    return "\(action.done) \(count)\(rest)"
+    let remark = stopped > 0 ? "; \(stopped) of the selected had been stopped on purpose" : ""
+    return "\(action.done) \(count)\(rest)\(remark)"
   }
 
   /// Returns the command's failure if any call was refused.

@@ -6,13 +6,13 @@ import Terminal
 
 extension JobCalls {
   /// Returns the matching jobs, grouped by state, and the clean-ups that the node adds to a retry.
-  func matching(_ filter: JobFilter, _ action: JobAction) async throws(CommandFailure) -> (
+  func matching(_ filter: JSONObject, in states: [JobStatus], _ action: JobAction) async throws(CommandFailure) -> (
     jobs: [JSON], missing: MissingMembers
   ) {
     var found = JobQueryResults()
-    var query = filter.query()
+    var query = filter
     query["fields"] = ["runner", "status"]
-    for state in try action.states(filter.status) {
+    for state in states {
       query["status"] = .string(state.rawValue)
       try await found.fetch(query, from: node)
     }
@@ -22,9 +22,14 @@ extension JobCalls {
     guard action.order == .dependenciesFirst, let method = action.planMethod, !jobs.isEmpty else {
       return (jobs, found.missing)
     }
-    let result = try? await node.silent.call(method, ["filter": .object(filter.query()), "dry_run": true])
+    // The bulk methods of 0.4.0 lack these filters, so their selection is not to be trusted.
+    let isKnown = filter["search"] == nil && filter["ran_on"] == nil && filter["status"]?.arrayValue == nil
+    var result: JSON?
+    if isKnown { result = try? await node.silent.call(method, ["filter": .object(filter), "dry_run": true]) }
     // Version 0.4.0 recognises a step only by an id that begins with its context.
-    let hasOtherIDs = filter.contextID.map { context in jobs.contains { !$0[cell: "id"].hasPrefix("\(context).") } }
+    let hasOtherIDs = filter["context_id"]?.stringValue.map { context in
+      jobs.contains { !$0[cell: "id"].hasPrefix("\(context).") }
+    }
     if result?["more"] != false || hasOtherIDs == true {
       StandardStreams.error("warning: the node has not planned this retry, so it may leave out jobs with always\n")
     }

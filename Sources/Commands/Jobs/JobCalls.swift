@@ -74,7 +74,7 @@ struct JobCalls {
   func carryOut(_ plan: PlannedChange, _ action: JobAction) async throws(CommandFailure) {
     guard let method = action.planMethod else { return }
     let total = plan.entries.count + plan.refused.count
-    var report = Report(action: action, isFromFilter: true, tally: JobTally(total: total))
+    var report = Report(action: action, isFromFilter: true, tally: JobTally(total: total, stopped: plan.stoppedCount))
     for outcome in plan.refused { report.add(failure(of: outcome, action), isOwnState: false) }
     for part in plan.parts(of: Self.entriesPerCall) where report.connectionFailure == nil {
       let params = JSONObject(members: [("plan", .array(Array(part)))] + fields.members)

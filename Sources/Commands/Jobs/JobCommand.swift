@@ -44,9 +44,11 @@ struct JobCreate: AsyncParsableCommand {
   }
 
   func run() async throws {
-    var (job, node) = try await fields.prepare(client)
-    try await job.create(on: node)
-    client.print(id: .string(job.id))
+    try await IgnoredInput.warnIfPipe {
+      var (job, node) = try await fields.prepare(client)
+      try await job.create(on: node)
+      client.print(id: .string(job.id))
+    }
   }
 }
 

@@ -55,7 +55,7 @@ struct JobFields {
       "--start-before": timing.startBefore, "--on-failure": timing.onFailure,
       "--input": files.input.first, "--exclude": files.exclude.first, "--stdin": files.stdin,
       "--input-from": files.inputFrom.first, "--resource": flags.resource.first, "--require": flags.require.first,
-      "--directory": flags.directory,
+      "--directory": flags.directory, "--retries": retry.retries?.description,
     ]
     return values.first { $0.value != nil }?.key
   }
@@ -65,6 +65,7 @@ struct JobFields {
     var job = try self.job(id: id ?? Self.randomID())
     let node = try NodeConnection.open(client)
     try await node.completeRunner(of: &job.fields)
+    await warn(about: job, on: node)
     try await NamedDependencies(self, on: node).expand(in: &job)
     try await upload(into: &job, on: node)
     let run = JobGraph.Run(prefix: job.id, context: flags.contextID ?? "cli")
@@ -74,8 +75,7 @@ struct JobFields {
 
   /// Builds the fields for `JobGraph` to expand. The API requires `created_at` and `updated_at`,
   /// although the node sets them itself.
-  /// - Parameter sendsItems: whether each job gets the file that `HERO_ITEM` names.
-  func job(id: String, sendsItems: Bool = false) throws(CommandFailure) -> NewJob {
+  func job(id: String) throws(CommandFailure) -> NewJob {
     let now = JSON.string("\(Timestamp.now)")
     let own: JSONObject = ["payload": "", "created_at": now, "updated_at": now]
     var job = NewJob(id: id, fields: own.withJobDefaults(caller: "cli:\(Self.userName())"))
@@ -83,10 +83,14 @@ struct JobFields {
     try timing.add(to: &job)
     try files.add(to: &job.fields)
     try flags.apply(to: &job.fields, payload: payload, sendsInput: files.stdin != nil)
-    for warning in ScriptWarnings.about(job.fields, inputs: files.paths + (sendsItems ? ["$HERO_ITEM"] : [])) {
-      StandardStreams.error("warning: \(warning.printable())\n")
-    }
     return job
+  }
+
+  /// Warns about the settings of a job that has its runner.
+  /// - Parameter sendsItems: whether each job gets the file that `HERO_ITEM` names.
+  func warn(about job: NewJob, sendsItems: Bool = false, on node: NodeConnection) async {
+    let inputs = files.paths + (sendsItems ? ["$HERO_ITEM"] : [])
+    StandardStreams.warn(await node.settingWarnings { $0.about(job: job.fields, inputs: inputs) })
   }
 
   /// 122 random bits as a UUID of version 4 (RFC 9562).

@@ -4,10 +4,11 @@ import NodeSettings
 import Supervisor
 import Terminal
 
-/// The filters that `job list`, `job stop`, `job delete` and `job retry` have in common.
+/// The filters that `job list`, `job count`, `job stop`, `job delete` and `job retry` have in common.
 struct JobFilter: ParsableArguments {
   @Option(
-    help: "Only jobs in this state: created, queued, running, completed, failed or timeout.",
+    help: ArgumentHelp(
+      "Only jobs in these states: created, queued, running, completed, failed or timeout.", valueName: "status,…"),
     completion: .list(JobStatus.allCases.map(\.rawValue)))
   var status: String?
 
@@ -23,30 +24,82 @@ struct JobFilter: ParsableArguments {
 
   @Option(help: "Only jobs with at least this many attempts.") var minAttempts: Int?
 
+  @Option(help: ArgumentHelp("Only jobs whose id, payload or error contains this (case-sensitive).", valueName: "text"))
+  var search: String?
+  @Option(
+    help: ArgumentHelp(
+      "Only jobs created since this time or this recently, such as 12h or \"2027-01-05 09:00\".", valueName: "time"))
+  var since: String?
+  @Option(
+    name: .customLong("node"),
+    help: ArgumentHelp("Only jobs whose latest attempt ran on this node or worker.", valueName: "name"),
+    completion: .nodeName)
+  var site: String?
+
   /// Whether no filter is set, so that every job matches.
-  var isEmpty: Bool { minAttempts == nil && [status, runner, callerID, contextID, olderThan].allSatisfy { $0 == nil } }
+  var isEmpty: Bool {
+    minAttempts == nil
+      && [status, runner, callerID, contextID, olderThan, search, since, site].allSatisfy { $0 == nil }
+  }
+
+  /// The states of `--status`, in the order of a job's life; none without it.
+  var statuses: [JobStatus] {
+    let words = status.map(FlagValue.list) ?? []
+    return JobStatus.allCases.filter { words.contains($0.rawValue) }
+  }
 
   func validate() throws {
-    if let status, JobStatus(rawValue: status) == nil {
-      let words = JobStatus.allCases.map(\.rawValue)
-      let hint = didYouMean(status, among: words)
-      throw ValidationError("--status: unknown status \(quoted(status)); \(hint ?? words.joined(separator: ", "))")
+    let (given, words) = (status.map(FlagValue.list), JobStatus.allCases.map(\.rawValue))
+    if let unknown = given?.isEmpty == true ? status : given?.first(where: { !words.contains($0) }) {
+      let hint = didYouMean(unknown, among: words)
+      throw ValidationError("--status: unknown status \(quoted(unknown)); \(hint ?? words.joined(separator: ", "))")
     }
+    if let search, !(1...1024).contains(search.utf8.count) { throw ValidationError("--search takes 1 to 1024 bytes") }
     if let olderThan, TimeSpan(argument: olderThan)?.milliseconds == nil {
       throw ValidationError("--older-than: expected \(TimeSpan.expectation), got \(quoted(olderThan))")
     }
   }
 
-  /// Returns the equivalent `jobs.query` parameters. `--older-than` counts back from `now`.
-  func query(now: Timestamp = .now) -> JSONObject {
-    var query = JSONObject()
-    for (key, value) in [("status", status), ("runner", runner), ("caller_id", callerID), ("context_id", contextID)] {
-      if let value { query[key] = .string(value) }
+  /// Reads `--since`, and echoes a local time in UTC.
+  func earliestCreation() throws(CommandFailure) -> Timestamp? {
+    guard let since else { return nil }
+    if let age = TimeSpan(argument: since)?.milliseconds, !since.hasPrefix("+") {
+      return Timestamp(milliseconds: Timestamp.now.milliseconds - age)
     }
+    guard (try? TimeText(since, localOffset: { _ in 0 })) != nil else {
+      throw .usage("--since: expected a duration such as 12h or a time such as 2027-01-05T09:00Z, got \(quoted(since))")
+    }
+    return try FlagValue.time("--since", since).time
+  }
+
+  /// Returns the `filter` of a bulk method. Several states are a list, which `jobs.query` does not take.
+  /// - Parameter start: the result of `earliestCreation`.
+  func query(from start: Timestamp?, now: Timestamp = .now) -> JSONObject {
+    var query = JSONObject()
+    let states = statuses.map { JSON.string($0.rawValue) }
+    if !states.isEmpty { query["status"] = states.count == 1 ? states[0] : .array(states) }
+    let texts = [
+      ("runner", runner), ("caller_id", callerID), ("context_id", contextID), ("search", search), ("ran_on", site),
+    ]
+    for case (let key, let value?) in texts { query[key] = .string(value) }
     if let minAttempts { query["min_attempts"] = .int(Int64(minAttempts)) }
+    if let start { query["created_from"] = .string("\(start)") }
     if let age = olderThan.flatMap(TimeSpan.init(argument:))?.milliseconds {
       query["created_before"] = .string("\(Timestamp(milliseconds: now.milliseconds - age))")
     }
     return query
+  }
+
+  /// Tells one who asks for failed jobs about those that timed out. It reads one short page.
+  func noteTimeouts(beside query: JSONObject, on node: NodeConnection) async {
+    guard statuses.contains(.failed), !statuses.contains(.timeout) else { return }
+    var query = query
+    (query["status"], query["fields"], query["limit"]) = ("timeout", ["status"], 100)
+    guard let page = await node.lookUp("jobs.query", .object(query)), let count = page["jobs"]?.elements.count,
+      count > 0
+    else { return }
+    let number = page["next"]?.stringValue == nil ? "\(count)" : "at least \(count)"
+    let list = (statuses + [.timeout]).map(\.rawValue).joined(separator: ",")
+    StandardStreams.error("note: \(number) more timed out; --status \(list) includes them\n")
   }
 }

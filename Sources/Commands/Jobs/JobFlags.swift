@@ -118,7 +118,7 @@ struct JobFlags: ParsableArguments {
     }
     try retry.add(to: &job)
     try attachments.add(to: &job)
-    if payload != "-", !sendsInput { PayloadFile.warnIfInputIsIgnored(payloadFile: file) }
+    if payload != "-", !sendsInput { IgnoredInput.warnIfFile(payloadFile: file) }
     if file != nil || payload == "-" {
       job["payload"] = .string(try PayloadFile.read(file, executor: job["executor"]?.stringValue ?? "shell"))
     } else if let payload {

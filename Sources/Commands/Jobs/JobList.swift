@@ -10,8 +10,8 @@ struct JobList: AsyncParsableCommand {
     discussion: """
       EXAMPLES
         hero-supervisor job list
-        hero-supervisor job list --status failed --runner nightly --limit 10
-        hero-supervisor job list --status failed --since 12h --node n3
+        hero-supervisor job list --status failed,timeout --runner nightly --limit 10
+        hero-supervisor job list --since 12h --node n3
         hero-supervisor job list --status created -o name
         hero-supervisor job list --search 'connection refused'
         hero-supervisor job list --runner nightly --watch
@@ -20,17 +20,6 @@ struct JobList: AsyncParsableCommand {
 
   @OptionGroup var client: ClientOptions
   @OptionGroup var filter: JobFilter
-  @Option(help: ArgumentHelp("Only jobs whose id, payload or error contains this (case-sensitive).", valueName: "text"))
-  var search: String?
-  @Option(
-    help: ArgumentHelp(
-      "Only jobs created since this time or this recently, such as 12h or \"2027-01-05 09:00\".", valueName: "time"))
-  var since: String?
-  @Option(
-    name: .customLong("node"),
-    help: ArgumentHelp("Only jobs whose latest attempt ran on this node or worker.", valueName: "name"),
-    completion: .nodeName)
-  var site: String?
   @Option(name: .shortAndLong, help: ArgumentHelp("The maximum number of jobs. (default: 50)", valueName: "jobs"))
   var limit: Int?
   @Flag(help: "List all matching jobs.") var all = false
@@ -43,7 +32,6 @@ struct JobList: AsyncParsableCommand {
   @Flag(help: "With --json: omit payload, env_vars and result.") var summary = false
 
   func validate() throws {
-    if let search, !(1...1024).contains(search.utf8.count) { throw ValidationError("--search takes 1 to 1024 bytes") }
     if full, !lists.isJSON(client) { throw ValidationError("--full requires --json") }
     if full, summary { throw ValidationError("--full cannot be combined with --summary") }
     if all, limit != nil { throw ValidationError("--all cannot be combined with --limit") }
@@ -52,7 +40,7 @@ struct JobList: AsyncParsableCommand {
   }
 
   func run() async throws {
-    let start = try earliestCreation()
+    let start = try filter.earliestCreation()
     let node = try NodeConnection.open(client)
     let limit = all ? Int.max : self.limit ?? 50
     if redraw.watch {
@@ -72,26 +60,13 @@ struct JobList: AsyncParsableCommand {
     if found.hasMore {
       StandardStreams.error("showing the newest \(counted(found.jobs.count, "job")); use --all or --limit for more\n")
     }
-  }
-
-  private func earliestCreation() throws(CommandFailure) -> Timestamp? {
-    guard let since else { return nil }
-    if let age = TimeSpan(argument: since)?.milliseconds, !since.hasPrefix("+") {
-      return Timestamp(milliseconds: Timestamp.now.milliseconds - age)
-    }
-    guard (try? TimeText(since, localOffset: { _ in 0 })) != nil else {
-      throw .usage("--since: expected a duration such as 12h or a time such as 2027-01-05T09:00Z, got \(quoted(since))")
-    }
-    return try FlagValue.time("--since", since).time
+    if found.missing.isEmpty { await filter.noteTimeouts(beside: filter.query(from: start), on: node) }
   }
 
   private func list(_ node: NodeConnection, from start: Timestamp?, limit: Int) async throws(CommandFailure)
     -> JobQueryResults
   {
-    var query = filter.query()
-    if let search { query["search"] = .string(search) }
-    if let start { query["created_from"] = .string("\(start)") }
-    if let site { query["ran_on"] = .string(site) }
+    var query = filter.query(from: start)
     let fields: [JSON] = [
       "runner", "executor", "status", "attempt", "created_at", "started_at", "completed_at", "command",
     ]

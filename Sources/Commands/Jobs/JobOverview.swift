@@ -55,11 +55,36 @@ struct JobCount: AsyncParsableCommand {
   @OptionGroup var filter: JobFilter
 
   func run() async throws {
-    var query = filter.query()
-    query["limit"] = 1_000_000
-    let result = try await NodeConnection.open(client).answer(to: "jobs.count", .object(query)).warnIfIncomplete()
-      .result
+    let query = filter.query(from: try filter.earliestCreation())
+    let node = try NodeConnection.open(client)
+    let isSearch = filter.search != nil || filter.site != nil
+    let result = isSearch ? try await countByListing(query, on: node) : try await count(query, on: node)
     if client.json { StandardStreams.out(json: result) } else { StandardStreams.out(table: Self.table(result)) }
+  }
+
+  private func count(_ query: JSONObject, on node: NodeConnection) async throws(CommandFailure) -> JSON {
+    var params = query
+    params["limit"] = 1_000_000
+    let states = query["status"]?.strings
+    if states != nil { params["status"] = Optional.none }
+    let result = try await node.answer(to: "jobs.count", .object(params)).warnIfIncomplete().result
+    guard let states, var object = result.objectValue else { return result }
+    object["counts"] = Self.counts { states.contains($0) ? result["counts"]?[$0]?.intValue ?? 0 : 0 }
+    object["capped"] = JSON(strings: (result["capped"]?.strings ?? []).filter(states.contains))
+    return .object(object)
+  }
+
+  /// No store counts the matches of a search.
+  private func countByListing(_ query: JSONObject, on node: NodeConnection) async throws(CommandFailure) -> JSON {
+    var (params, found) = (query, JobQueryResults())
+    params["fields"] = ["status"]
+    try await found.fetch(params, from: node)
+    found.missing.warn()
+    return ["counts": Self.counts { state in Int64(found.jobs.count { $0[cell: "status"] == state }) }, "capped": []]
+  }
+
+  private static func counts(_ number: (String) -> Int64) -> JSON {
+    .object(JSONObject(members: JobStatus.allCases.map { (key: $0.rawValue, value: JSON.int(number($0.rawValue))) }))
   }
 
   /// Renders `counts`, with a plus after those that are capped.

@@ -19,8 +19,28 @@ struct JobQueryResults {
     throw CommandFailure(message: "\(problem): \(text.dropLast())", status: .unreachable)
   }
 
-  /// Appends the jobs that match `query`, until there are `limit` in all.
+  /// Appends the jobs that match `query`, until there are `limit` in all. With a list in `status`, it merges a query for
+  /// each state by `created_at`.
   mutating func fetch(_ query: JSONObject, from node: NodeConnection, limit: Int = .max) async throws(CommandFailure) {
+    guard let states = query["status"]?.arrayValue else { return try await fetchPages(query, from: node, limit: limit) }
+    let start = jobs.count
+    var (part, isCut) = (query, false)
+    for state in states {
+      part["status"] = state
+      try await fetchPages(part, from: node, limit: limit == .max ? limit : jobs.count + min(limit, .max / 2))
+      isCut = isCut || hasMore
+    }
+    // A job that changes state between two queries is found twice, and last in its later state.
+    var seen: Set<JSON> = []
+    let merged = jobs[start...].reversed().filter { seen.insert($0["id"] ?? .null).inserted }.reversed()
+      .map { (time: $0[cell: "created_at"], job: $0) }.sorted { $0.time > $1.time }.map(\.job)
+    hasMore = isCut || start + merged.count > limit
+    jobs = Array((jobs[..<start] + merged).prefix(limit))
+  }
+
+  private mutating func fetchPages(_ query: JSONObject, from node: NodeConnection, limit: Int)
+    async throws(CommandFailure)
+  {
     var query = query
     repeat {
       // Ask for at most 1000 jobs per page.

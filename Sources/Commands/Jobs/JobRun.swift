@@ -66,6 +66,10 @@ struct JobRun: AsyncParsableCommand {
   }
 
   func run() async throws {
+    if several.takesNoInput { try await start() } else { try await IgnoredInput.warnIfPipe { try await start() } }
+  }
+
+  private func start() async throws {
     if let group = try await several.group(fields, client) {
       if detach { return try await group.detach(client) }
       if let job = group.members.first, job.id == group.run.prefix {
@@ -80,9 +84,16 @@ struct JobRun: AsyncParsableCommand {
     if several.dryRun { return }
     if detach { return try await fields.submit(client) }
     var (job, node) = try await fields.prepare(client)
+    let earlier = fields.id == nil ? nil : await EarlierRun.note(ofJob: job.id, on: node)
     // If the command is a repeat, its relative times must become those of the existing job.
     if fields.id != nil, !job.offsets.isEmpty { try await job.create(on: node) }
-    try await follow(job.id, "job.run", job.params, artifacts: flags.attachments.artifact, on: node)
+    do {
+      try await follow(job.id, "job.run", job.params, artifacts: flags.attachments.artifact, on: node)
+    } catch let status as ExitCode {
+      if let earlier { StandardStreams.error(earlier) }
+      throw status
+    }
+    if let earlier { StandardStreams.error(earlier) }
   }
 
   /// Makes the call that waits for a single job, and downloads its artifacts.
@@ -124,6 +135,10 @@ struct JobSubmit: AsyncParsableCommand {
   func validate() throws { try several.check(fields) }
 
   func run() async throws {
+    if several.takesNoInput { try await submit() } else { try await IgnoredInput.warnIfPipe { try await submit() } }
+  }
+
+  private func submit() async throws {
     if let group = try await several.group(fields, client) { return try await group.detach(client) }
     if !several.dryRun { try await fields.submit(client) }
   }
@@ -138,10 +153,10 @@ extension JobFields {
     do throws(CommandFailure) { _ = try await node.call("job.start", ["job_id": .string(id)]) } catch {
       // With `--id`, the job may exist from an earlier submission and have ended. `job.start` refuses such a job, but
       // submitting it again is not an error.
-      guard let endedAt = try? await node.silent.call("job.status", [.string(id)])["completed_at"], !endedAt.isNull
-      else {
-        throw error
-      }
+      guard let status = try? await node.silent.call("job.status", [.string(id)]),
+        let note = EarlierRun.note(ofJob: id, status: status)
+      else { throw error }
+      StandardStreams.error(note)
     }
     client.print(id: .string(id))
   }

@@ -23,7 +23,8 @@ struct JobSelection: ParsableArguments {
   /// Applies `action` to the selected jobs, or only lists them with `--dry-run`.
   /// - Parameter fields: further parameters of the action's method.
   func act(_ action: JobAction, _ client: ClientOptions, fields: JSONObject = [:]) async throws {
-    _ = try action.states(filter.status)
+    let states = try action.states(filter.statuses)
+    var query = filter.query(from: try filter.earliestCreation())
     let isConfirmed = !ids.isEmpty || all || dryRun
     guard isConfirmed || Question.canBeAsked else {
       throw CommandFailure.usage(
@@ -31,26 +32,26 @@ struct JobSelection: ParsableArguments {
         hints: ["--dry-run shows them; use --all to \(action.verb) them without confirmation"])
     }
     let calls = JobCalls(node: try NodeConnection.open(client), printsJSON: client.json, fields: fields)
-    var filter = filter
     if !ids.isEmpty {
       do throws(CommandFailure) { return try await actOnIDs(action, calls, client) } catch {
         guard await calls.node.isGroup(ids, after: error) else { throw error }
-        filter.contextID = ids[0]
+        query["context_id"] = .string(ids[0])
       }
     }
+    await filter.noteTimeouts(beside: query, on: calls.node)
     let missing: MissingMembers
-    if let plan = try await PlannedChange(action, ["filter": .object(filter.query())], calls) {
+    if let plan = try await PlannedChange(action, ["filter": .object(query)], calls) {
       missing = plan.missing
       warn(of: missing)
       plan.printNotes()
       if dryRun {
         show(plan, action, calls, client)
       } else {
-        if !isConfirmed { try confirm(action, plan.listing) }
+        if !isConfirmed { try confirm(action, plan.listing, stopped: plan.stoppedCount) }
         try await calls.carryOut(plan, action)
       }
     } else {
-      missing = try await actWithoutPlan(action, filter, calls, client, isConfirmed: isConfirmed)
+      missing = try await actWithoutPlan(action, query, in: states, calls, client, isConfirmed: isConfirmed)
     }
     // Fail if a member was unreachable, because its matching jobs were left out.
     if !missing.isEmpty { throw ExitCode(ExitStatus.failed.rawValue) }
@@ -71,16 +72,20 @@ struct JobSelection: ParsableArguments {
       guard (try? await calls.node.silent.status(ofJob: ids[0])) == "queued" else { return }
       return (try? await PlannedChange(action, selector, calls))?.printNotes() ?? ()
     }
-    let plan = try? await PlannedChange(action, selector, calls)
+    var plan: PlannedChange?
+    do throws(CommandFailure) { plan = try await PlannedChange(action, selector, calls) } catch {
+      if !action.planFields.isEmpty { throw error }
+    }
     let stages = if let plan { plan.stages } else { try await calls.stages(of: ids, action, isFromFilter: false) }
     plan?.printNotes()
     try await calls.apply(action, stages: stages)
   }
 
   private func actWithoutPlan(
-    _ action: JobAction, _ filter: JobFilter, _ calls: JobCalls, _ client: ClientOptions, isConfirmed: Bool
+    _ action: JobAction, _ query: JSONObject, in states: [JobStatus], _ calls: JobCalls, _ client: ClientOptions,
+    isConfirmed: Bool
   ) async throws(CommandFailure) -> MissingMembers {
-    let (found, missing) = try await calls.matching(filter, action)
+    let (found, missing) = try await calls.matching(query, in: states, action)
     warn(of: missing)
     // Queries return the newest job first, but retries should keep the order of submission.
     let ordered = action.order == .dependenciesFirst ? Array(found.reversed()) : found
@@ -100,11 +105,12 @@ struct JobSelection: ParsableArguments {
     missing.warn(one: "its jobs were skipped", several: "their jobs were skipped")
   }
 
-  private func confirm(_ action: JobAction, _ jobs: [JSON]) throws(CommandFailure) {
+  private func confirm(_ action: JobAction, _ jobs: [JSON], stopped: Int = 0) throws(CommandFailure) {
     if jobs.isEmpty { return }
     StandardStreams.error(table(Array(jobs.prefix(10))))
     if jobs.count > 10 { StandardStreams.error("and \(jobs.count - 10) more\n") }
-    guard Question.isConfirmed("\(action.verb) \(counted(jobs.count, "job"))?") else {
+    let remark = stopped > 0 ? ", including \(stopped) stopped on purpose" : ""
+    guard Question.isConfirmed("\(action.verb) \(counted(jobs.count, "job"))\(remark)?") else {
       throw .failed("cancelled; no jobs were changed")
     }
   }

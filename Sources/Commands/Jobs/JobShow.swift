@@ -22,6 +22,11 @@ struct JobShow: AsyncParsableCommand {
     if client.json { return StandardStreams.out(json: job) }
     let timeout = job["timeout"] == nil ? "-" : await node.timeoutText(of: job)
     StandardStreams.out(table: Self.text(job, timeout: timeout))
+    if Self.endedByItself(job), let fields = job.objectValue {
+      for reason in await node.settingWarnings(.flags, { [$0.retries(of: fields)].compactMap(\.self) }) {
+        StandardStreams.out("\nnot retried: \(reason.printable())\n")
+      }
+    }
     var failed = job
     if let step = job["failed_step"]?["id"]?.stringValue {
       failed = (try? await node.silent.details(ofJob: step)) ?? job
@@ -29,6 +34,14 @@ struct JobShow: AsyncParsableCommand {
     if let hint = await OtherNodeHint.text(for: failed, on: node) {
       StandardStreams.error("note: \(hint.printable())\n")
     }
+  }
+
+  /// Whether the job failed in a way that `retry_on` could match.
+  private static func endedByItself(_ job: JSON) -> Bool {
+    guard job["status"] == "failed", let error = job["result"]?["error"]?.stringValue else {
+      return job["status"] == "timeout"
+    }
+    return [.exit, .signal].contains(MessageText.cause(ofJobError: error))
   }
 
   /// The node or worker that executed the latest attempt of a job from `job.get`.
@@ -152,7 +165,7 @@ struct JobRetry: AsyncParsableCommand {
         hero-supervisor job retry backup-1
         hero-supervisor job retry backup-1 --timeout 2h
         hero-supervisor job retry --runner nightly --status timeout --dry-run
-        hero-supervisor job retry --runner nightly --all
+        hero-supervisor job retry --since 1h --skip-stopped --all
       """)
 
   @OptionGroup var client: ClientOptions
@@ -163,6 +176,7 @@ struct JobRetry: AsyncParsableCommand {
       "Raise the jobs' timeout to this, or with none to a year. A job whose own is longer keeps it.",
       valueName: "duration"))
   var timeout: String?
+  @Flag(help: "Leave out the jobs that were stopped on purpose.") var skipStopped = false
 
   func run() async throws {
     var fields = JSONObject()
@@ -174,6 +188,8 @@ struct JobRetry: AsyncParsableCommand {
       }
       fields["timeout"] = .double(seconds)
     }
-    try await jobs.act(.retry, client, fields: fields)
+    var action = JobAction.retry
+    if skipStopped { action.planFields["skip_stopped"] = true }
+    try await jobs.act(action, client, fields: fields)
   }
 }

@@ -22,7 +22,7 @@ enum LocalFileHint {
     return text.split { " :'\"".contains($0) }.dropFirst().contains { $0 == path || $0.hasSuffix("/\(path)") }
   }
 
-  private static func isFile(_ path: String) -> Bool {
+  static func isFile(_ path: String) -> Bool {
     var status = stat()
     return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFREG
   }

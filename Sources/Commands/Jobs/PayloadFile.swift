@@ -53,18 +53,4 @@ enum PayloadFile {
     if let notice = SlurmScript(script).notice { warnings.append(notice) }
     return warnings
   }
-
-  /// Warns about `job run COMMAND < FILE`. A file that is partly read belongs to an enclosing `while read` loop.
-  static func warnIfInputIsIgnored(payloadFile: String?) {
-    var (input, payload) = (stat(), stat())
-    guard fstat(STDIN_FILENO, &input) == 0, input.st_mode & S_IFMT == S_IFREG, input.st_size > 0,
-      lseek(STDIN_FILENO, 0, SEEK_CUR) == 0
-    else { return }
-    // `--file /dev/stdin` does read it.
-    if let payloadFile, stat(payloadFile, &payload) == 0, payload.st_dev == input.st_dev, payload.st_ino == input.st_ino
-    {
-      return
-    }
-    StandardStreams.error("warning: standard input is not passed to the job; pass it with --stdin -\n")
-  }
 }

@@ -16,17 +16,25 @@ struct PlannedChange {
 
   /// Returns `nil` if the node is older than 0.5.0, the key may not ask, or the selection is too large.
   /// - Parameter selector: `filter` or `ids`.
+  /// - Throws: in those cases too, if the action has `planFields`.
   init?(_ action: JobAction, _ selector: JSONObject, _ calls: JobCalls) async throws(CommandFailure) {
     guard let method = action.planMethod else { return nil }
-    var params = JSONObject(members: selector.members + calls.fields.members)
+    let unplanned = CommandFailure(
+      message: "--skip-stopped needs a node of version 0.5.0 or later, and at most \(Self.limit) selected jobs",
+      status: .refused)
+    var params = JSONObject(members: selector.members + calls.fields.members + action.planFields.members)
     (params["dry_run"], params["limit"]) = (true, .int(Int64(Self.limit)))
     let result: JSON
     do throws(CommandFailure) { result = try await calls.node.silent.call(method, .object(params)) } catch {
       let codes = [ErrorCode.invalidParams, ErrorCode.methodNotFound, ErrorCode.unauthorized, ErrorCode.responseTooBig]
-      if codes.contains(where: { $0 == error.code }) { return nil }
-      throw error
+      guard codes.contains(where: { $0 == error.code }) else { throw error }
+      if action.planFields.isEmpty { return nil }
+      throw error.code == ErrorCode.unauthorized ? error : unplanned
     }
-    guard let plan = result["plan"]?.elements, result["more"] == false else { return nil }
+    guard let plan = result["plan"]?.elements, result["more"] == false else {
+      if action.planFields.isEmpty { return nil }
+      throw unplanned
+    }
     (entries, refused) = (plan, result["refused"]?.elements ?? [])
     (ids, notes) = (result["ids"]?.elements ?? [], result["notes"]?.elements ?? [])
     missing = MissingMembers(names: result["unreachable"]?.strings ?? [])
@@ -37,6 +45,9 @@ struct PlannedChange {
     entries.removeAll { !ids.contains(($0["run"] ?? $0["id"])?.cell ?? "") }
     notes.removeAll { ids.isDisjoint(with: $0["ids"]?.strings ?? []) }
   }
+
+  /// How many of the selected jobs were stopped on purpose.
+  var stoppedCount: Int { Int(notes.first { $0["kind"] == "stopped" }?["count"]?.intValue ?? 0) }
 
   /// The entries in the order in which they were found.
   var listing: [JSON] {
@@ -70,6 +81,7 @@ struct PlannedChange {
         switch note[cell: "kind"] {
         case "spared": "`job stop --force` stops clean-ups too"
         case "not_started": "`--status created` selects such jobs"
+        case "stopped": "`--skip-stopped` leaves such jobs out"
         case "clean_up_repeated": "`job run --resume --from STEP` repeats a completed step"
         case "stale": "repeat with `hero-supervisor job retry \(targets)`, or use `job run --resume`"
         default: targets.isEmpty ? nil : "`hero-supervisor job retry \(targets)` covers the rest"

@@ -1,9 +1,13 @@
 import ArgumentParser
 import JSONRPC
+import Supervisor
 import Terminal
 
 /// The retry policy of a job or a runner.
 struct RetryFlags: ParsableArguments {
+  @Option(help: ArgumentHelp("Retry this many times after a failure, timeout or signal.", valueName: "number"))
+  var retries: Int?
+
   @Option(
     help: ArgumentHelp(
       "The maximum number of attempts per job, including the first. Failures are retried only with --retry-on.",
@@ -21,10 +25,24 @@ struct RetryFlags: ParsableArguments {
       valueName: "duration"))
   var backoff: String?
 
-  var isEmpty: Bool { maxAttempts == nil && retryOn == nil && backoff == nil }
+  var isEmpty: Bool { retries == nil && maxAttempts == nil && retryOn == nil && backoff == nil }
+
+  func validate() throws {
+    guard let retries else { return }
+    if maxAttempts != nil { throw ValidationError("pass either --retries or --max-attempts, not both") }
+    guard (0..<JobOptions.attempts.upperBound).contains(retries) else {
+      throw ValidationError("--retries: expected 0 to \(JobOptions.attempts.upperBound - 1), got \(retries)")
+    }
+  }
+
+  /// The fields of the API that `--retries` and `retries:` stand for.
+  static func fields(retries: Int) -> JSONObject {
+    ["max_attempts": .int(Int64(min(retries, .max - 1) + 1)), "retry_on": ["failed", "timeout", "signal"]]
+  }
 
   /// Adds a field for each option that was given.
   func add(to fields: inout JSONObject) throws(CommandFailure) {
+    if let retries { for (key, value) in Self.fields(retries: retries).members { fields[key] = value } }
     if let maxAttempts { fields["max_attempts"] = .int(Int64(maxAttempts)) }
     if let retryOn {
       fields["retry_on"] = .array(FlagValue.list(retryOn).map { word in Int64(word).map(JSON.int) ?? .string(word) })

@@ -40,11 +40,13 @@ struct RunnerRegister: AsyncParsableCommand {
   func run() async throws {
     var params: JSONObject = ["name": .string(name), "queue": .string(queue ?? name)]
     try settings.add(to: &params)
-    try await client.perform("register_runner", .object(params), confirmation: "registered \(name)")
-    guard settings.mayExpectSpreading, !client.json else { return }
-    if let stored = try? await client.call("runner.get", ["name": .string(name)]) {
-      settings.noteSingleNode(name, stored)
-    }
+    let node = try NodeConnection.open(client)
+    // Without settings, an existing runner stays as it is.
+    let update = params.count > 2 ? await RunnerUpdate(of: name, on: node) : nil
+    try await client.perform("register_runner", .object(params), confirmation: "registered \(name)", on: node)
+    guard let update, let stored = await node.lookUp("runner.get", name: name) else { return }
+    update.report(params, settings: stored)
+    if !client.json { settings.noteSingleNode(name, stored) }
   }
 }
 

@@ -30,7 +30,11 @@ struct RunnerDefaultsCommand: AsyncParsableCommand {
     if let workers { params["workers"] = .string(workers) }
     if let concurrency { params["concurrency"] = .int(Int64(concurrency)) }
     let method = params.members.isEmpty ? "runner.defaults" : "runner.set_defaults"
-    let defaults = try await client.call(method, .object(params))
+    let node = try NodeConnection.open(client)
+    var before: JSON?
+    if !params.isEmpty { before = await node.lookUp("runner.defaults", [:]) }
+    let defaults = try await node.call(method, .object(params))
+    UpdateReport("runner defaults").print(from: before, to: defaults)
     if client.json { return StandardStreams.out(json: defaults) }
     for (key, value) in defaults.objectValue?.members ?? [] {
       StandardStreams.out("\(key): \(value.isNull ? "not set" : value.cell)\n")

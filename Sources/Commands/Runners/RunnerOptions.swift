@@ -50,7 +50,7 @@ struct RunnerOptions: ParsableArguments {
     )
   }
 
-  var mayExpectSpreading: Bool { workers == nil && !resources.resource.isEmpty }
+  private var mayExpectSpreading: Bool { workers == nil && !resources.resource.isEmpty }
 
   var changesAmounts: Bool { !resources.resource.isEmpty || !maxResource.isEmpty }
 

@@ -21,7 +21,13 @@ struct RunnerRemove: AsyncParsableCommand {
   @Flag(name: .shortAndLong, help: "Do not ask for confirmation.") var yes = false
 
   func run() async throws {
-    let losses = try await losses(on: NodeConnection.open(client).silent)
+    let node = try NodeConnection.open(client).silent
+    var status: JSON?
+    do throws(CommandFailure) { status = try await node.call("get_runner_status", ["actor_id": .string(name)]) } catch {
+      if error.status == .unreachable { throw error }
+      // The removal reports the same refusal, unless a runner that is gone has left secrets behind.
+    }
+    let losses = await losses(status, on: node)
     if !losses.isEmpty {
       StandardStreams.error("removing \(name.printable()):\n" + losses.map { "  \($0.printable())\n" }.joined())
       if !yes, Question.canBeAsked, !Question.isConfirmed("remove \(name.printable())?") {
@@ -29,16 +35,12 @@ struct RunnerRemove: AsyncParsableCommand {
       }
     }
     try await client.perform("remove_runner", ["actor_id": .string(name)], confirmation: "removed \(name)")
+    UpdateReport("runner \(name)").warnIfOwned(status)
     await warnOfKeys()
   }
 
   /// Describes what the removal destroys. A key that may remove a runner need not be allowed to list all of that.
-  private func losses(on node: NodeConnection) async throws(CommandFailure) -> [String] {
-    var status: JSON?
-    do throws(CommandFailure) { status = try await node.call("get_runner_status", ["actor_id": .string(name)]) } catch {
-      if error.status == .unreachable { throw error }
-      // The removal reports the same refusal, unless a runner that is gone has left secrets behind.
-    }
+  private func losses(_ status: JSON?, on node: NodeConnection) async -> [String] {
     let secrets = try? await node.call("secret.list", ["runner": .string(name)]).elements
     let counts = try? await node.call("jobs.count", ["runner": .string(name)])
     var losses: [String] = []

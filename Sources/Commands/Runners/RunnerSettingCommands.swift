@@ -46,7 +46,7 @@ struct RunnerSet: AsyncParsableCommand {
 
       EXAMPLES
         hero-supervisor runner set reports --concurrency 8
-        hero-supervisor runner set reports --max-attempts 5 --retry-on failed
+        hero-supervisor runner set reports --retries 4 --backoff 30s
         hero-supervisor runner set renders --workers remote --lease 5m
         hero-supervisor runner set mails --rate 100/1m
         hero-supervisor runner set train --resource cpus=4 --resource gpus=1
@@ -68,10 +68,9 @@ struct RunnerSet: AsyncParsableCommand {
       try changes.addAmounts(to: &params, over: present)
     }
     // With no parameter besides the name there is nothing to change.
-    let settings =
-      params.members.count > 1
-      ? try await node.call("runner.update", .object(params))
-      : try await node.call("runner.get", ["name": .string(name)])
+    let update = params.count > 1 ? await RunnerUpdate(of: name, on: node) : nil
+    let settings = try await node.call(update == nil ? "runner.get" : "runner.update", .object(params))
+    update?.report(params, settings: settings)
     if client.json { return StandardStreams.out(json: settings) }
     for (key, value) in settings.objectValue?.members ?? [] {
       StandardStreams.out("\(key): \(key.hasSuffix("resources") ? ResourceFlags.text(value) : value.cell)\n")

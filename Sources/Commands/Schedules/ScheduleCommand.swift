@@ -1,5 +1,6 @@
 import ArgumentParser
 import JSONRPC
+import Supervisor
 import Terminal
 
 /// `hero-supervisor schedule …`: manages recurring jobs.
@@ -88,6 +89,7 @@ struct ScheduleUpdate: AsyncParsableCommand {
       EXAMPLES
         hero-supervisor schedule update nightly --cron '0 4 * * *' --overlap skip
         hero-supervisor schedule update nightly '/opt/backup.sh --full'
+        hero-supervisor schedule update nightly --unset env.DEBUG --unset limit
       """)
 
   @OptionGroup var client: ClientOptions
@@ -98,6 +100,18 @@ struct ScheduleUpdate: AsyncParsableCommand {
   @OptionGroup var flags: JobFlags
   @Option(help: ArgumentHelp("Remove the value of a parameter; may be repeated.", valueName: "name"))
   var unsetParam: [String] = []
+  @Option(
+    help: ArgumentHelp(
+      "Reset an option, such as timeout, limit or env, or remove one variable with env.NAME; may be repeated.",
+      valueName: "option"))
+  var unset: [String] = []
+
+  private static let jobFields = JobField.names(in: .schedule).filter { !["runner", "payload"].contains($0) }
+  /// `schedule.update` keeps a field that is null, so these are reset by their defaults.
+  private static let defaults: JSONObject = [
+    "time_zone": "UTC", "jitter_seconds": 0, "overlap": "queue", "catch_up": "one",
+    "late_after_seconds": .int(Schedule.defaultLateAfterSeconds), "warn_after_seconds": 0,
+  ]
 
   func validate() throws {
     let hasJob = payload != nil || runner != nil || !flags.isEmpty
@@ -107,34 +121,61 @@ struct ScheduleUpdate: AsyncParsableCommand {
   }
 
   func run() async throws {
-    if options.namesTemplate || !unsetParam.isEmpty {
-      var values = try options.values(over: await client.call("schedule.get", ["name": .string(name)]))
-      for key in unsetParam {
-        guard values[key] != nil else { throw CommandFailure.usage("--unset-param: \(name) sets no \(quoted(key))") }
-        values[key] = Optional.none
+    let unset = try UnsetFields(unset, among: Self.jobFields + Self.defaults.keys + ["params"])
+    let changesValues = options.namesTemplate || !unsetParam.isEmpty || unset.affected.contains("params")
+    let changesJob =
+      payload != nil || runner != nil || !flags.isEmpty || unset.affected.contains(where: Self.jobFields.contains)
+    if changesValues, changesJob {
+      throw CommandFailure.usage("a template and its parameters cannot be changed together with job options")
+    }
+    let node = try NodeConnection.open(client)
+    var (current, job, values): (JSON?, JSONObject?, JSONObject?) = (.none, nil, nil)
+    if changesValues || changesJob {
+      let schedule = try await node.call("schedule.get", ["name": .string(name)])
+      current = schedule
+      if changesJob {
+        job = try self.job(over: schedule, unset)
+      } else {
+        values = try self.values(over: schedule, unset)
       }
-      try await options.send("schedule.update", name: name, job: nil, values: values, client)
-      return
-    }
-    guard payload != nil || runner != nil || !flags.isEmpty else {
+    } else {
       // Resending the job could overwrite a concurrent change to it.
-      try await options.send("schedule.update", name: name, job: nil, client)
-      return
+      current = await node.lookUp("schedule.get", name: name)
     }
-    // `schedule.update` replaces the job as a whole, so fetch the current job and change only the given fields.
-    let current = try await client.call("schedule.get", ["name": .string(name)])
-    var job = current["job"]?.objectValue ?? [:]
-    if let template = current["template"]?.stringValue {
+    var reset = JSONObject(members: Self.defaults.members.filter { unset.fields.contains($0.key) })
+    // An interval has no zone.
+    if options.every != nil || options.cron == nil && current?["every_seconds"] != nil {
+      reset["time_zone"] = Optional.none
+    }
+    try await options.send(
+      "schedule.update", name: name, job: job, values: values, over: reset, before: current, client)
+    if let runner { await SchedulePlacement.report(runners: [runner], client) }
+  }
+
+  private func values(over schedule: JSON, _ unset: UnsetFields) throws(CommandFailure) -> JSONObject {
+    var rest = schedule.objectValue ?? [:]
+    try unset.remove(from: &rest, of: name)
+    var values = try options.values(over: .object(rest))
+    for key in unsetParam {
+      guard values[key] != nil else { throw .usage("--unset-param: \(name) sets no \(quoted(key))") }
+      values[key] = Optional.none
+    }
+    return values
+  }
+
+  /// `schedule.update` replaces the job as a whole, so this changes only the given fields of the current one.
+  private func job(over schedule: JSON, _ unset: UnsetFields) throws(CommandFailure) -> JSONObject {
+    var job = schedule["job"]?.objectValue ?? [:]
+    if let template = schedule["template"]?.stringValue {
       guard payload != nil || flags.file != nil else {
-        throw CommandFailure.usage(
-          "\(name) runs template \(template); change the template, or pass a payload to replace it")
+        throw .usage("\(name) runs template \(template); change the template, or pass a payload to replace it")
       }
       job = ["runner": job["runner"] ?? JSON.null]
     }
+    try unset.remove(from: &job, of: name)
     try flags.apply(to: &job, payload: payload)
     if let runner { job["runner"] = .string(runner) }
-    try await options.send("schedule.update", name: name, job: job, client)
-    if let runner { await SchedulePlacement.report(runners: [runner], client) }
+    return job
   }
 }
 
@@ -215,7 +256,16 @@ struct ScheduleResume: AsyncParsableCommand {
       """)
   @OptionGroup var client: ClientOptions
   @Argument(help: "The schedule.", completion: .scheduleName) var name: String
-  func run() async throws { try await client.change(name, by: "schedule.resume", "resumed") }
+
+  func run() async throws {
+    let node = try NodeConnection.open(client)
+    let before = await node.lookUp("schedule.get", name: name)
+    try await client.change(name, by: "schedule.resume", "resumed", on: node)
+    guard let before, before["runs_on_resume"] == true else { return }
+    let runs = before["catch_up"] == "all" ? "the missed runs start" : "one run starts"
+    StandardStreams.error(
+      "note: \(name.printable()) was due while it was paused, so \(runs) now; --catch-up none prevents that\n")
+  }
 }
 
 struct ScheduleDelete: AsyncParsableCommand {
@@ -227,7 +277,12 @@ struct ScheduleDelete: AsyncParsableCommand {
       """)
   @OptionGroup var client: ClientOptions
   @Argument(help: "The schedule.", completion: .scheduleName) var name: String
-  func run() async throws { try await client.change(name, by: "schedule.delete", "deleted") }
+  func run() async throws {
+    let node = try NodeConnection.open(client)
+    let before = await node.lookUp("schedule.get", name: name)
+    try await client.change(name, by: "schedule.delete", "deleted", on: node)
+    UpdateReport("schedule \(name)").warnIfOwned(before)
+  }
 }
 
 struct ScheduleTrigger: AsyncParsableCommand {

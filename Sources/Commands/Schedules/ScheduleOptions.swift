@@ -1,5 +1,6 @@
 import ArgumentParser
 import JSONRPC
+import Supervisor
 import Terminal
 
 /// The options that `schedule create` and `schedule update` share.
@@ -55,12 +56,17 @@ struct ScheduleOptions: ParsableArguments {
   }
 
   /// Calls a method with the options that were given, and prints the schedule's next time and any warnings.
+  /// - Parameters:
+  ///   - fields: what the options add to.
+  ///   - before: the schedule that is updated, if it is known.
   /// - Returns: the schedule.
   @discardableResult
-  func send(_ method: String, name: String, job: JSONObject?, values: JSONObject? = nil, _ client: ClientOptions)
-    async throws -> JSON
-  {
-    var params: JSONObject = ["name": .string(name)]
+  func send(
+    _ method: String, name: String, job: JSONObject?, values: JSONObject? = nil, over fields: JSONObject = [:],
+    before: JSON? = .none, _ client: ClientOptions
+  ) async throws -> JSON {
+    var params = fields
+    params["name"] = .string(name)
     if let job { params["job"] = .object(job) }
     if let template { params["template"] = .string(template) }
     if let values { params["params"] = .object(values) }
@@ -72,7 +78,10 @@ struct ScheduleOptions: ParsableArguments {
     if let warnAfter { params["warn_after_seconds"] = .int(Int64(warnAfter.seconds.rounded())) }
     if let overlap { params["overlap"] = .string(overlap) }
     if let catchUp { params["catch_up"] = .string(catchUp) }
-    let schedule = try await client.call(method, .object(params))
+    let node = try NodeConnection.open(client)
+    let schedule = try await node.call(method, .object(params))
+    UpdateReport("schedule \(name)").print(
+      from: before.map(Self.settings), to: Self.settings(schedule), fields: Schedule.fields + ["job"])
     if client.json {
       StandardStreams.out(json: schedule)
     } else if schedule["paused"] == true {
@@ -84,6 +93,18 @@ struct ScheduleOptions: ParsableArguments {
       StandardStreams.error("time zone: \(zone)\n")
     }
     ScheduleCommand.printWarnings(of: schedule)
+    var entry = schedule.objectValue ?? [:]
+    if let cron, timeZone == nil, schedule["time_zone"] == "UTC", CronExpression.splittingZone(cron).zone == nil {
+      entry["time_zone"] = Optional.none
+    }
+    await node.warn(about: entry, of: .schedule, before: before, except: schedule["warnings"]?.strings ?? [])
     return schedule
+  }
+
+  /// The job of a schedule with a template is only a placeholder.
+  private static func settings(_ schedule: JSON) -> JSON {
+    guard schedule["template"] != nil, var object = schedule.objectValue else { return schedule }
+    object["job"] = Optional.none
+    return .object(object)
   }
 }

@@ -67,7 +67,7 @@ struct ServiceUpdateCommand: AsyncParsableCommand {
 
       EXAMPLES
         hero-supervisor service update web --env VERSION=2
-        hero-supervisor service update web --unset check
+        hero-supervisor service update web --unset check --unset env.DEBUG
       """)
 
   @OptionGroup var client: ClientOptions
@@ -75,8 +75,8 @@ struct ServiceUpdateCommand: AsyncParsableCommand {
   @OptionGroup var fields: ServiceFields
   @Option(
     help: ArgumentHelp(
-      "Reset args, env_vars, secret_env, directory, node, stop_target, check, healthy_after, resources or worker_runners. Repeatable.",
-      valueName: "field"
+      "Reset an option, such as check, directory or env, or remove one variable with env.NAME. Repeatable.",
+      valueName: "option"
     ))
   var unset: [String] = []
   @OptionGroup var progress: ServiceProgress
@@ -84,18 +84,17 @@ struct ServiceUpdateCommand: AsyncParsableCommand {
   func run() async throws {
     let known = [
       "args", "env_vars", "secret_env", "directory", "node", "stop_target", "check", "healthy_after", "resources",
-      "worker_runners",
+      "worker_runners", "stop_signal", "stop_grace",
     ]
-    for field in unset where !known.contains(field) {
-      throw CommandFailure.usage("--unset: expected one of \(known.joined(separator: ", ")), got \(quoted(field))")
-    }
-    var present = try await client.call("service.get", ["name": .string(name)]).objectValue ?? [:]
-    for field in unset { present[field] = JSON.null }
+    let unset = try UnsetFields(unset, among: known)
+    let service = try await client.call("service.get", ["name": .string(name)])
+    var present = service.objectValue ?? [:]
+    try unset.remove(from: &present, of: name)
     var params = try fields.changes(to: present)
     if fields.pin { params["node"] = try await NodeConnection.open(client).host(of: .object(present)) }
-    for field in unset where !params.keys.contains(field) { params[field] = JSON.null }
+    for field in unset.affected where !params.keys.contains(field) { params[field] = present[field] ?? JSON.null }
     if params.isEmpty { throw CommandFailure.usage("nothing to change; pass a command or an option") }
-    try await progress.change(name, by: "service.update", with: params, client)
+    try await progress.change(name, by: "service.update", with: params, present: service, client)
   }
 }
 
@@ -199,7 +198,10 @@ struct ServiceDeleteCommand: AsyncParsableCommand {
   @Argument(help: "The service.", completion: .serviceName) var name: String
 
   func run() async throws {
-    let answer = try await NodeConnection.open(client).answer(to: "service.delete", ["name": .string(name)])
+    let node = try NodeConnection.open(client)
+    let before = await node.lookUp("service.get", name: name)
+    let answer = try await node.answer(to: "service.delete", ["name": .string(name)])
+    UpdateReport("service \(name)").warnIfOwned(before)
     ServiceProgress.warn(of: MissingMembers(answer))
     StandardStreams.out(client.json ? answer.result.pretty() : "deleted \(name)\n")
   }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import JSONRPC
+import Supervisor
 import Terminal
 
 /// Follows changes to services. The cluster carries them out whether or not the command waits.
@@ -12,11 +13,22 @@ struct ServiceProgress: ParsableArguments {
   /// The limit on watching copies that are healthy but unproven, in case a check keeps failing now and then.
   private static let longestWatch = Duration.seconds(35)
 
-  func change(_ name: String, by method: String, with fields: JSONObject = [:], _ client: ClientOptions) async throws {
+  /// - Parameter present: the service, if the caller has read it.
+  func change(
+    _ name: String, by method: String, with fields: JSONObject = [:], present: JSON? = .none, _ client: ClientOptions
+  ) async throws {
     var params = fields
     params["name"] = .string(name)
     let node = try NodeConnection.open(client)
+    var before = present
+    let isEdit = ["service.scale", "service.rollback"].contains(method)
+    if isEdit { before = await node.lookUp("service.get", name: name) }
     var service = try await node.call(method, .object(params))
+    // The wait may be long, and may fail.
+    UpdateReport("service \(name)").print(from: before, to: service, fields: Service.fields)
+    if ["service.create", "service.update"].contains(method) {
+      await node.warn(about: service.objectValue ?? [:], of: .service, before: before)
+    }
     if !noWait { service = try await Self.wait(for: service, at: node) }
     if ["service.create", "service.update"].contains(method) { Self.printWarnings(of: service) }
     Self.warn(ofUnreachableIn: [service])

@@ -14,7 +14,7 @@ const RETRY = {verb: "retry", label: "Retry", done: "queued for retry", notDone:
 /** The most jobs that a call takes, and that a dialog lists. */
 const [MOST_CHANGED, MOST_LISTED] = [10000, 200];
 /** The notes about a filter itself, which a dry run of its jobs by ID cannot repeat. */
-const FILTER_NOTES = ["spared", "not_started", "clean_up_repeated"];
+const FILTER_NOTES = ["spared", "not_started", "clean_up_repeated", "stopped"];
 const NOTHING = {refused: [], notes: [], more: false, unreachable: []};
 
 /**

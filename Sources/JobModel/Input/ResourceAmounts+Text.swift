@@ -32,7 +32,7 @@ extension ResourceAmounts: CustomStringConvertible {
     let rest = text.utf8.dropFirst(figure.count).drop { $0 == UInt8(ascii: " ") }
     let unit = String(decoding: rest, as: UTF8.self).lowercased()
     if name == memory {
-      let bytes = number * (factor(of: unit) ?? .nan)
+      let bytes = SizeText.bytes(text) ?? .nan
       guard bytes == 0 || (bytes >= 1_048_576 && bytes <= Double(maximumAmount)) else {
         throw Invalid(expected: "a size from 1MiB to 1024TiB, such as \"512MiB\" or \"8GiB\"")
       }
@@ -49,19 +49,6 @@ extension ResourceAmounts: CustomStringConvertible {
       throw Invalid(expected: "a whole number from 0 to \(limit)")
     }
     return count
-  }
-
-  /// A single letter is binary, as in systemd and Docker.
-  private static func factor(of unit: String) -> Double? {
-    if unit.isEmpty || unit == "b" { return 1 }
-    var (binary, decimal) = (1.0, 1.0)
-    for prefix in ["k", "m", "g", "t"] {
-      binary *= 1024
-      decimal *= 1000
-      if unit == "\(prefix)b" { return decimal }
-      if [prefix, "\(prefix)i", "\(prefix)ib"].contains(unit) { return binary }
-    }
-    return nil
   }
 
   /// An amount in CPUs, bytes or items.

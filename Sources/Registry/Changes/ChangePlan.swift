@@ -53,6 +53,10 @@ package struct ChangeNote: Sendable {
     case stale
     /// Retried jobs whose contexts are too large to be searched for dependents.
     case unsearched
+    /// Jobs that someone stopped, and that a filter retries.
+    case stopped
+    /// Such jobs, and their runs, that were left out on request.
+    case stoppedLeft = "stopped_left"
   }
 
   package let kind: Kind
@@ -83,6 +87,12 @@ package struct ChangeNote: Sendable {
           "this step completed before the retry, so its result is stale: \(names)",
           "these steps completed before the retry, so their results are stale: \(names)"
         )
+      case .stopped:
+        (
+          "1 selected job was stopped on purpose: \(names)",
+          "\(ids.count) selected jobs were stopped on purpose: \(names)"
+        )
+      case .stoppedLeft: ("skipping 1 stopped job: \(names)", "skipping \(ids.count) stopped jobs: \(names)")
       case .unsearched:
         (
           "the context of \(names) is too large to find all its clean-ups",

@@ -4,8 +4,10 @@ import ExactText
 extension ChangePlanner {
   /// A filter also takes the clean-ups that follow its jobs, and reopens the runs that have no failed step left. An id
   /// takes neither, because older clients retry a run step by step.
-  package func retry(_ selector: Selector) async throws(SupervisorError) -> ChangePlan {
+  /// - Parameter skipsStopped: leaves out the jobs that someone stopped, and the runs whose retry would repeat one.
+  package func retry(_ selector: Selector, skipsStopped: Bool) async throws(SupervisorError) -> ChangePlan {
     var draft = RetryDraft(scope: scope, caller: caller)
+    draft.skipsStopped = skipsStopped
     var group: JobQuery?
     switch selector {
     case .ids(let ids):
@@ -15,13 +17,14 @@ extension ChangePlanner {
           draft.selection.refuse(id, error)
         }
       }
-    case .filter(let query):
+    case .filter(let filter):
       draft.isFiltered = true
       // Lists begin with the newest job, and dependencies are usually the oldest.
-      for status in query.status.map({ [$0] }) ?? [.failed, .timeout] {
-        try await search(query, in: status, atMost: Self.maximumJobs, &draft.selection) { $0.add($1) }
+      for status in filter.statuses ?? [.failed, .timeout] {
+        let parts: JobParts = status == .failed ? .error : []
+        try await search(filter, in: status, atMost: Self.maximumJobs, parts: parts, &draft.selection) { $0.add($1) }
       }
-      if query.selectsWholeContext { group = query }
+      if filter.selectsWholeContext { group = filter.query }
     }
     try await loadNeighbours(of: &draft, group: group)
     let complete = draft
@@ -60,7 +63,7 @@ extension ChangePlanner {
     {
       ids.insert(id)
     }
-    draft.runs = await snapshots(of: ids)
+    draft.runs = await snapshots(of: ids, parts: draft.isFiltered || draft.skipsStopped ? .error : [])
     var oldest: [ExactText: JobRecord] = [:]
     for record in draft.selection.records where record.job.steps == nil {
       if case .success? = record.run.flatMap({ draft.runs[$0] }) { continue }
@@ -119,10 +122,10 @@ extension ChangePlanner {
   }
 }
 
-extension JobQuery {
+extension ChangePlanner.Filter {
   fileprivate var selectsWholeContext: Bool {
-    contextID != nil && status == nil && runner == nil && minimumAttempts == nil && createdFrom == nil
-      && createdBefore == nil
+    query.contextID != nil && statuses == nil && search == nil && query.runner == nil && query.minimumAttempts == nil
+      && query.createdFrom == nil && query.createdBefore == nil
   }
 }
 

@@ -20,10 +20,10 @@ extension ChangePlanner {
           if error.isUnreachable { selection.plan.entries.append(.init(id: id)) } else { selection.refuse(id, error) }
         }
       }
-    case .filter(let query):
-      if query.status == nil { try await addWaitingRuns(matching: query, to: &selection) }
-      for status in query.status.map({ [$0] }) ?? [.queued, .running] {
-        try await search(query, in: status, atMost: limit, &selection) { selection, page in
+    case .filter(let filter):
+      if filter.statuses == nil { try await addWaitingRuns(matching: filter, to: &selection) }
+      for status in filter.statuses ?? [.queued, .running] {
+        try await search(filter, in: status, atMost: limit, &selection) { selection, page in
           if !force { spared += page.filter(\.outlivesStop).map(\.job.id) }
           selection.add(page.filter { force || !$0.outlivesStop })
         }
@@ -47,11 +47,11 @@ extension ChangePlanner {
   }
 
   /// Adds the scheduled runs that await their turn. A match of any step takes the whole run, of which nothing has begun.
-  private func addWaitingRuns(matching query: JobQuery, to selection: inout ChangeSelection)
+  private func addWaitingRuns(matching filter: Filter, to selection: inout ChangeSelection)
     async throws(SupervisorError)
   {
     var (waiting, others): (Set<JobID>, [JobID]) = ([], [])
-    try await search(query, in: .created, atMost: limit, &selection) { selection, page in
+    try await search(filter, in: .created, atMost: limit, &selection) { selection, page in
       for record in page {
         guard let mark = record.job.runMark, mark.role != .job, RunControl.schedule(of: record.job) != nil else {
           if others.count < Self.maximumJobs { others.append(record.job.id) }

@@ -5,7 +5,20 @@ package struct ChangePlanner: Sendable {
   package enum Selector: Sendable {
     /// Each job by itself, or a whole run.
     case ids([JobID])
-    case filter(JobQuery)
+    case filter(Filter)
+  }
+
+  /// Selects the jobs that match all its parts.
+  package struct Filter: Sendable {
+    /// Its `status` is ignored.
+    let query: JobQuery
+    /// `nil` for the usual states of the action.
+    let statuses: [JobStatus]?
+    let search: JobSearch?
+
+    package init(_ query: JobQuery, statuses: [JobStatus]?, search: JobSearch?) {
+      (self.query, self.statuses, self.search) = (query, statuses, search)
+    }
   }
 
   /// The most jobs that a plan can hold, and that a retry puts in order.
@@ -24,25 +37,29 @@ package struct ChangePlanner: Sendable {
     (self.runs, self.scope, self.caller, self.limit) = (runs, scope, caller, limit)
   }
 
-  package func deletion(of query: JobQuery) async throws(SupervisorError) -> ChangePlan {
+  package func deletion(of filter: Filter) async throws(SupervisorError) -> ChangePlan {
     var selection = ChangeSelection()
-    for status in query.status.map({ [$0] }) ?? [.completed, .failed, .timeout] {
-      try await search(query, in: status, atMost: limit, &selection) { $0.add($1) }
+    for status in filter.statuses ?? [.completed, .failed, .timeout] {
+      try await search(filter, in: status, atMost: limit, &selection) { $0.add($1) }
     }
     return await finish(selection, .any)
   }
 
   /// Passes the pages of matching jobs to `take`, until the selection holds `maximum` jobs.
   func search(
-    _ filter: JobQuery, in status: JobStatus, atMost maximum: Int, _ selection: inout ChangeSelection,
+    _ filter: Filter, in status: JobStatus, atMost maximum: Int, parts: JobParts = [],
+    _ selection: inout ChangeSelection,
     _ take: (inout ChangeSelection, [JobRecord]) -> Void
   ) async throws(SupervisorError) {
-    var query = filter
-    (query.status, query.cursor, query.limit, query.parts) = (status, nil, 1000, [])
+    var query = filter.query
+    (query.status, query.cursor, query.limit, query.parts) = (status, nil, 1000, parts)
     repeat {
-      let page = try await runs.lists.query(query)
+      let page =
+        if let search = filter.search { try await search.page(query, from: runs.lists) } else {
+          try await runs.lists.query(query)
+        }
       selection.plan.unreachable.formUnion(page.unreachable)
-      take(&selection, page.jobs)
+      take(&selection, parts.isEmpty && filter.search == nil ? page.jobs : page.jobs.map(Self.trimmed))
       query.cursor = page.next
     } while query.cursor != nil && selection.records.count < maximum
     if query.cursor != nil { selection.plan.hasMore = true }
@@ -55,19 +72,30 @@ package struct ChangePlanner: Sendable {
       atOnce: Self.lookupsAtOnce, on: loop, yieldingEvery: 64
     ) { id in
       let record = await Result.of { () async throws(SupervisorError) -> JobRecord in
-        var record = try await runs.routing.details(id, of: scope).record
-        // Thousands of payloads and results would fill the memory.
-        record.fields.job = record.job.with(payload: "")
-        record.fields.result = nil
-        return record
+        Self.trimmed(try await runs.routing.details(id, of: scope).record)
       }
       return (id, record)
     }
   }
 
-  func snapshots(of ids: Set<JobID>) async -> [JobID: Result<RunControl.Snapshot, SupervisorError>] {
+  /// Thousands of payloads and results would fill the memory.
+  private static func trimmed(_ record: JobRecord) -> JobRecord {
+    var record = record
+    record.fields.job = record.job.with(payload: "")
+    if !record.wasStopped { record.fields.result = nil }
+    return record
+  }
+
+  func snapshots(of ids: Set<JobID>, parts: JobParts = []) async -> [JobID: Result<
+    RunControl.Snapshot, SupervisorError
+  >] {
     let found = await Array(ids).concurrentMap(atOnce: 64, on: loop) { id in
-      (id, await Result.of { () async throws(SupervisorError) in try await runs.snapshot(id, of: scope) })
+      let snapshot = await Result.of { () async throws(SupervisorError) -> RunControl.Snapshot in
+        var run = try await runs.snapshot(id, of: scope, parts: parts)
+        if !parts.isEmpty { run.steps = run.steps.map(Self.trimmed) }
+        return run
+      }
+      return (id, snapshot)
     }
     return Dictionary(found) { $1 }
   }

@@ -23,6 +23,12 @@ struct ChangeSelection: Sendable {
     for step in steps { runsByStep[step.job.id] = run }
   }
 
+  /// Takes jobs out again, before any is refused or covered by its run.
+  mutating func remove(_ removed: Set<JobID>) {
+    records.removeAll { removed.contains($0.job.id) }
+    ids.subtract(removed)
+  }
+
   mutating func refuse(_ id: JobID, _ error: SupervisorError) {
     if refused.insert(id).inserted { plan.refused.append((id, error)) }
   }

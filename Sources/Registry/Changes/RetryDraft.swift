@@ -5,6 +5,7 @@ struct RetryDraft: Sendable {
   let scope: JobScope
   let caller: String?
   var isFiltered = false
+  var skipsStopped = false
   var selection = ChangeSelection()
   /// The runs of the selected steps and closing jobs.
   var runs: [JobID: Result<RunControl.Snapshot, SupervisorError>] = [:]
@@ -43,6 +44,8 @@ struct RetryDraft: Sendable {
   }
 
   private mutating func resolve() {
+    let skipped = skipsStopped ? Set(selection.records.filter(repeatsStopped).map(\.job.id)) : []
+    selection.remove(skipped)
     let chosen = Set(selection.records.map(\.job.id))
     let others = neighbours + snapshots.flatMap(\.steps)
     selection.add(outdated.filter(mayRetry))
@@ -68,6 +71,17 @@ struct RetryDraft: Sendable {
     }
     selection.note(.cleanUpRepeated, repeated.map(\.job.id))
     selection.note(.unsearched, unsearched)
+    selection.note(.stoppedLeft, skipped.filter { !selection.contains($0) })
+    // Whoever names a job knows its state.
+    guard isFiltered, !skipsStopped else { return }
+    let stopped = selection.records.filter { $0.wasStopped && !selection.refused.contains($0.job.id) }
+    selection.note(.stopped, stopped.map(\.job.id))
+  }
+
+  /// A clean-up follows the retried steps even if it was stopped.
+  private func repeatsStopped(_ record: JobRecord) -> Bool {
+    let steps = (try? runs[record.job.id]?.get())?.steps ?? []
+    return record.wasStopped || steps.contains { $0.wasStopped && !$0.job.rules.always }
   }
 
   private func mayRetry(_ record: JobRecord) -> Bool {
@@ -90,7 +104,8 @@ struct RetryDraft: Sendable {
     var left: [JobID] = []
     for run in snapshots where run.closing.hasFailed && !selection.contains(run.closing.job.id) {
       let id = run.closing.job.id
-      if isFiltered, mayRetry(run.closing), run.steps.allSatisfy({ !$0.hasFailed || selection.contains($0.job.id) }),
+      if isFiltered, mayRetry(run.closing), !(skipsStopped && repeatsStopped(run.closing)),
+        run.steps.allSatisfy({ !$0.hasFailed || selection.contains($0.job.id) }),
         let steps = try? run.stepsToRetry()
       {
         selection.add([run.closing])

@@ -56,14 +56,16 @@ package struct RunControl: Sendable {
     if let error = await writing.value { throw router.forClient(error) }
   }
 
+  /// - Parameter parts: the large fields that the steps must have.
   /// - Throws: `outOfScope` unless the scope includes every job of the run.
-  package func snapshot(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> Snapshot {
+  package func snapshot(_ id: JobID, of scope: JobScope, parts: JobParts = []) async throws(SupervisorError) -> Snapshot
+  {
     var run = Snapshot(closing: try await routing.details(id, of: scope).record)
     guard let ids = run.closing.job.steps, let template = run.closing.job.runMark?.template else {
       throw .outOfScope(id)
     }
     // A shared store gathers the short queries for small runs.
-    var query = JobQuery(limit: min(ids.count + 1, 1000), parts: [])
+    var query = JobQuery(limit: min(ids.count + 1, 1000), parts: parts)
     query.contextID = id.rawValue
     var listed: [JobID: JobRecord] = [:]
     repeat {

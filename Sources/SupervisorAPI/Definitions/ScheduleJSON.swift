@@ -22,6 +22,7 @@ extension SupervisorAPI {
       if count > 0 { object["runs"] = .array(runs) }
       // Not in the header, about which clients warn: the schedule itself is complete.
       if !found.unreachable.isEmpty { object["unreachable"] = .nodeNames(found.unreachable) }
+      if entry.schedule.runsOnResume(after: entry.last, at: registry.scheduleTime) { object["runs_on_resume"] = true }
       list.append(.object(object))
     }
     return list

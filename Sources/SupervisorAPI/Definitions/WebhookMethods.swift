@@ -36,12 +36,19 @@ extension SupervisorAPI {
       "webhook.create": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.admit(params, call, fields: ["secret", "name"] + StoredWebhook.fields)
         try await mapCatalogErrors { try await catalog.webhooks.create(params) }
-        return try describeWebhook(params.string("name"))
+        return try storedWebhook(params.string("name")).definition
       },
       "webhook.update": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.admit(params, call, fields: ["secret", "name"] + StoredWebhook.fields)
+        let former = try? storedWebhook(params.string("name"))
         try await mapCatalogErrors { try await catalog.webhooks.update(params) }
-        return try describeWebhook(params.string("name"))
+        let webhook = try storedWebhook(params.string("name"))
+        var result = webhook.definition.objectValue ?? [:]
+        if var previous = former?.definition(replacedBy: webhook) {
+          previous["owner"] = await owner(.webhook, webhook.name)
+          result["previous"] = .object(previous)
+        }
+        return .object(result)
       },
       "webhook.delete": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.admit(params, call, fields: ["secret", "name"])
@@ -61,9 +68,9 @@ extension SupervisorAPI {
     ]
   }
 
-  private func describeWebhook(_ name: String) throws(JSONRPCError) -> JSON {
+  private func storedWebhook(_ name: String) throws(JSONRPCError) -> StoredWebhook {
     guard let entry = secrets.webhooks.first(where: { $0.hook.name == name }) else { throw .notFound("webhook", name) }
-    return entry.hook.definition
+    return entry.hook
   }
 
   private func testWebhook(_ name: String) async throws(JSONRPCError) -> JSON {

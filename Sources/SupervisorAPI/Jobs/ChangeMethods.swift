@@ -9,7 +9,8 @@ extension SupervisorAPI {
     Method(parameters: ["params"], tooBigHint: "use a narrower filter") {
       (params, call, bytes) async throws(JSONRPCError) in
       let selectors = kind == .delete ? ["filter"] : ["filter", "ids", "plan"]
-      let further = (kind == .delete ? [] : ["limit"]) + ChangeRequest.fields(of: kind)
+      let planning = kind == .delete ? [] : kind == .retry ? ["limit", "skip_stopped"] : ["limit"]
+      let further = planning + ChangeRequest.fields(of: kind)
       let grant = try authenticator.admit(params, call, fields: ["secret", "dry_run"] + selectors + further)
       try grant.refuseWorkerService()
       let change = try ChangeRequest(kind, params)
@@ -19,6 +20,9 @@ extension SupervisorAPI {
       let limit = try params.optionalInt("limit", in: 1...ChangePlanner.maximumJobs)
       if limit != nil, !isDryRun { throw .invalidField(params.field("limit"), "requires dry_run") }
       if given == ["plan"], isDryRun { throw .invalidField(params.field("plan"), "cannot be combined with dry_run") }
+      if given == ["plan"], try params.bool("skip_stopped", default: false) {
+        throw .invalidField(params.field("skip_stopped"), "cannot be combined with plan; pass it to the dry run")
+      }
       let planner = ChangePlanner(
         registry.runControl, of: grant.jobs, caller: kind == .retry ? grant.caller?.rawValue : nil,
         limit: limit ?? Self.maximumBulkJobs)
@@ -40,25 +44,40 @@ extension SupervisorAPI {
   ) async throws(JSONRPCError) -> ChangePlan {
     let selector: ChangePlanner.Selector =
       params.optional("ids") != nil ? .ids(try params.bulkIDs("ids")) : .filter(try filter(kind, params, grant))
+    let skipsStopped = try params.bool("skip_stopped", default: false)
     return try await mapErrors { () async throws(SupervisorError) in
-      if kind == .delete, case .filter(let query) = selector { return try await planner.deletion(of: query) }
-      return kind == .stop ? try await planner.stop(selector, force: change.force) : try await planner.retry(selector)
+      if kind == .delete, case .filter(let filter) = selector { return try await planner.deletion(of: filter) }
+      if kind == .stop { return try await planner.stop(selector, force: change.force) }
+      return try await planner.retry(selector, skipsStopped: skipsStopped)
     }
   }
 
   /// For a retry, a key bound to a `caller_id` selects only that caller's jobs.
-  private func filter(_ kind: ChangeRequest.Kind, _ params: Params, _ grant: Grant) throws(JSONRPCError) -> JobQuery {
+  private func filter(_ kind: ChangeRequest.Kind, _ params: Params, _ grant: Grant) throws(JSONRPCError)
+    -> ChangePlanner.Filter
+  {
     let filter = try params.params("filter")
-    try filter.refuseOthers(than: Params.jobFilters)
-    var query = try filter.jobFilter(grant)
+    try filter.refuseOthers(than: Params.jobFilters + ["search", "ran_on"])
+    var others = filter.object
+    if others["status"]?.arrayValue != nil { others["status"] = Optional.none }
+    var query = try Params(others, path: filter.path).jobFilter(grant)
     if kind == .retry, let caller = grant.caller {
       if let requested = query.callerID { try grant.require(callerID: requested) }
       query.callerID = caller.rawValue
     }
-    if let status = query.status, !kind.statuses.contains(status) {
-      throw filter.invalid("status", expected: "one of \(kind.statuses.map(\.rawValue).joined(separator: ", "))")
+    let expected = "one of \(kind.statuses.map(\.rawValue).joined(separator: ", "))"
+    var statuses = query.status.map { [$0] }
+    if statuses == nil {
+      statuses = try filter.list("status", count: 1...JobStatus.allCases.count, expected: "\(expected), or a list") {
+        $0.stringValue.flatMap { JobStatus(exactly: $0) }
+      }
     }
-    return query
+    guard statuses?.allSatisfy(kind.statuses.contains) != false else {
+      throw filter.invalid("status", expected: expected)
+    }
+    // A stop must take queued jobs before running ones, or it would miss those that start meanwhile.
+    let ordered = statuses.map { kind.statuses.filter($0.contains) }
+    return ChangePlanner.Filter(query, statuses: ordered, search: try filter.jobSearch(grant))
   }
 
   /// Returns the refusals.

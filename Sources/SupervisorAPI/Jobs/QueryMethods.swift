@@ -19,7 +19,7 @@ extension SupervisorAPI {
         let grant = try await authenticator.admit(params, call).listing(
           params, in: registry)
         let (query, view) = try params.jobQuery(grant, maximumBytes: maximumResponseBytes / 2)
-        let search = try JobSearch(params, grant)
+        let search = try params.jobSearch(grant)
         if params.optional("view") == nil, params.optional("fields") == nil,
           try await writeFullJobsIfAllFit(query, search, call, into: &bytes)
         {
@@ -37,7 +37,7 @@ extension SupervisorAPI {
     try call.reserve(query.maximumBytes)
     defer { call.release(query.maximumBytes) }
     let page = try await mapErrors { () async throws(SupervisorError) in
-      if let search { return try await search.page(query, from: registry) }
+      if let search { return try await search.page(query, from: registry.lists) }
       return try await registry.query(query)
     }
     let excess = try call.reserveExcess(of: page, over: query.maximumBytes)
@@ -139,6 +139,16 @@ extension Params {
     (query.limit, query.maximumBytes, query.parts) = (limit, min(maximumBytes, reservation), view.parts)
     query.cursor = try cursor("cursor")
     return (query, view)
+  }
+
+  /// Parses `search`, `ran_on` and `collapse`; returns `nil` if neither they nor the key call for filtering.
+  func jobSearch(_ grant: Grant) throws(JSONRPCError) -> JobSearch? {
+    let text = try optionalString("search")
+    let site: WorkerName? = try optionalName("ran_on")
+    let collapses = try bool("collapse", default: false)
+    if text == nil, site == nil, !collapses, grant.templates == nil { return nil }
+    if let text, !(1...1024).contains(text.utf8.count) { throw invalid("search", expected: "1 to 1024 bytes of text") }
+    return JobSearch(text: text, site: site, collapses: collapses, scope: grant.jobs)
   }
 
   /// The names of the filter fields.

@@ -28,7 +28,7 @@ struct EverydayCommandTests {
   @Test func `a worker with a higher output cap than its node loses no result`() async throws {
     let output = try await withNode(
       #"""
-      hero runner set r --workers remote >/dev/null
+      hero runner set r --workers remote >/dev/null 2>&1
       "$P" worker --runner r 2>/dev/null &
       seq 5000 >all; hero job run -r r --id j 'seq 5000; echo >&2' >got 2>/dev/null && cmp all got && echo whole
       hero job logs j 2>/dev/null | head -c 9999 | cmp -n 9999 - all && echo head

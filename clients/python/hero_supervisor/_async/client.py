@@ -159,7 +159,7 @@ class AsyncClient:
         """Stops the jobs that match the filters (see `jobs`).
 
         Without a `status` filter, matches queued and running jobs, and scheduled runs that wait for their turn. Jobs
-        with `always` match only with `force`.
+        with `always` match only with `force`. Since 0.5.0, `status` may be a list, and `search` and `ran_on` apply.
 
         Returns their `ids`, the `refused` ones with each `error`, whether there are `more` than the 10,000 that one
         call handles, and any `notes`, whose `message` tells what was left out or added. `dry_run` changes nothing, and
@@ -168,23 +168,34 @@ class AsyncClient:
         return await self._act("jobs.stop", filters, dry_run, **({"force": True} if force else {}))
 
     async def retry_matching(
-        self, filters: Mapping[str, Any], *, dry_run: bool = False, timeout: Optional[float] = None
+        self,
+        filters: Mapping[str, Any],
+        *,
+        dry_run: bool = False,
+        timeout: Optional[float] = None,
+        skip_stopped: bool = False,
     ) -> dict[str, Any]:
         """Retries the failed jobs that match, the clean-ups after them, and each run that has no failed step left.
 
         `timeout` is as for `retry`, and the rest as for `stop_matching`. The `plan` of a dry run is for `retry_planned`.
+        Jobs that someone stopped have failed too; `skip_stopped` leaves them out, and needs 0.5.0.
         """
-        return await self._act("jobs.retry", filters, dry_run, **await self._retry_fields(timeout))
+        return await self._act("jobs.retry", filters, dry_run, **await self._retry_fields(timeout, skip_stopped))
 
     async def stop_many(self, job_ids: Iterable[str], *, dry_run: bool = False, force: bool = False) -> dict[str, Any]:
         """Stops up to 10,000 jobs and runs, dependents first. The rest is as for `stop_matching`. Needs 0.5.0."""
         return dict(await self.call("jobs.stop", {"ids": _names(job_ids), "dry_run": dry_run, "force": force}))
 
     async def retry_many(
-        self, job_ids: Iterable[str], *, dry_run: bool = False, timeout: Optional[float] = None
+        self,
+        job_ids: Iterable[str],
+        *,
+        dry_run: bool = False,
+        timeout: Optional[float] = None,
+        skip_stopped: bool = False,
     ) -> dict[str, Any]:
         """Retries up to 10,000 jobs and runs, dependencies first. The rest is as for `retry_matching`. Needs 0.5.0."""
-        params = {"ids": _names(job_ids), "dry_run": dry_run, **await self._retry_fields(timeout)}
+        params = {"ids": _names(job_ids), "dry_run": dry_run, **await self._retry_fields(timeout, skip_stopped)}
         return dict(await self.call("jobs.retry", params))
 
     async def stop_planned(self, plan: Iterable[Mapping[str, Any]], *, force: bool = False) -> dict[str, Any]:
@@ -204,11 +215,12 @@ class AsyncClient:
         written = {name: write_time(value) for name, value in filters.items()}
         return dict(await self.call(method, {"filter": written, "dry_run": dry_run, **fields}))
 
-    async def _retry_fields(self, timeout: Optional[float]) -> dict[str, float]:
-        if timeout is None:
-            return {}
-        await self._submissions.confirm_retry_timeout(self.call)
-        return {"timeout": timeout}
+    async def _retry_fields(self, timeout: Optional[float], skip_stopped: bool = False) -> dict[str, float]:
+        fields: dict[str, float] = {"skip_stopped": True} if skip_stopped else {}
+        if timeout is not None:
+            await self._submissions.confirm_retry_timeout(self.call)
+            fields["timeout"] = timeout
+        return fields
 
     async def create(self, job: Job) -> str:
         """Records a job, and returns its id; `start` queues it."""

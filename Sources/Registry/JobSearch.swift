@@ -1,10 +1,8 @@
 import ExactText
-import JSONRPC
-import Supervisor
 
 /// The filters of `jobs.query` that no store applies, such as a literal in the ids, payloads and errors of jobs, or the
 /// node that executed them. It filters one ordinary page, which bounds its work.
-struct JobSearch: Sendable {
+package struct JobSearch: Sendable {
   private let needle: [UInt8]
   /// For each prefix of the needle, the length of the longest shorter prefix with which it ends.
   private let borders: [Int]
@@ -15,18 +13,11 @@ struct JobSearch: Sendable {
 
   /// The most jobs, and roughly the most bytes, that one call examines.
   private static let pageJobs = 1000
-  static let pageBytes = 2 << 20
+  package static let pageBytes = 2 << 20
 
-  /// Parses `search`, `ran_on` and `collapse`; returns `nil` if neither they nor the key call for filtering.
-  init?(_ params: Params, _ grant: Grant) throws(JSONRPCError) {
-    let text = try params.optionalString("search")
-    let name: WorkerName? = try params.optionalName("ran_on")
-    collapses = try params.bool("collapse", default: false)
-    scope = grant.jobs
-    if text == nil, name == nil, !collapses, grant.templates == nil { return nil }
-    if let text, !(1...1024).contains(text.utf8.count) {
-      throw params.invalid("search", expected: "1 to 1024 bytes of text")
-    }
+  /// - Parameter site: the node or worker that executed the latest attempt.
+  package init(text: String?, site: WorkerName?, collapses: Bool, scope: JobScope) {
+    (self.collapses, self.scope) = (collapses, scope)
     let needle = Array((text ?? "").utf8)
     var borders = [Int](repeating: 0, count: needle.count)
     for index in needle.indices.dropFirst() {
@@ -35,20 +26,20 @@ struct JobSearch: Sendable {
       borders[index] = needle[index] == needle[length] ? length + 1 : 0
     }
     (self.needle, self.borders) = (needle, borders)
-    site = name?.rawValue
+    self.site = site?.rawValue
   }
 
   /// Returns the next matches. The page may be empty although more follow.
-  func page(_ query: JobQuery, from registry: RunnerRegistry) async throws(SupervisorError) -> RunnerRegistry.Page {
+  package func page(_ query: JobQuery, from lists: JobLists) async throws(SupervisorError) -> RunnerRegistry.Page {
     var wide = query
     // No index serves `minimumAttempts`, so the store could read any number of jobs to apply it.
     (wide.limit, wide.minimumAttempts) = (Self.pageJobs, nil)
     if !needle.isEmpty { wide.parts.formUnion([.payload, .error]) }
-    let page = try await registry.query(wide)
+    let page = try await lists.query(wide)
     let attempts = query.minimumAttempts ?? 0
     guard let site else { return filter(page, limit: query.limit) { $0.attempt >= attempts && matches($0) } }
     let started = page.jobs.filter { $0.attempt >= max(attempts, 1) && matches($0) }
-    let found = try await registry.lists.jobs(among: started.map(\.job.id), executedBy: site, in: page.nodes)
+    let found = try await lists.jobs(among: started.map(\.job.id), executedBy: site, in: page.nodes)
     return filter(page, limit: query.limit) { found.contains($0.job.id) }
   }
 

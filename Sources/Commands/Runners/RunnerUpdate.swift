@@ -1,0 +1,26 @@
+import JSONRPC
+import Supervisor
+import Terminal
+
+/// Reports a change of a runner's settings. It is made before the change, to read the old ones.
+struct RunnerUpdate {
+  private let name: String
+  /// The result of `runner.get`, with the `owner` that only the runner's status has.
+  private var before: JSON?
+
+  init(of name: String, on node: NodeConnection) async {
+    self.name = name
+    guard var settings = await node.lookUp("runner.get", name: name)?.objectValue else { return }
+    settings["owner"] = await node.lookUp("get_runner_status", ["actor_id": .string(name)])?["owner"]
+    before = .object(settings)
+  }
+
+  /// - Parameters:
+  ///   - given: the parameters of the change, with the runner's `name`.
+  ///   - settings: the result of `runner.get` afterwards.
+  func report(_ given: JSONObject, settings: JSON?) {
+    UpdateReport("runner \(name)").print(from: before, to: settings, fields: RunnerOverrides.fields)
+    let finder = SettingWarnings(.flags, runner: { _ in settings?.objectValue })
+    StandardStreams.warn(finder.about(given, of: .runner))
+  }
+}
