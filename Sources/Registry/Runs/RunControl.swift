@@ -56,10 +56,13 @@ package struct RunControl: Sendable {
     if let error = await writing.value { throw router.forClient(error) }
   }
 
-  /// - Parameter parts: the large fields that the steps must have.
   /// - Throws: `outOfScope` unless the scope includes every job of the run.
-  package func snapshot(_ id: JobID, of scope: JobScope, parts: JobParts = []) async throws(SupervisorError) -> Snapshot
-  {
+  package func snapshot(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> Snapshot {
+    try await snapshot(id, of: scope, parts: [])
+  }
+
+  /// - Parameter parts: the large fields that the steps must have.
+  func snapshot(_ id: JobID, of scope: JobScope, parts: JobParts) async throws(SupervisorError) -> Snapshot {
     var run = Snapshot(closing: try await routing.details(id, of: scope).record)
     guard let ids = run.closing.job.steps, let template = run.closing.job.runMark?.template else {
       throw .outOfScope(id)

@@ -62,7 +62,11 @@ UPDATES = [
     (SCHEDULE, "hero schedule update NAME --unset limit", ['limit: {"key":"k","concurrency":2} -> not set']),
     (SERVICE, "hero service update NAME --no-wait --env C=hush true", ["command: 'sleep 600' -> true", "env.C: added"]),
     (SERVICE, "hero service update NAME --no-wait --unset env.B", ["env.B: removed"]),
-    (SERVICE, "hero service update NAME --no-wait --unset env --unset secret-env", ["env.A: removed", "env.B: removed"]),
+    (
+        SERVICE,
+        "hero service update NAME --no-wait --unset env --unset secret-env",
+        ["env.A: removed", "env.B: removed"],
+    ),
     (SERVICE, "hero service scale NAME 1", ["count: 0 -> 1"]),
     (SERVICE, "hero service scale NAME 0", []),
     (
@@ -71,13 +75,21 @@ UPDATES = [
         ["command: 'sleep 601' -> 'sleep 600'"],
     ),
     ("hero runner register NAME", "hero runner set NAME --concurrency 3", ["concurrency: 1 -> 3"]),
-    ("hero runner register NAME", "hero runner register NAME --default-timeout 1m", ["default_timeout_seconds: 300 -> 60"]),
+    (
+        "hero runner register NAME",
+        "hero runner register NAME --default-timeout 1m",
+        ["default_timeout_seconds: 300 -> 60"],
+    ),
     ("hero runner register NAME", "hero runner set NAME --reset", []),
     ("hero runner defaults --concurrency 1", "hero runner defaults --reset", ["concurrency: 1 -> not set"]),
     (WEBHOOK, f"hero webhook update NAME --url {URL}/hush2 --caller c", ["url: replaced", "caller_id: not set -> c"]),
     (WEBHOOK, f"hero webhook update NAME --url {URL}/hush --json", []),
     ("echo hush | hero secret set NAME", "echo hush2 | hero secret set NAME", ["value: replaced"]),
-    (PROFILE, PROFILE.replace("hush", "hush2") + "b --force", ['endpoints: ["unix:/a"] -> ["unix:/ab"]', "key: replaced"]),
+    (
+        PROFILE,
+        PROFILE.replace("hush", "hush2") + "b --force",
+        ['endpoints: ["unix:/a"] -> ["unix:/ab"]', "key: replaced"],
+    ),
 ]
 
 
@@ -236,7 +248,9 @@ def test_resume_says_that_it_starts_a_run(node, policy):
 def ended_jobs(node, context):
     """Jobs that failed, timed out, and were stopped before and after their start, from the oldest to the newest."""
     flags = f"--context-id {context} --id {context}"
-    shell(node, f"hero job run {flags}-failed 'echo disk >&2; false'; hero job run {flags}-slow -t 0.05 'sleep 9'", False)
+    shell(
+        node, f"hero job run {flags}-failed 'echo disk >&2; false'; hero job run {flags}-slow -t 0.05 'sleep 9'", False
+    )
     shell(node, f"hero job submit {flags}-early --run-at +1h true; hero job submit {flags}-late 'sleep 600'")
     wait_for("the start", lambda: node.call("job.status", job_id=f"{context}-late")["status"] == "running")
     node.cli("job", "stop", f"{context}-early", f"{context}-late")
@@ -263,7 +277,7 @@ def test_filters_select_the_same_jobs_in_every_command(node):
     for command in "list", "retry --dry-run":
         assert "1 more timed out" in shell(node, f"hero job {command} --context f --status failed").stderr
     assert shell(node, "hero job list --context f --status failed --search disk").stderr == ""
-    shell(node, "for n in 1 2; do hero job create --context-id f --id f-$n \"echo word$n\"; done")
+    shell(node, 'for n in 1 2; do hero job create --context-id f --id f-$n "echo word$n"; done')
     assert shell(node, "hero job stop --status created,queued --search word2 --all").stdout == "stopped f-2\n"
 
 
@@ -271,8 +285,11 @@ def test_a_retry_counts_stopped_jobs_or_skips_them(node):
     ended_jobs(node, "s")
     assert "2 selected jobs were stopped on purpose" in shell(node, "hero job retry --context s -n").stderr
     assert shell(node, "hero job retry s-early -n").stderr == ""
-    with Client(node.address, secret=KEY) as client:
-        assert client.retry_matching({"context_id": "s"}, dry_run=True, skip_stopped=True)["ids"] == ["s-failed", "s-slow"]
+    with Client(node.address, key=KEY) as client:
+        assert client.retry_matching({"context_id": "s"}, dry_run=True, skip_stopped=True)["ids"] == [
+            "s-failed",
+            "s-slow",
+        ]
         assert client.retry_many(["s-late", "s-slow"], dry_run=True, skip_stopped=True)["ids"] == ["s-slow"]
     done = shell(node, "hero job retry --context s --skip-stopped --all")
     assert sorted(done.stdout.split()[1::2]) == ["s-failed", "s-slow"] and "skipping 2 stopped jobs" in done.stderr
@@ -290,7 +307,9 @@ def test_a_run_does_not_bring_back_a_skipped_step(node):
         assert node.call("jobs.retry", **selector, dry_run=True, skip_stopped=True)["ids"] == ids
 
 
-@pytest.mark.parametrize("text, size", [("10GiB", 10 << 30), ("1.5 MB", 1500000), ("2048", 2048), ("2048.5", None), ("1XB", None)])
+@pytest.mark.parametrize(
+    "text, size", [("10GiB", 10 << 30), ("1.5 MB", 1500000), ("2048", 2048), ("2048.5", None), ("1XB", None)]
+)
 def test_sizes_in_the_configuration(node, text, size):
     write(node, "sized.json", {"retention": {"max_bytes": text}})
     for command in "hero config show --config sized.json", f"HERO_RETENTION_MAX_BYTES='{text}' hero config show":

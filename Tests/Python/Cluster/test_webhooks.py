@@ -120,7 +120,7 @@ def test_messages_wait_while_the_key_is_missing(sandbox, inbox):
 
 def test_a_private_address_without_permission_gets_a_warning(node, inbox):
     assert "--allow-private" in node.cli("webhook", "create", "w", "--url", f"{inbox.url}/w").stderr
-    assert "private" not in node.cli("webhook", "update", "w", "--allow-private").stderr
+    assert "warning" not in node.cli("webhook", "update", "w", "--allow-private").stderr
     node.cli("webhook", "delete", "w")
     # A dry run stores and sends nothing.
     hosts = {"a": "localhost", "b": "[::1]", "c": "10.0.0.1:8080", "d": "hooks.example"}
