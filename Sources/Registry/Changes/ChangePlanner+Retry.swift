@@ -27,6 +27,7 @@ extension ChangePlanner {
       if filter.selectsWholeContext { group = filter.query }
     }
     try await loadNeighbours(of: &draft, group: group)
+    if draft.isFiltered || skipsStopped { draft.stopped = await stoppedJobs(in: draft) }
     let complete = draft
     let selection =
       draft.jobCount > 100 ? await SideThreads.requests.run { complete.resolved() } : complete.resolved()
@@ -54,6 +55,13 @@ extension ChangePlanner {
     return record
   }
 
+  /// The steps of a run are listed without errors, so those that were not selected are looked up.
+  private func stoppedJobs(in draft: RetryDraft) async -> Set<JobID> {
+    let steps = draft.snapshots.flatMap(\.steps).filter { $0.status == .failed && !draft.selection.contains($0.job.id) }
+    let others = await lookUp(steps.map(\.job.id)).compactMap { try? $0.record.get() }
+    return Set((draft.selection.records + others).filter(\.wasStopped).map(\.job.id))
+  }
+
   /// Loads the runs of the selected jobs, and the jobs with dependencies in their other contexts.
   /// - Parameter group: the filter, if it is for a whole context, whose outdated clean-ups are then retried too.
   private func loadNeighbours(of draft: inout RetryDraft, group: JobQuery?) async throws(SupervisorError) {
@@ -63,7 +71,7 @@ extension ChangePlanner {
     {
       ids.insert(id)
     }
-    draft.runs = await snapshots(of: ids, parts: draft.isFiltered || draft.skipsStopped ? .error : [])
+    draft.runs = await snapshots(of: ids)
     var oldest: [ExactText: JobRecord] = [:]
     for record in draft.selection.records where record.job.steps == nil {
       if case .success? = record.run.flatMap({ draft.runs[$0] }) { continue }

@@ -86,16 +86,9 @@ package struct ChangePlanner: Sendable {
     return record
   }
 
-  func snapshots(of ids: Set<JobID>, parts: JobParts = []) async -> [JobID: Result<
-    RunControl.Snapshot, SupervisorError
-  >] {
+  func snapshots(of ids: Set<JobID>) async -> [JobID: Result<RunControl.Snapshot, SupervisorError>] {
     let found = await Array(ids).concurrentMap(atOnce: 64, on: loop) { id in
-      let snapshot = await Result.of { () async throws(SupervisorError) -> RunControl.Snapshot in
-        var run = try await runs.snapshot(id, of: scope, parts: parts)
-        if !parts.isEmpty { run.steps = run.steps.map(Self.trimmed) }
-        return run
-      }
-      return (id, snapshot)
+      (id, await Result.of { () async throws(SupervisorError) in try await runs.snapshot(id, of: scope) })
     }
     return Dictionary(found) { $1 }
   }

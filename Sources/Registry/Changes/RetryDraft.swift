@@ -14,10 +14,12 @@ struct RetryDraft: Sendable {
   /// The outdated clean-ups of a context that is selected as a whole.
   var outdated: [JobRecord] = []
   var unsearched: [JobID] = []
+  /// The selected jobs, and the steps of their runs, that someone stopped.
+  var stopped: Set<JobID> = []
 
   init(scope: JobScope, caller: String?) { (self.scope, self.caller) = (scope, caller) }
 
-  private var snapshots: [RunControl.Snapshot] { runs.sorted { $0.key < $1.key }.compactMap { try? $0.value.get() } }
+  var snapshots: [RunControl.Snapshot] { runs.sorted { $0.key < $1.key }.compactMap { try? $0.value.get() } }
   var jobCount: Int { selection.records.count + neighbours.count + snapshots.reduce(0) { $0 + $1.steps.count } }
 
   /// Returns an error for each ended job that a running clean-up among `others` follows.
@@ -74,14 +76,13 @@ struct RetryDraft: Sendable {
     selection.note(.stoppedLeft, skipped.filter { !selection.contains($0) })
     // Whoever names a job knows its state.
     guard isFiltered, !skipsStopped else { return }
-    let stopped = selection.records.filter { $0.wasStopped && !selection.refused.contains($0.job.id) }
-    selection.note(.stopped, stopped.map(\.job.id))
+    selection.note(.stopped, stopped.filter { selection.contains($0) && !selection.refused.contains($0) })
   }
 
   /// A clean-up follows the retried steps even if it was stopped.
   private func repeatsStopped(_ record: JobRecord) -> Bool {
     let steps = (try? runs[record.job.id]?.get())?.steps ?? []
-    return record.wasStopped || steps.contains { $0.wasStopped && !$0.job.rules.always }
+    return record.wasStopped || steps.contains { stopped.contains($0.job.id) && !$0.job.rules.always }
   }
 
   private func mayRetry(_ record: JobRecord) -> Bool {

@@ -58,17 +58,12 @@ package struct RunControl: Sendable {
 
   /// - Throws: `outOfScope` unless the scope includes every job of the run.
   package func snapshot(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> Snapshot {
-    try await snapshot(id, of: scope, parts: [])
-  }
-
-  /// - Parameter parts: the large fields that the steps must have.
-  func snapshot(_ id: JobID, of scope: JobScope, parts: JobParts) async throws(SupervisorError) -> Snapshot {
     var run = Snapshot(closing: try await routing.details(id, of: scope).record)
     guard let ids = run.closing.job.steps, let template = run.closing.job.runMark?.template else {
       throw .outOfScope(id)
     }
     // A shared store gathers the short queries for small runs.
-    var query = JobQuery(limit: min(ids.count + 1, 1000), parts: parts)
+    var query = JobQuery(limit: min(ids.count + 1, 1000), parts: [])
     query.contextID = id.rawValue
     var listed: [JobID: JobRecord] = [:]
     repeat {
