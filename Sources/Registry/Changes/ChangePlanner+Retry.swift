@@ -4,8 +4,10 @@ import ExactText
 extension ChangePlanner {
   /// A filter also takes the clean-ups that follow its jobs, and reopens the runs that have no failed step left. An id
   /// takes neither, because older clients retry a run step by step.
-  package func retry(_ selector: Selector) async throws(SupervisorError) -> ChangePlan {
+  /// - Parameter skipsStopped: leaves out the jobs that someone stopped, and the runs whose retry would repeat one.
+  package func retry(_ selector: Selector, skipsStopped: Bool) async throws(SupervisorError) -> ChangePlan {
     var draft = RetryDraft(scope: scope, caller: caller)
+    draft.skipsStopped = skipsStopped
     var group: JobQuery?
     switch selector {
     case .ids(let ids):
@@ -15,15 +17,17 @@ extension ChangePlanner {
           draft.selection.refuse(id, error)
         }
       }
-    case .filter(let query):
+    case .filter(let filter):
       draft.isFiltered = true
       // Lists begin with the newest job, and dependencies are usually the oldest.
-      for status in query.status.map({ [$0] }) ?? [.failed, .timeout] {
-        try await search(query, in: status, atMost: Self.maximumJobs, &draft.selection) { $0.add($1) }
+      for status in filter.statuses ?? [.failed, .timeout] {
+        let parts: JobParts = status == .failed ? .error : []
+        try await search(filter, in: status, atMost: Self.maximumJobs, parts: parts, &draft.selection) { $0.add($1) }
       }
-      if query.selectsWholeContext { group = query }
+      if filter.selectsWholeContext { group = filter.query }
     }
     try await loadNeighbours(of: &draft, group: group)
+    if draft.isFiltered || skipsStopped { draft.stopped = await stoppedJobs(in: draft) }
     let complete = draft
     let selection =
       draft.jobCount > 100 ? await SideThreads.requests.run { complete.resolved() } : complete.resolved()
@@ -49,6 +53,13 @@ extension ChangePlanner {
   private func permitted(_ record: JobRecord) throws(SupervisorError) -> JobRecord {
     if let caller, !record.job.callerID.isExactly(caller) { throw .outOfScope(record.job.id) }
     return record
+  }
+
+  /// The steps of a run are listed without errors, so those that were not selected are looked up.
+  private func stoppedJobs(in draft: RetryDraft) async -> Set<JobID> {
+    let steps = draft.snapshots.flatMap(\.steps).filter { $0.status == .failed && !draft.selection.contains($0.job.id) }
+    let others = await lookUp(steps.map(\.job.id)).compactMap { try? $0.record.get() }
+    return Set((draft.selection.records + others).filter(\.wasStopped).map(\.job.id))
   }
 
   /// Loads the runs of the selected jobs, and the jobs with dependencies in their other contexts.
@@ -119,10 +130,10 @@ extension ChangePlanner {
   }
 }
 
-extension JobQuery {
+extension ChangePlanner.Filter {
   fileprivate var selectsWholeContext: Bool {
-    contextID != nil && status == nil && runner == nil && minimumAttempts == nil && createdFrom == nil
-      && createdBefore == nil
+    query.contextID != nil && statuses == nil && search == nil && query.runner == nil && query.minimumAttempts == nil
+      && query.createdFrom == nil && query.createdBefore == nil
   }
 }
 

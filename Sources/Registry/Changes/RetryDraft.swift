@@ -5,6 +5,7 @@ struct RetryDraft: Sendable {
   let scope: JobScope
   let caller: String?
   var isFiltered = false
+  var skipsStopped = false
   var selection = ChangeSelection()
   /// The runs of the selected steps and closing jobs.
   var runs: [JobID: Result<RunControl.Snapshot, SupervisorError>] = [:]
@@ -13,10 +14,12 @@ struct RetryDraft: Sendable {
   /// The outdated clean-ups of a context that is selected as a whole.
   var outdated: [JobRecord] = []
   var unsearched: [JobID] = []
+  /// The selected jobs, and the steps of their runs, that someone stopped.
+  var stopped: Set<JobID> = []
 
   init(scope: JobScope, caller: String?) { (self.scope, self.caller) = (scope, caller) }
 
-  private var snapshots: [RunControl.Snapshot] { runs.sorted { $0.key < $1.key }.compactMap { try? $0.value.get() } }
+  var snapshots: [RunControl.Snapshot] { runs.sorted { $0.key < $1.key }.compactMap { try? $0.value.get() } }
   var jobCount: Int { selection.records.count + neighbours.count + snapshots.reduce(0) { $0 + $1.steps.count } }
 
   /// Returns an error for each ended job that a running clean-up among `others` follows.
@@ -43,6 +46,8 @@ struct RetryDraft: Sendable {
   }
 
   private mutating func resolve() {
+    let skipped = skipsStopped ? Set(selection.records.filter(repeatsStopped).map(\.job.id)) : []
+    selection.remove(skipped)
     let chosen = Set(selection.records.map(\.job.id))
     let others = neighbours + snapshots.flatMap(\.steps)
     selection.add(outdated.filter(mayRetry))
@@ -68,6 +73,16 @@ struct RetryDraft: Sendable {
     }
     selection.note(.cleanUpRepeated, repeated.map(\.job.id))
     selection.note(.unsearched, unsearched)
+    selection.note(.stoppedLeft, skipped.filter { !selection.contains($0) })
+    // Whoever names a job knows its state.
+    guard isFiltered, !skipsStopped else { return }
+    selection.note(.stopped, stopped.filter { selection.contains($0) && !selection.refused.contains($0) })
+  }
+
+  /// A clean-up follows the retried steps even if it was stopped.
+  private func repeatsStopped(_ record: JobRecord) -> Bool {
+    let steps = (try? runs[record.job.id]?.get())?.steps ?? []
+    return record.wasStopped || steps.contains { stopped.contains($0.job.id) && !$0.job.rules.always }
   }
 
   private func mayRetry(_ record: JobRecord) -> Bool {
@@ -90,7 +105,8 @@ struct RetryDraft: Sendable {
     var left: [JobID] = []
     for run in snapshots where run.closing.hasFailed && !selection.contains(run.closing.job.id) {
       let id = run.closing.job.id
-      if isFiltered, mayRetry(run.closing), run.steps.allSatisfy({ !$0.hasFailed || selection.contains($0.job.id) }),
+      if isFiltered, mayRetry(run.closing), !(skipsStopped && repeatsStopped(run.closing)),
+        run.steps.allSatisfy({ !$0.hasFailed || selection.contains($0.job.id) }),
         let steps = try? run.stepsToRetry()
       {
         selection.add([run.closing])
