@@ -68,7 +68,9 @@ package struct OfflineCheck {
     func names(in list: String) -> [String] { fields[list]?.arrayValue?.compactMap { $0["name"]?.stringValue } ?? [] }
     let templates = Dictionary(valid.compactMap { $0.value as? Template }.map { ($0.name, $0) }) { $1 }
     for (path, value) in valid {
-      if let template = value as? Template { warnings += template.warnings }
+      if case .cron(let cron, _)? = (value as? Schedule)?.timing, let warning = cron.warning {
+        warnings.append("schedule \(value.key.rawValue): \(warning)")
+      }
       guard let scheduled = (value as? Schedule)?.template else {
         foreignRunners.formUnion(value.runners)
         continue

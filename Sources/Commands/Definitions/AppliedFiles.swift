@@ -87,6 +87,20 @@ struct AppliedFiles {
     return check
   }
 
+  /// Finds the settings that will not have their apparent effect. Unlike a node, it knows the local files and time zone.
+  /// - Parameter isWanted: selects an entry by its kind and name.
+  func warnings(where isWanted: (_ noun: String, _ name: JSON?) -> Bool = { _, _ in true }) -> [String] {
+    let runners = Dictionary((fields["runners"]?.elements ?? []).map { ($0["name"], $0) }) { $1 }
+    let directories = Set(files.map(\.directory))
+    let finder = SettingWarnings(
+      isLocalFile: { path in directories.contains { LocalFileHint.isFile("\($0)/\(path)") } },
+      localOffset: TimeText.systemOffset, runner: { runners[.string($0)]?.objectValue })
+    return DefinitionKind.all.flatMap { kind in
+      (fields[kind.list]?.elements ?? []).filter { isWanted(kind.noun, $0["name"]) }
+        .flatMap { finder.about($0.objectValue ?? [:], of: kind) }
+    }
+  }
+
   /// Says where the files first use a runner or a template, which a node has not found.
   func use(of noun: String, named name: JSON) -> String? {
     for list in ["templates", "schedules", "services"] {

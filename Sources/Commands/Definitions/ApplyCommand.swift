@@ -46,8 +46,11 @@ struct ApplyCommand: AsyncParsableCommand {
     if check { return try FileCheck.run(file, printsJSON: client.json) }
     let definitions = try AppliedFiles(file.map { try DefinitionFile($0, as: .definitions) })
     let result = try await send(definitions)
-    for warning in result["warnings"]?.elements ?? [] { StandardStreams.error("warning: \(warning.cell)\n") }
-    let changes = result["changes"]?.elements ?? []
+    let (warnings, changes) = (result["warnings"]?.elements ?? [], result["changes"]?.elements ?? [])
+    for warning in warnings { StandardStreams.error("warning: \(warning.cell)\n") }
+    let (shown, updated) = (Set(warnings), Set(changes.map { [$0["kind"], $0["name"]] }))
+    let local = definitions.warnings { ["schedule", "service"].contains($0) && updated.contains([.string($0), $1]) }
+    StandardStreams.warn(local.filter { !shown.contains(.string($0)) })
     for change in changes where change[cell: "kind"] == "webhook" {
       WebhookEntry.warnIfPrivate(change["after"], name: change[cell: "name"], remedy: "set allow_private: true")
     }
@@ -56,7 +59,7 @@ struct ApplyCommand: AsyncParsableCommand {
     let services = (definitions.fields["services"]?.elements ?? []).map { $0[cell: "name"] }
     let changed = changes.filter { $0[cell: "kind"] == "service" }.map { $0[cell: "name"] }
     try await progress.follow(
-      applied: services, changed: Set(changed), shown: result["warnings"]?.elements ?? [], client)
+      applied: services, changed: Set(changed), shown: warnings, client)
   }
 
   private func report(_ changes: [JSON]) async {

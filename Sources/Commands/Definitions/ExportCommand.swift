@@ -56,7 +56,7 @@ struct ExportCommand: AsyncParsableCommand {
     } else {
       StandardStreams.out(Array(YAMLWriter.text(of: file).utf8))
     }
-    for warning in result["warnings"]?.strings ?? [] { StandardStreams.error("warning: \(warning)\n") }
+    StandardStreams.warn(result["warnings"]?.strings ?? [])
     if !variables.isEmpty {
       StandardStreams.error("note: before you apply it, set \(variables.joined(separator: ", "))\n")
     }

@@ -11,6 +11,7 @@ enum FileCheck {
     for file in files where file.kind == .pipeline {
       // Its errors are in its report, and are thrown together with the other files'.
       guard let pipeline = try? Pipeline(file, isCheckedWhole: true) else { continue }
+      pipeline.warnWithoutNode()
       contents.append(counted(pipeline.stepCount, "step"))
       runners.formUnion(pipeline.runners)
     }
@@ -22,7 +23,7 @@ enum FileCheck {
         guard let entries = merged.fields[kind.list] else { continue }
         contents.append(kind.isSingle ? kind.list : counted(entries.elements.count, kind.noun))
       }
-      for warning in check.warnings { StandardStreams.error("warning: \(warning)\n") }
+      StandardStreams.warn(check.warnings + merged.warnings())
       runners.formUnion(check.foreignRunners.map(\.rawValue))
       unchecked += existence(of: check.foreignTemplates.map(\.rawValue), "template")
       if !merged.unreadSecrets.isEmpty { unchecked.append("what \(list(merged.unreadSecrets)) refer to") }

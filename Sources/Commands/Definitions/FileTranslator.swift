@@ -111,9 +111,9 @@ struct FileTranslator {
       let prefix = setting.field.dropLast("retries".count)
       return (value.objectValue?.members ?? []).map { ("\(prefix)\($0.key)", $0.value) }
     } catch {
-      // The errors of flags begin with the flag's name.
-      report.add(
-        setting.place, error.message.hasPrefix("--") ? String(error.message.drop { $0 != ":" }) : ": \(error.message)")
+      // The parsers of flags begin an error with the flag's name.
+      let isNamed = error.message.hasPrefix("--") || error.message.hasPrefix("\(Self.lastName(of: setting.key)):")
+      report.add(setting.place, isNamed ? String(error.message.drop { $0 != ":" }) : ": \(error.message)")
       return []
     }
   }
@@ -160,7 +160,7 @@ struct FileTranslator {
     case (.check, let text?): return ["command": .string(text)]
     case (.secretFile, let text?): return .string("file:\(text)")
     case (.time, let text?) where TimeText.absolute(text) == nil:
-      return .string("\(try FlagValue.time("--\(field)", text).time)")
+      return .string("\(try FlagValue.time(field, text).time)")
     case (.retries, let text):
       let range = 0..<JobOptions.attempts.upperBound
       guard let count = text.flatMap({ Int($0) }), range.contains(count) else {

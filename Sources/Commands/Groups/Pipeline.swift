@@ -96,7 +96,12 @@ struct Pipeline {
     return .pipeline(complete)
   }
 
-  private func warn(_ warnings: [String]) {
-    for warning in warnings { StandardStreams.error("warning: \(file.name): \(warning.printable())\n") }
+  /// Prints the warnings that do not depend on a runner or on a command's options.
+  func warnWithoutNode() {
+    var steps = self.steps
+    for index in steps.indices { stepDefaults.fill(&steps[index].fields) }
+    warn(SettingWarnings().about(.pipeline(steps), variables: stepDefaults.variables.keys))
   }
+
+  private func warn(_ warnings: [String]) { StandardStreams.warn(warnings.map { "\(file.name): \($0)" }) }
 }

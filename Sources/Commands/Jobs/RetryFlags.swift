@@ -37,10 +37,6 @@ struct RetryFlags: ParsableArguments {
 
   /// The fields of the API that `--retries` and `retries:` stand for.
   static func fields(retries: Int) -> JSONObject {
-    ["max_attempts": .int(Int64(min(retries, .max - 1) + 1)), "retry_on": ["failed", "timeout", "signal"]]
-  }
-
-  static func fields(retries: Int) -> JSONObject {
     ["max_attempts": .int(Int64(retries + 1)), "retry_on": ["failed", "timeout", "signal"]]
   }
 

@@ -107,9 +107,6 @@ extension WordTable {
       "events": """
       --since --until : use `--limit N`
       """,
-      "status": """
-      ARGUMENT : use `job show ID`, `service show NAME` or `schedule status NAME`
-      """,
       "node": """
       -d --detach --daemon --background : a node runs in the foreground; use systemctl start hero-supervisor
       -p --port --bind --listen --host : use `--api HOST:PORT`

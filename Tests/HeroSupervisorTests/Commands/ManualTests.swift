@@ -13,7 +13,7 @@ struct ManualTests {
     let made = try await CommandLineTool.run("manual", directory.path)
     #expect(made.status == 0 && made.error == "")
     let names = try FileManager.default.contentsOfDirectory(atPath: directory.path).sorted()
-    #expect(names.contains("hero-supervisor.1") && names.contains("hero-supervisor-job.1") && names.count == 20)
+    #expect(names.contains("hero-supervisor.1") && names.contains("hero-supervisor-job.1") && names.count == 22)
     let files = names.map { "\(directory.path)/\($0)" }
     for (program, arguments) in [
       ("/usr/bin/mandoc", ["-Tlint", "-Wwarning"]), ("/usr/bin/groff", ["-man", "-ww", "-z", "-Tutf8"]),

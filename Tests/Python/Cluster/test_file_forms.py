@@ -153,7 +153,7 @@ NO_STEP_KEYS = {
 @pytest.fixture(scope="module")
 def node():
     with Sandbox() as sandbox:
-        config = {"runners": [{"name": "default"}, {"name": "other"}], "secrets": {"keys": ["5a" * 32]}}
+        config = {"runners": [{"name": "default"}, {"name": "other", "workers": "cluster"}], "secrets": {"keys": ["5a" * 32]}}
         node = Node(sandbox, BINARY, "n1", config).start()
         node.call("template.set", name="t", params={"A": {}}, job={"payload": "true"})
         node.call("secret.set", runner="other", name="token", value="swordfish")
@@ -343,6 +343,23 @@ def test_a_missing_runner_is_found_by_the_node_and_located(node):
         done.returncode == 4
         and "schedules.s.runner: define it under runners, or correct the name (line 6)" in done.stderr
     )
+
+
+@pytest.mark.parametrize(
+    "text, expected",
+    [
+        ("name: w\nrunners: {w: {}}\nschedules: {w: {every: 1d, runner: w, cmd: x, max_attempts: 3}}", "retries: 2"),
+        ("name: w\nschedules: {w: {cron: 0 9 1 1 *, command: x}}", "09:00 is 18:00 local time"),
+        ("name: w\nservices: {w: {command: sh script.sh, count: 0}}", "script.sh will not be found"),
+        ("steps: {a: {command: 'true'}, b: {command: 'true'}}", "they start together"),
+    ],
+)
+def test_a_check_warns_as_the_real_command_does(node, monkeypatch, text, expected):
+    monkeypatch.setitem(ENVIRONMENT, "TZ", "Asia/Tokyo")
+    done = check(write(node, text), cwd=node.sandbox.path)
+    command = ["job", "submit", "--pipeline"] if text.startswith("steps") else ["apply", "--dry-run", "-f"]
+    assert done.returncode == 0 and done.stderr.count("warning: ") == 1 and expected in done.stderr
+    assert node.cli(*command, "hero.yaml").stderr.partition("context: ")[0] == done.stderr
 
 
 def test_a_check_reads_no_secret(node):
