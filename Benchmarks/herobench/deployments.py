@@ -32,9 +32,10 @@ class Supervisord:
     """Runs the last service of a guide's file on each host, with the same command, user and times."""
 
     def __init__(self, hosts: list[Host], file: str, variables: str = "") -> None:
-        service = {"count": 1} | yaml.safe_load(file)["services"][-1]
+        name, settings = list(yaml.safe_load(file)["services"].items())[-1]
+        service = {"name": name, "count": 1} | settings
         times = {key: seconds(service[key]) for key in ("healthy_after", "stop_grace")}
-        program = PROGRAM.format(**service | times, command=shlex.quote(service["payload"]), variables=variables)
+        program = PROGRAM.format(**service | times, command=shlex.quote(service["command"]), variables=variables)
         self._hosts, self._copies = hosts, [f"{service['name']}:{number}" for number in range(service["count"])]
         hosts[0].run(f"hero-supervisor service stop {service['name']}")
         wait_for("the copies to stop", lambda: not hosts[0].service(service["name"])["copies"])

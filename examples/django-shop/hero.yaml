@@ -1,25 +1,25 @@
 name: shop
 runners:
-  - name: shop
+  shop:
     workers: remote
     concurrency: 16
 services:
-  - name: shop-workers
+  shop-workers:
     runner: shop
     nodes: all
     count: 2
     worker: true
     directory: /srv/shop
-    env_vars: {PGDATABASE: shop}
-    payload: exec .venv/bin/python manage.py hero_worker --concurrency 2
+    env: {PGDATABASE: shop}
+    command: exec .venv/bin/python manage.py hero_worker --concurrency 2
     check: {command: .venv/bin/python manage.py check, interval: 1m, timeout: 30s}
     stop_grace: 70s
-  - name: shop-web
+  shop-web:
     runner: shop
     nodes: all
     worker: true  # For the key with which it submits tasks.
     directory: /srv/shop
-    env_vars: {PGDATABASE: shop}
-    payload: exec .venv/bin/python -m gunicorn --bind 127.0.0.1:8000 shop.wsgi
+    env: {PGDATABASE: shop}
+    command: exec .venv/bin/python -m gunicorn --bind 127.0.0.1:8000 shop.wsgi
     check: curl -fsS 127.0.0.1:8000/up
     stop_target: main

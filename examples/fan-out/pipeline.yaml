@@ -8,5 +8,5 @@ steps:
   merge:
     input_from: [one, two, three]
     artifacts: [counts.txt]
-    payload: |
+    command: |
       awk '{ total[$2] += $1 } END { for (word in total) print total[word], word }' */stdout | sort -rn > counts.txt

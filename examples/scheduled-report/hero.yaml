@@ -1,13 +1,13 @@
 name: disk-report
 
 runners:
-  - name: disk-report
+  disk-report:
     concurrency: 3
     # The machine to examine.
     require: [node=n1]
 
 templates:
-  - name: largest-files
+  largest-files:
     description: Lists the largest installed programs.
     runner: disk-report
     strict: true
@@ -23,7 +23,7 @@ templates:
         artifacts: ["largest-*.tsv"]
 
 schedules:
-  - name: weekly-disk-report
+  weekly-disk-report:
     cron: "0 6 * * mon"
     template: largest-files
     params: {COUNT: 20}

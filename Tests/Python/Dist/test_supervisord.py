@@ -37,7 +37,7 @@ def host(binary):
 def apply(host, section=None, **changes):
     """Applies the guide's service with the changes of one section."""
     file = yaml.safe_load(blocks(PAGE)[1])
-    file["services"][0] |= (yaml.safe_load(blocks(PAGE, section)[-1]) if section else {}) | changes
+    file["services"]["mailer"] |= (yaml.safe_load(blocks(PAGE, section)[-1]) if section else {}) | changes
     host.run("hero-supervisor apply -f -", yaml.safe_dump(file))
 
 
@@ -106,5 +106,5 @@ def test_a_port_below_1024(host):
     listen = "hero-supervisor job run \"python3 -c \\\"import socket; socket.create_server(('', 80))\\\"\""
     assert "Permission denied" in host.attempt(listen).stderr
     host.run(blocks(PAGE, "Listen on a port below 1024")[0])
-    apply(host, count=1, env_vars={"PORT": "80"})
+    apply(host, count=1, env={"PORT": "80"})
     wait_for("the service to listen", lambda: host.run("ss -Hlnt sport = 80"))
