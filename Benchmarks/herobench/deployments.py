@@ -35,7 +35,8 @@ class Supervisord:
         name, settings = list(yaml.safe_load(file)["services"].items())[-1]
         service = {"name": name, "count": 1} | settings
         times = {key: seconds(service[key]) for key in ("healthy_after", "stop_grace")}
-        program = PROGRAM.format(**service | times, command=shlex.quote(service["command"]), variables=variables)
+        command = {"command": shlex.quote(service["command"])}
+        program = PROGRAM.format(**service | times | command, variables=variables)
         self._hosts, self._copies = hosts, [f"{service['name']}:{number}" for number in range(service["count"])]
         hosts[0].run(f"hero-supervisor service stop {service['name']}")
         wait_for("the copies to stop", lambda: not hosts[0].service(service["name"])["copies"])
