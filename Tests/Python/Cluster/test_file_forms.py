@@ -153,7 +153,10 @@ NO_STEP_KEYS = {
 @pytest.fixture(scope="module")
 def node():
     with Sandbox() as sandbox:
-        config = {"runners": [{"name": "default"}, {"name": "other", "workers": "cluster"}], "secrets": {"keys": ["5a" * 32]}}
+        config = {
+            "runners": [{"name": "default"}, {"name": "other", "workers": "cluster"}],
+            "secrets": {"keys": ["5a" * 32]},
+        }
         node = Node(sandbox, BINARY, "n1", config).start()
         node.call("template.set", name="t", params={"A": {}}, job={"payload": "true"})
         node.call("secret.set", runner="other", name="token", value="swordfish")
@@ -248,7 +251,8 @@ def test_each_job_flag_is_a_key_of_a_step_and_a_default_of_its_pipeline(node):
 
 
 def test_a_step_and_the_command_line_override_the_defaults(node):
-    text = "timeout: 1m\nretries: 2\npriority: 5\nsteps:\n- {name: a, run: [echo, a b], retries: 0}\n- {name: b, run: x, needs: a}"
+    steps = "steps:\n- {name: a, run: [echo, a b], retries: 0}\n- {name: b, run: x, needs: a}"
+    text = f"timeout: 1m\nretries: 2\npriority: 5\n{steps}"
     node.cli("job", "submit", "--id", "over", "--pipeline", write(node, text), "--timeout", "2m")
     a, b = (node.call("job.get", job_id=f"over.{name}") for name in "ab")
     assert (a["payload"], a["timeout"], a["priority"], a["max_attempts"]) == ("echo 'a b'", 120, 5, 1)
