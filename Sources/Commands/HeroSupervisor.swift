@@ -102,6 +102,7 @@ package struct HeroSupervisor: AsyncParsableCommand {
       if code.isSuccess { throw CleanExit.message(root.fullMessage(for: error)) }
       guard code == .validationFailure, !isScriptRequest, !invocation.isRequest else { throw error }
       let mistake = UsageMistake(invocation)
+      if let corrected = mistake.corrected { return try await parse(corrected) }
       guard let scriptError, mistake.hasScriptAfterTerminator else { throw mistake.failure(error) }
       throw mistake.failure(scriptError, ignoresSurplus: true)
     }

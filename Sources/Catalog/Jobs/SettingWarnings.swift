@@ -11,6 +11,7 @@ package struct SettingWarnings {
 
   private let spelling: Spelling
   private let runner: (String) -> JSONObject?
+  private let secrets: (String) -> [String]?
   private let isLocalFile: (String) -> Bool
   private let localOffset: (Int64) -> Int64
 
@@ -20,10 +21,13 @@ package struct SettingWarnings {
   ///   - isLocalFile: whether a relative path names a file on the author's machine.
   ///   - localOffset: the author's seconds east of UTC, at an instant in seconds since 1970.
   ///   - runner: a runner's settings, called only if a warning depends on them. With `nil`, that warning is left out.
+  ///   - secrets: likewise, the names of a runner's secrets.
   package init(
     _ spelling: Spelling = .fields, isLocalFile: @escaping (String) -> Bool = { _ in false },
-    localOffset: @escaping (Int64) -> Int64 = { _ in 0 }, runner: @escaping (String) -> JSONObject? = { _ in nil }
+    localOffset: @escaping (Int64) -> Int64 = { _ in 0 }, runner: @escaping (String) -> JSONObject? = { _ in nil },
+    secrets: @escaping (String) -> [String]? = { _ in nil }
   ) {
+    self.secrets = secrets
     (self.spelling, self.isLocalFile, self.localOffset, self.runner) = (spelling, isLocalFile, localOffset, runner)
   }
 
@@ -38,7 +42,7 @@ package struct SettingWarnings {
     case DefinitionKind.runner.noun: found = [retries(of: entry, runner: name, isRunner: true), lease(of: entry, name)]
     case DefinitionKind.schedule.noun:
       let job = entry["template"] == nil ? entry["job"]?.objectValue ?? [:] : [:]
-      found = about(job: job) + [missingFile(in: job), timeZone(of: entry)]
+      found = about(job: job) + [missingFile(in: job), timeZone(of: entry), missingSecret(of: job)]
     case DefinitionKind.service.noun: found = about(job: entry) + [missingFile(in: entry)]
     default: break
     }
@@ -150,6 +154,18 @@ package struct SettingWarnings {
     else { return nil }
     return "\(path) will not be found, because the command starts in an empty directory on its node; "
       + "use an absolute path or \(setting("directory")), or store the script with \(setting("file"))"
+  }
+
+  /// A job or a service fails at once without its secret, but a schedule only when nobody is watching.
+  private func missingSecret(of job: JSONObject) -> String? {
+    let runner = job["runner"]?.stringValue ?? RunnerName.fallback.rawValue
+    let wanted = job["secret_env"]?.objectValue?.members.compactMap(\.value.stringValue) ?? []
+    guard !wanted.isEmpty, let present = secrets(runner) else { return nil }
+    return wanted.first { !present.containsExactly($0) }.map { Self.missing(secret: $0, of: runner) }
+  }
+
+  static func missing(secret: String, of runner: String) -> String {
+    "runner \"\(runner)\" has no secret \"\(secret)\"; add it with `secret set NAME --runner RUNNER`"
   }
 
   /// Says nothing about an expression that means the same in both zones, such as every five minutes.

@@ -3,12 +3,18 @@ import Terminal
 
 /// Warns about options that parse but are probably mistakes. Scripts may rely on them, so they are not errors.
 enum MisreadOptions {
-  static func warn(in arguments: [String], of command: any ParsableCommand.Type) {
+  static let executorRemark = "-e selects the executor; set a variable with --env NAME=VALUE"
+
+  static func takesExecutorForVariable(_ arguments: [String]) -> Bool {
     let words = arguments.prefix { $0 != "--" }
-    let isVariable = words.indices.dropLast().contains { index in
+    return words.indices.dropLast().contains { index in
       words[index] == "-e" && words[..<index].last != "--arg" && words[index + 1].utf8.contains(UInt8(ascii: "="))
     }
-    if isVariable { StandardStreams.error("warning: -e selects the executor; set a variable with --env NAME=VALUE\n") }
+  }
+
+  static func warn(in arguments: [String], of command: any ParsableCommand.Type) {
+    if takesExecutorForVariable(arguments) { StandardStreams.error("warning: \(executorRemark)\n") }
+    let words = arguments.prefix { $0 != "--" }
 
     // The parser keeps only the last value of an option that takes one.
     let names = words.filter { $0.hasPrefix("-") }.map { String($0.prefix { $0 != "=" }) }

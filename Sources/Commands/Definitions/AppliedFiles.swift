@@ -1,3 +1,4 @@
+import ExactText
 import JSONRPC
 import Supervisor
 import Terminal
@@ -88,16 +89,20 @@ struct AppliedFiles {
   }
 
   /// Finds the settings that will not have their apparent effect. Unlike a node, it knows the local files and time zone.
-  /// - Parameter isWanted: selects an entry by its kind and name.
-  func warnings(where isWanted: (_ noun: String, _ name: JSON?) -> Bool = { _, _ in true }) -> [String] {
-    let runners = Dictionary((fields["runners"]?.elements ?? []).map { ($0["name"], $0) }) { $1 }
+  /// - Parameters:
+  ///   - node: is asked for the runners that the files do not define, and for secrets.
+  ///   - isWanted: selects an entry by its kind and name.
+  func warnings(on node: NodeConnection?, where isWanted: (_ noun: String, _ name: JSON?) -> Bool) async -> [String] {
+    let runners = (fields["runners"]?.elements ?? []).map { (ExactText($0[cell: "name"]), $0.objectValue ?? [:]) }
     let directories = Set(files.map(\.directory))
-    let finder = SettingWarnings(
-      isLocalFile: { path in directories.contains { LocalFileHint.isFile("\($0)/\(path)") } },
-      localOffset: TimeText.systemOffset, runner: { runners[.string($0)]?.objectValue })
-    return DefinitionKind.all.flatMap { kind in
-      (fields[kind.list]?.elements ?? []).filter { isWanted(kind.noun, $0["name"]) }
-        .flatMap { finder.about($0.objectValue ?? [:], of: kind) }
+    return await SettingWarnings.find(
+      .fields, on: node, runners: Dictionary(runners) { $1 },
+      isLocalFile: { path in directories.contains { LocalFileHint.isFile("\($0)/\(path)") } }
+    ) { finder in
+      DefinitionKind.all.flatMap { kind in
+        (fields[kind.list]?.elements ?? []).filter { isWanted(kind.noun, $0["name"]) }
+          .flatMap { finder.about($0.objectValue ?? [:], of: kind) }
+      }
     }
   }
 

@@ -43,13 +43,15 @@ struct ApplyCommand: AsyncParsableCommand {
 
   func run() async throws {
     if schema { return StandardStreams.out(json: FileSchema().document) }
-    if check { return try FileCheck.run(file, printsJSON: client.json) }
+    if check { return try await FileCheck.run(file, printsJSON: client.json) }
     let definitions = try AppliedFiles(file.map { try DefinitionFile($0, as: .definitions) })
     let result = try await send(definitions)
     let (warnings, changes) = (result["warnings"]?.elements ?? [], result["changes"]?.elements ?? [])
     for warning in warnings { StandardStreams.error("warning: \(warning.cell)\n") }
     let (shown, updated) = (Set(warnings), Set(changes.map { [$0["kind"], $0["name"]] }))
-    let local = definitions.warnings { ["schedule", "service"].contains($0) && updated.contains([.string($0), $1]) }
+    let local = await definitions.warnings(on: try NodeConnection.open(client)) {
+      ["schedule", "service"].contains($0) && updated.contains([.string($0), $1])
+    }
     StandardStreams.warn(local.filter { !shown.contains(.string($0)) })
     for change in changes where change[cell: "kind"] == "webhook" {
       WebhookEntry.warnIfPrivate(change["after"], name: change[cell: "name"], remedy: "set allow_private: true")

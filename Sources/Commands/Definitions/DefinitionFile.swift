@@ -48,6 +48,9 @@ struct DefinitionFile {
       throw .usage(
         "\(input.name): expected a mapping with keys such as name, schedules and services, or steps for a pipeline")
     }
+    if let (format, advice) = ForeignFormats.recognise(document) {
+      throw .usage("\(input.name) looks like \(format), whose keys differ", hints: advice)
+    }
     return document
   }
 

@@ -4,7 +4,7 @@ import Terminal
 
 /// `apply --check`: validates files for `apply`, and pipelines, without a node.
 enum FileCheck {
-  static func run(_ paths: [String], printsJSON: Bool) throws(CommandFailure) {
+  static func run(_ paths: [String], printsJSON: Bool) async throws(CommandFailure) {
     let files = try paths.map { (path) throws(CommandFailure) in try DefinitionFile(path, as: nil) }
     var (contents, unchecked): ([String], [String]) = ([], [])
     var runners: Set<String> = []
@@ -23,7 +23,7 @@ enum FileCheck {
         guard let entries = merged.fields[kind.list] else { continue }
         contents.append(kind.isSingle ? kind.list : counted(entries.elements.count, kind.noun))
       }
-      StandardStreams.warn(check.warnings + merged.warnings())
+      StandardStreams.warn(check.warnings + (await merged.warnings(on: nil) { _, _ in true }))
       runners.formUnion(check.foreignRunners.map(\.rawValue))
       unchecked += existence(of: check.foreignTemplates.map(\.rawValue), "template")
       if !merged.unreadSecrets.isEmpty { unchecked.append("what \(list(merged.unreadSecrets)) refer to") }

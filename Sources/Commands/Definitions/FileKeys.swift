@@ -118,7 +118,10 @@ extension FileSection {
     "script commands exec exec_start entrypoint program shell": "write command: TEXT, or file: PATH for a local script",
     "cpus cpu memory mem mem_limit gpus gpu": "write resources: {cpus: 2, memory: 4GiB, gpus: 1}",
     "env_file secrets secret":
-      "write secret_env: {VARIABLE: NAME} for a value from `secret set`, or env for plain values",
+      "write secret_env: {VARIABLE: NAME} for a value from `secret set NAME --runner RUNNER`, or env for plain values",
+    "queue group": "write runner: NAME",
+    "on_failure on_error notify alert alerts email mailto":
+      "add webhooks: {ops: {url: URL}} at the top level of a file for apply, which alerts on failures",
     "user": "the user is a setting of the executor, in the node's configuration",
     "retry attempts max_retries backoff_limit": "write retries: N",
     "retry_delay retry_interval delay": "write backoff: 30s for the delay before a retry",
@@ -172,16 +175,19 @@ extension FileSection {
       "id context_id": "a step's id and context follow from the run's --id",
       "if when": "write always: true, or on_failure: run",
       "continue_on_error": "write allow_failure: true",
-      "matrix each_line each_file parallel": "write array: [a, b] or array: 1-10",
+      "matrix strategy each_line each_file parallel": "write array: [a, b] or array: 1-10, and use $HERO_ITEM",
+      "steps uses with": "steps do not nest or call actions; write one command, which may have several lines",
       "node each_node": "write require: node=NAME",
     ])
 
   static let pipeline = FileSection(
     "pipeline", [FileKey("steps", "", .steps), artifacts] + optionKeys + submissionKeys,
     advice: [
-      "name id context_id after on_failure input_from must_exist":
+      "name description": "a pipeline has none; remove it, or write it as a # comment",
+      "id context_id after on_failure input_from must_exist":
         "it differs between runs; pass the flag to `job run`, such as --id",
-      "unique unique_for array": "set it on a step", "jobs tasks": "write steps",
+      "unique unique_for array": "set it on a step",
+      "jobs tasks stages": "write steps: {NAME: {command: TEXT, after: OTHER}}",
       "schedules services runners templates webhooks": "this is a file for `hero-supervisor apply -f`",
       "cron schedule every on": "to run it regularly, define it as a template with a schedule, and use `apply`",
     ])
@@ -242,8 +248,8 @@ extension FileSection {
     advice: [
       "steps": "this is a pipeline; run it with `hero-supervisor job run --pipeline FILE`",
       "jobs tasks cronjobs": "write schedules for jobs that recur, or templates for those that you start",
-      "version api_version kind metadata spec":
-        "a file has a name, and schedules, services, templates, runners or webhooks",
+      "pipelines workflows dags": "write templates, each with steps; `hero-supervisor run --template NAME` starts one",
+      "version": "remove it",
       "prune dry_run no_wait": "pass it to `apply` as a flag", "queues": "write runners",
     ])
 }

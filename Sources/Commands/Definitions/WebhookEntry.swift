@@ -38,6 +38,7 @@ enum WebhookEntry {
     func replace(_ field: String) {
       entry[field] = field != "url" ? .none : entry["to"] == nil ? "https://example.com" : "smtp://example.com"
     }
+    if entry["ca_file"] != nil { file.report.note("\(path).ca", at: file.report.place(of: "\(path).ca_file")) }
     if !readsSecrets { references(in: entry).forEach(replace) }
     while true {
       var failed = ""

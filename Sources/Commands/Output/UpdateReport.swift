@@ -25,17 +25,17 @@ struct UpdateReport {
     let lines = keys.flatMap { Self.lines($0, before[$0], after[$0]) }
     if lines.isEmpty { return StandardStreams.error("\(subject.printable()): nothing changed\n") }
     StandardStreams.error("changed \(subject.printable()):\n" + lines.map { "  \($0.printable())\n" }.joined())
-    warnIfOwned(before)
+    warnIfOwned(before, undoing: "reverts edits made here")
   }
 
-  /// - Parameter definition: as it was before it was changed or deleted.
-  func warnIfOwned(_ definition: JSON?) {
+  /// - Parameter definition: as it was before it was deleted or changed.
+  func warnIfOwned(_ definition: JSON?, undoing: String = "brings it back") {
     let start = "warning: \(subject.printable()):"
     if let owner = definition?["owner"]?.stringValue?.printable() {
       StandardStreams.error(
-        "\(start) Applied from the file named “\(owner)”. Applying it again reverts edits made here.\n")
+        "\(start) Applied from the file named “\(owner)”. Applying it again \(undoing).\n")
     } else if definition?["source"] == "config" {
-      StandardStreams.error("\(start) Defined in the configuration. The next node start reverts edits made here.\n")
+      StandardStreams.error("\(start) Defined in the configuration. The next node start \(undoing).\n")
     }
   }
 

@@ -73,6 +73,12 @@ struct ScheduleLogs: AsyncParsableCommand {
 
   private func announced(_ job: JSON) -> JSON {
     RunLogs.announce(job)
+    // The output cannot explain why a command did not start.
+    if job["status"] == "failed", job["run"] == nil, let error = job["result"]?["error"]?.stringValue,
+      ![.exit, .signal].contains(MessageText.cause(ofJobError: error))
+    {
+      StandardStreams.error("  \(JobShow.summary(error).printable())\n")
+    }
     return job
   }
 }

@@ -24,6 +24,9 @@ enum SchedulePlacement {
       guard let settings = try? await node.call("runner.get", ["name": .string(runner)], timeout: timeout) else {
         return
       }
+      if members.count == 1, settings["workers"] != "remote", settings["require"]?.elements.isEmpty != false {
+        continue
+      }
       StandardStreams.error("note: schedules of runner \(runner) \(place(settings, members))\n")
     }
   }

@@ -50,6 +50,12 @@ struct Invocation {
     rest = options + words
   }
 
+  func replacing(wordAt index: Int, by word: String) -> Invocation {
+    var invocation = self
+    invocation.rest[index] = word
+    return invocation
+  }
+
   /// Moves to an alias's target, and returns those of its words that are options.
   private mutating func go(to target: String) -> ArraySlice<String> {
     var words = target.split(separator: " ").map { String($0) }[...]

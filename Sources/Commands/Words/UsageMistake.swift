@@ -13,7 +13,7 @@ struct UsageMistake {
   private var arguments: [Int] = []
   /// The known long options and their values.
   private var longOptions: Set<Int> = []
-  private var unknownOption: Int?
+  private var unknownOptions: [Int] = []
   private var terminator: Int?
 
   init(_ invocation: Invocation) {
@@ -23,7 +23,7 @@ struct UsageMistake {
     while let (index, word) = remaining.popFirst() {
       let name = Self.name(of: word)
       if terminator != nil || !word.hasPrefix("-") || word == "-" {
-        if unknownOption == nil { arguments.append(index) }
+        if unknownOptions.isEmpty { arguments.append(index) }
       } else if word == "--" {
         terminator = index
       } else if let option = parameters[name: name] ?? combinedOptions(name) {
@@ -34,8 +34,8 @@ struct UsageMistake {
           indexes.append(value.offset)
         }
         if word.hasPrefix("--") { longOptions.formUnion(indexes) }
-      } else if unknownOption == nil {
-        unknownOption = index
+      } else {
+        unknownOptions.append(index)
       }
     }
   }
@@ -60,9 +60,23 @@ struct UsageMistake {
     terminator.map { end in arguments.count { $0 < end } == slots.count - 1 } ?? false
   }
 
+  /// The command line with its first unknown option replaced, if that is an alias.
+  var corrected: Invocation? {
+    guard let index = unknownOptions.first, !mayBelongToScript else { return nil }
+    let word = invocation.rest[index]
+    guard let row = row(for: Self.name(of: word)), row.sign == .alias else { return nil }
+    let value = String(decoding: word.utf8.drop { $0 != UInt8(ascii: "=") }, as: UTF8.self)
+    return invocation.replacing(wordAt: index, by: row.text + value)
+  }
+
+  /// After a single word, a long option may be meant for that program, and a short one almost always is.
+  private var mayBelongToScript: Bool {
+    scriptIndex.map { !invocation.rest[$0].utf8.contains(UInt8(ascii: " ")) } ?? false
+  }
+
   /// - Parameter error: the parser's error, which is reported unless an option is unknown or an argument is surplus.
   func failure(_ error: any Error, ignoresSurplus: Bool = false) -> CommandFailure {
-    var failure = unknownOption.map(unknown) ?? (hasSurplus && !ignoresSurplus ? surplus : refusal(error))
+    var failure = unknownOptions.first.map(unknown) ?? (hasSurplus && !ignoresSurplus ? surplus : refusal(error))
     let synopsis = invocation.isGroup ? "<command> [options]" : parameters.synopsis
     failure.hints += ["usage: \(invocation.name) \(synopsis)", "see `\(invocation.name) -h`"]
     return failure
@@ -74,7 +88,12 @@ struct UsageMistake {
     if arguments.isEmpty, slots.first?.isRequired == true, ["show", "status", "logs"].contains(invocation.path.last) {
       hints = ["`hero-supervisor \(invocation.path.dropLast().joined(separator: " ")) list` shows all of them"]
     }
-    return .usage(HeroSupervisor.message(for: error), hints: hints)
+    let message = HeroSupervisor.message(for: error)
+    // The parser does not say which values an option takes.
+    if let option = parameters.first(where: { message.contains("'\($0.names.last ?? "?") <\($0.valueName)>'") }) {
+      hints.append("\(option.names.last ?? ""): \(option.help)")
+    }
+    return .usage(message, hints: hints)
   }
 
   private func unknown(_ index: Int) -> CommandFailure {
@@ -86,25 +105,40 @@ struct UsageMistake {
     if advice == nil, command == "secret set" { return surplus }
     var hints = (advice ?? hint(for: "OPTION")).map { [$0] } ?? []
     if invocation.isGroup, hints.isEmpty { hints = ["options follow the command"] }
-    // After a single word, a long option may be meant for that program, and a short one almost always is.
-    if let script = scriptIndex, !invocation.rest[script].utf8.contains(UInt8(ascii: " ")), !scriptHint.isEmpty {
+    if mayBelongToScript, !scriptHint.isEmpty {
       hints = (name.hasPrefix("--") ? hints : []) + scriptHint
+    } else {
+      hints += furtherOptions(than: name)
     }
     return .usage("\(command.isEmpty ? invocation.name : command) has no option \(quoted(name))", hints: hints)
   }
 
+  /// Explains the other unknown options that the table has. Any other word may be a value, and so a secret.
+  private func furtherOptions(than first: String) -> [String] {
+    var seen = [first]
+    return unknownOptions.prefix(20).map { Self.name(of: invocation.rest[$0]) }.compactMap { name in
+      guard !seen.contains(name), let row = row(for: name), row.sign != .alias else { return nil }
+      seen.append(name)
+      return "nor \(quoted(name)): \(row.hint)"
+    }
+  }
+
   /// The arguments are not repeated, because a misplaced one is often a secret.
   private var surplus: CommandFailure {
+    // Words after `--` are a command only for the shell.
+    if MisreadOptions.takesExecutorForVariable(invocation.rest) { return .usage(MisreadOptions.executorRemark) }
     let expected = slots.isEmpty ? "no arguments" : "only \(slots.map(\.title).joined(separator: " "))"
     let hints = scriptHint.isEmpty ? hint(for: "ARGUMENT").map { [$0] } ?? [] : scriptHint
     return .usage("too many arguments: \(command) takes \(expected)", hints: hints)
   }
 
-  private func hint(for word: String) -> String? {
+  private func hint(for word: String) -> String? { row(for: word)?.hint }
+
+  private func row(for word: String) -> WordTable.Row? {
     let rows = WordTable.options.rows(for: word) { section in
       section == "*" || section.split(separator: ", ").contains { $0 == command || $0 == invocation.path.first ?? "" }
     }
-    return rows.first { $0.options.allSatisfy { parameters[name: $0] != nil } }?.hint
+    return rows.first { $0.options.allSatisfy { parameters[name: $0] != nil } }
   }
 
   private func typo(_ option: String) -> String? {

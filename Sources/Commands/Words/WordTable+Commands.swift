@@ -36,7 +36,8 @@ extension WordTable {
       beat timer timers : `schedule create NAME --cron EXPR COMMAND` runs a job regularly; every node is a scheduler
       trigger dispatch : use `schedule trigger NAME` or `run --template NAME`
       edit update set patch : use `service update NAME`, `schedule update NAME`, `runner set NAME` or `apply -f FILE`
-      rm remove delete del destroy : use `job delete ID`, `service delete NAME` or `schedule delete NAME`
+      rm remove delete del destroy : use `job delete ID`, `service delete NAME` or `schedule delete NAME`; \
+      `apply -f FILE --prune` deletes what a file no longer has
       clean prune purge gc reset system : `job delete --status completed --older-than 7d` deletes old jobs
       start : use `service start NAME` or `job start ID`; `node` starts a node
       stop : use `job stop ID`, `service stop NAME` or `runner stop NAME`
@@ -63,7 +64,7 @@ extension WordTable {
       task tasks container alloc : these are jobs: `run COMMAND`, `ps`, `job show ID`; Python tasks need a worker, \
       see docs/guides/python-workers.md
       python celery : `run --executor python CODE` runs a script; for tasks, see docs/guides/python-tasks.md
-      pipeline pipelines workflow dag : `run --pipeline FILE` runs a pipeline, and `template list` shows stored ones
+      pipeline pipelines workflow dag : `run --pipeline FILE` runs a pipeline, and `run --template NAME` a stored one
       array : `run --array 1-10 COMMAND` runs an array
       validate check lint : use `apply --check -f FILE` for definitions, or `config check FILE` for a configuration
       diff plan : `apply -f FILE --dry-run` shows what would change

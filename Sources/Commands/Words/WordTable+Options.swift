@@ -1,5 +1,5 @@
 extension WordTable {
-  /// Hints for options that a command does not have, by the commands or nouns that they apply to; "*" is every command.
+  /// Aliases and hints for options that a command lacks, by the commands or nouns that they apply to; "*" is every command.
   /// The first row wins whose recommended options the command has. ARGUMENT stands for a surplus argument, and OPTION
   /// for any other unknown option.
   static var options: WordTable {
@@ -26,13 +26,14 @@ extension WordTable {
       """,
       "job list": """
       -a -A : jobs in every state are listed; `--all` lifts the limit of 50
-      -n --last --tail -L : use `--limit N`
+      -n --last -L = --limit
+      --tail : use `--limit N`
       -f --filter --state -s --failed --running --queued --pending : use `--status STATE`, `--runner NAME` or \
       `--search TEXT`
       --name --grep --id : use `--search TEXT`
       -u --user : use `--caller cli:USER`
       --schedule : `schedule status NAME` lists a schedule's runs
-      --no-trunc : use `--wide`
+      --no-trunc = --wide
       ARGUMENT : select with `--status STATE` or `--search TEXT`; `job show ID` shows one job
       """,
       "job logs": """
@@ -47,23 +48,29 @@ extension WordTable {
       -f --force -s --signal -9 : `job stop ID` sends SIGTERM and then SIGKILL; `job delete ID` then deletes the job
       """,
       "schedule create, schedule update": """
-      --schedule --at --daily --hourly --on-calendar : use `--cron '0 3 * * *'` or `--cron @daily`
-      --interval --period : use `--every DURATION`
-      --timezone --tz --zone : use `--time-zone ZONE`
+      --schedule = --cron
+      --at --daily --hourly --on-calendar : use `--cron '0 3 * * *'` or `--cron @daily`
+      --interval --period = --every
+      --timezone --tz = --time-zone
+      --zone : use `--time-zone ZONE`
       --concurrency-policy --no-overlap --prohibit-overlap : use `--overlap skip`
       --paused --suspend --disabled --disable --enable : use `schedule pause NAME` or `schedule resume NAME`
       --node : use `--require node=NAME`
       ARGUMENT : quote the time and the command: `schedule create NAME --cron '0 3 * * *' 'COMMAND'`
       """,
       "service create, service update": """
-      --replicas --instances --numprocs --copies --scale -n : `--count N` sets the copies on each node
+      --numprocs = --count
+      --replicas --instances --copies --scale -n : `--count N` sets the copies on each node
       --restart --autorestart --autostart --restart-condition : omit it: a service always starts, and always restarts
       --mode --global --all-nodes : use `--nodes all`
-      --health-cmd --healthcheck --health-check --health : use `--check COMMAND`
-      --health-interval : use `--check-interval DURATION`
-      --stop-timeout --stop-grace-period --grace-period : use `--stop-grace DURATION`
+      --health-cmd = --check
+      --healthcheck --health-check --health : use `--check COMMAND`
+      --health-interval = --check-interval
+      --health-timeout = --check-timeout
+      --health-start-period = --check-start-period
+      --stop-timeout --stop-grace-period --grace-period = --stop-grace
       --constraint --require : `--node NAME` picks a node, and `runner set NAME --require LABEL` selects by label
-      --env-add : use `--env NAME=VALUE`
+      --env-add = --env
       --force : `service restart NAME` replaces the copies
       -v --volume --mount : a service sees its node's files; `--directory PATH` sets where it starts
       """,
@@ -80,7 +87,8 @@ extension WordTable {
       OPTION : `runner set NAME` changes a runner's settings
       """,
       "runner register, runner set": """
-      -c --parallel --max-jobs --jobs -j --slots : use `--concurrency N`
+      --parallel = --concurrency
+      -c --max-jobs --jobs -j --slots : use `--concurrency N`
       --rate-limit : use `--rate 10/1m`
       --timeout : use `--default-timeout DURATION`
       """,
@@ -97,9 +105,10 @@ extension WordTable {
       ARGUMENT : pass the address with `--url URL`
       """,
       "apply": """
+      --filename = --file
       --diff --plan : use `--dry-run`
       --validate : use `--check`
-      --filename -k -R --recursive ARGUMENT : use `--file FILE`, once for each file
+      -k -R --recursive ARGUMENT : use `--file FILE`, once for each file
       """,
       "job wait, job result": """
       --timeout -t : the wait has no limit; run the command under timeout(1)
@@ -122,11 +131,13 @@ extension WordTable {
       --cpus --cpu -c --cpus-per-task --cores : use `--resource cpus=N`
       --memory --mem -m : use `--resource memory=2GiB`
       --gpus --gpu --gres : use `--resource gpus=N`
-      --workdir -w --cwd --chdir --dir --working-directory : use `--directory PATH`
+      --workdir -w --cwd --chdir --working-directory = --directory
+      --dir : use `--directory PATH`
       --env-file --environment --setenv --export -E : use `--env NAME=VALUE`, once for each variable
-      --secret : `--secret-env VAR=NAME` passes a value that `secret set NAME` has stored
-      --retry --max-retries --attempts --tries --backoff-limit : use `--retries N`
-      --retry-delay : use `--backoff DURATION`
+      --secret : `--secret-env VAR=NAME` passes a value that `secret set NAME --runner RUNNER` has stored
+      --max-retries --backoff-limit = --retries
+      --retry --attempts --tries : use `--retries N`
+      --retry-delay : `--backoff DURATION` sets the first delay, which then doubles
       --time --time-limit --max-time : use `--timeout DURATION`
       --constraint --selector --node-selector : use `--require LABEL`
       --command --cmd --exec --wrap --entrypoint --payload : the command is the last argument, in quotes; \
@@ -136,7 +147,8 @@ extension WordTable {
       -u --user --sandbox : `--executor NAME` selects the user and the sandbox, see docs/operations/sandbox.md
       -p --publish --port --expose : there is no port mapping: a program listens on its node; try `--env PORT=8000`
       -i -it -ti --interactive --tty --pty : jobs have no terminal; `--stdin -` passes standard input
-      -n --lines --last : use `--tail N`
+      -n --lines = --tail
+      --last : use `--tail N`
       -n --tail --lines --last : use `--limit N`
       -t : use `--timestamps`
       --stderr --stdout : use `--stream stderr` or `--stream stdout`
@@ -146,7 +158,8 @@ extension WordTable {
       -d --detach --no-block : use `--no-wait`
       --wait : omit it: the command waits unless you pass `--no-wait`
       -f --force : use `--yes`
-      --ttl --expires --expiry : use `--expires-in DURATION`
+      --ttl = --expires-in
+      --expires --expiry : use `--expires-in DURATION`
       --format --jq --template : use `--output json`, and filter it with jq
       -o --output --format --jq : use `--json`, and filter it with jq
       --queue -Q -q --group -g --partition -n --namespace : runners group the work: `--runner NAME`

@@ -21,6 +21,7 @@ struct WordTable {
 
     /// The text, with the program's name in front of each command.
     var hint: String {
+      if sign == .alias { return "use `\(text)`" }
       let parts = text.split(separator: "`", omittingEmptySubsequences: false).enumerated().map { index, part in
         index.isMultiple(of: 2) || part.hasPrefix("-") ? String(part) : "hero-supervisor \(part)"
       }
@@ -29,6 +30,7 @@ struct WordTable {
 
     /// The options that the text recommends for the command that was typed.
     var options: [String] {
+      if sign == .alias { return [text] }
       let spans = text.split(separator: "`", omittingEmptySubsequences: false).enumerated()
       return spans.filter { !$0.offset.isMultiple(of: 2) && $0.element.hasPrefix("-") }.map {
         String($0.element.prefix { $0 != " " })

@@ -23,7 +23,9 @@ extension ResourceAmounts: CustomStringConvertible {
     guard let first = name.utf8.first, letters.contains(first), name.utf8.count <= 32,
       name.utf8.allSatisfy({ letters.contains($0) || digits.contains($0) || $0 == UInt8(ascii: "_") })
     else { throw Invalid(expected: "a name of up to 32 lowercase letters, digits or \"_\" that starts with a letter") }
-    if let meant = misspellings[name] { throw Invalid(expected: "a resource named \"\(meant)\"") }
+    if let meant = misspellings[name] {
+      throw Invalid(expected: "a resource named \"\(meant)\"\(meant == cpus ? ", with a number such as 0.5" : "")")
+    }
   }
 
   private static func amount(_ text: String, of name: String) throws(Invalid) -> Int {
@@ -40,7 +42,7 @@ extension ResourceAmounts: CustomStringConvertible {
     }
     if name == cpus {
       guard unit.isEmpty, number == 0 || (number >= 0.001 && number <= 10_000) else {
-        throw Invalid(expected: "a number from 0.001 to 10000")
+        throw Invalid(expected: "a number from 0.001 to 10000, such as 0.5 for half a CPU")
       }
       return Int((number * Double(oneCPU)).rounded())
     }

@@ -339,6 +339,23 @@ def test_errors_name_the_written_key(node, text, expected):
     assert found.keys() == expected.keys() and all(expected[line] in found[line] for line in found), found
 
 
+@pytest.mark.parametrize(
+    "text, expected",
+    [
+        ("apiVersion: batch/v1\nkind: CronJob\nspec: {}", "schedules:"),
+        ("apiVersion: apps/v1\nkind: Deployment", "services:"),
+        ("on: {schedule: [{cron: x}]}\njobs: {build: {steps: [{run: make}]}}", "template: build"),
+    ],
+)
+def test_another_tool_s_file_gets_valid_examples(node, text, expected):
+    done = check(write(node, text), cwd=node.sandbox.path)
+    examples = re.findall(r"(?m)(?:^    .*\n)+", done.stderr)
+    assert done.returncode == 2 and expected in examples[-1]
+    for example in examples:
+        valid = check(write(node, example), cwd=node.sandbox.path)
+        assert (valid.returncode, valid.stderr) == (0, "")
+
+
 def test_a_missing_runner_is_found_by_the_node_and_located(node):
     name = write(node, "name: a\nschedules:\n  s:\n    every: 1m\n    command: x\n    runner: nobody")
     assert "whether the runner nobody exists" in check(name, cwd=node.sandbox.path).stdout

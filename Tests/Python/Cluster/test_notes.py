@@ -122,10 +122,22 @@ def test_what_apply_owns_is_changed_with_a_warning(node):
     assert OWNED not in shell(node, "hero service scale owned 0; hero schedule pause owned").stderr
     for command in [
         *["schedule update owned --jitter 1", "service scale owned 1 --no-wait", "runner set owned --concurrency 2"],
-        *["webhook update owned --caller c", "runner defaults --reset", "runner remove owned"],
-        *[f"{noun} delete owned" for noun in ("schedule", "service", "template", "webhook")],
+        *["webhook update owned --caller c", "runner defaults --reset"],
     ]:
         assert OWNED in shell(node, f"hero {command}").stderr, command
+    for noun in "runner", "schedule", "service", "template", "webhook":
+        assert "“shop”. Applying it again brings it back." in shell(node, f"hero {noun} delete owned").stderr, noun
+
+
+def test_a_schedule_without_its_secret_says_so(node):
+    remedy = 'runner "once" has no secret "late"; add it with `secret set NAME --runner RUNNER`'
+    schedule = {"cron": "@yearly", "runner": "once", "command": "true", "secret_env": {"T": "late"}}
+    write(node, "late.json", {"name": "late", "schedules": {"filed": schedule}})
+    create = "hero schedule create {} --cron @yearly --runner once --secret-env T=late true"
+    for command in "hero apply -f late.json", create.format("flagged"):
+        assert [remedy in line for line in remarks(shell(node, command))] == [True]
+    assert remedy in shell(node, 'hero job wait "$(hero schedule trigger filed)" 2>&1; hero schedule logs filed').stderr
+    assert remarks(shell(node, f"echo v | hero secret set late --runner once; {create.format('complete')}")) == []
 
 
 CRON = "hero schedule create NAME --cron @yearly"

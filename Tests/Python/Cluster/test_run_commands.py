@@ -42,7 +42,10 @@ def test_the_diff_shows_a_parameter_without_rules(node, tmp_path):
 
 
 def test_a_new_schedule_says_where_its_template_runs(node, tmp_path):
-    note = "schedules of runner default may run on any node"
-    assert note in node.cli("schedule", "create", "s", "--every", "1d", "--template", "t").stderr
-    (tmp_path / "g.yaml").write_text("name: g\nschedules: [{name: g, every_seconds: 86400, template: t}]")
+    assert "note" not in node.cli("schedule", "create", "anywhere", "--every", "1d", "--template", "t").stderr
+    node.call("register_runner", name="pinned", queue="pinned", require=["node=n1"])
+    node.call("template.set", name="pinned", runner="pinned", job={"payload": "true"})
+    note = "schedules of runner pinned run only on n1"
+    assert note in node.cli("schedule", "create", "s", "--every", "1d", "--template", "pinned").stderr
+    (tmp_path / "g.yaml").write_text("name: g\nschedules: [{name: g, every_seconds: 86400, template: pinned}]")
     assert note in node.cli("apply", "-f", tmp_path / "g.yaml").stderr

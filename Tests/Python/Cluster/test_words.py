@@ -109,13 +109,15 @@ def test_each_hint_for_an_option_is_shown(commands):
     def is_shown(path, word, text):
         words = {"ARGUMENT": ["1", "2", "3"], "OPTION": ["--no-such-option"]}.get(word, [word])
         done = offline(*path.split(), *words)
+        if text.startswith("-"):
+            return done.stderr == offline(*path.split(), text).stderr
         return done.returncode == 2 and text in done.stderr.replace("`hero-supervisor ", "`")
 
     # Commands with few options are the quickest to describe.
     leaves = sorted((path for path in commands if not is_group(commands, path)), key=lambda path: len(commands[path]))
     unused = []
     for section, words, _, text in rows("Options"):
-        scope, needed = section.split(", "), set(re.findall(r"`(--?[a-z-]+)", text))
+        scope, needed = section.split(", "), set(re.findall(r"(?:^|`)(--?[a-z-]+)", text))
         paths = [path for path in leaves if {"*", path, path.split()[0]} & set(scope) and needed <= commands[path]]
         paths = [path for path in paths if words[0] not in commands[path]]
         if not any(is_shown(path, words[0], text) for path in paths[:3]):
@@ -128,6 +130,11 @@ def test_each_hint_for_an_option_is_shown(commands):
     [
         ("run --name x true", "`--id NAME`", "did you mean"),
         ("run --cpus 1 true", "`--resource cpus=N`", "did you mean"),
+        ("run --cpus 1 --memory 1g --max-retries 1 true", 'nor "--memory": use `--resource memory=', "retries"),
+        ("key create ci --role read --expires 1d -hunter2", 'nor "--expires": use `--expires-in', "hunter2"),
+        ("run -e A=b -- sh -c env", "--env NAME=VALUE", "too many"),
+        ("submit --priority high true", "start first: -100 to 100", "too many"),
+        ("run ls -w 80", "-- ls -w 80", "--directory"),
         ("run -it bash", "no terminal", "missing payload"),
         ("run --timout 5 true", 'did you mean "--timeout"?', "too many"),
         ("run --bogus true", 'no option "--bogus"', "did you mean"),
@@ -182,6 +189,7 @@ def output(node, line):
         ("""run -- printf '%s|' 'a b' "it's" '$HOME' '' '*' -h""", "a b|it's|$HOME||*|-h|"),
         ("job run -- 'echo a | tr a b'", "b\n"),
         ("run --arg -h 'echo $1'", "-h\n"),
+        ("run -w /usr --max-retries=1 -- sh -c pwd -w", "/usr\n"),
     ],
 )
 def test_words_after_the_terminator(node, line, expected):
