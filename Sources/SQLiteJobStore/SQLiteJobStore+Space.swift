@@ -7,8 +7,9 @@ extension SQLiteJobStore: SizeQueries {
     length: "length", output: "(SELECT coalesce(length(stdout), 0) + length(stderr) FROM outputs WHERE seq = j.seq)",
     finished: "status >= 3", order: "ended, completed_at, seq", unfinished: "status IN (0, 1, 2)",
     variable: {
-      // The operator `->>` would need SQLite 3.38, which Ubuntu 22.04 lacks.
-      "CASE WHEN instr(environment, CAST('\($0)' AS BLOB)) > 0 THEN json_extract(CAST(environment AS TEXT), '$.\($0)') END"
+      // The operator `->>` needs SQLite 3.38, which Ubuntu 22.04 lacks. A literal dollar sign would become a placeholder.
+      let value = "json_extract(CAST(environment AS TEXT), char(36) || '.\($0)')"
+      return "CASE WHEN instr(environment, CAST('\($0)' AS BLOB)) > 0 THEN \(value) END"
     })
 
   package func space() -> StoreSpace { reserve?.reading.space ?? StoreSpace() }
