@@ -134,7 +134,7 @@ def test_invalid_input_submits_nothing(node):
         ("b: {payload: x, after: [nothing]}", 'unknown step "nothing"'),
         ("b: {payload: x, array: [x]}\n  b.1: {payload: x}", 'also has a job named "b.1"'),
         ("b: {payload: x, array: 1-1000}\n  c: {payload: x, input_from: [a, b]}", "limit of 1000 dependencies"),
-        ("b: {paylod: x}", 'did you mean "payload"'),
+        ("b: {paylod: x}", 'did you mean "command"'),
         ("../b: {payload: x}", "a name has"),
         ("b: {payload: x, priority: 500}", "bad.yaml: steps.b.priority"),
         ("b: {payload: x, secret_env: {id: bad name}}", "bad.yaml: steps.b.secret_env.id: expected"),

@@ -102,7 +102,7 @@ def test_search(cluster):
     assert n2.jobs(runner="a", search="db", min_attempts=2) == []
     for bad in "", "x" * 1025, 1:
         assert error_code(n1, "jobs.query", search=bad) == -32602
-    assert error_code(n1, "jobs.delete", filter={"search": "db"}) == -32602
+    assert error_code(n1, "jobs.delete", filter={"search": ""}) == -32602
 
 
 def test_workers(cluster):

@@ -44,7 +44,7 @@ def test_strict_without_bash_is_an_error(node):
         ("steps: {a: {payload: x, always: true, on_failure: wait}}", "contradicts always"),
         ("steps: {a: {payload: x, always: true}, b: {payload: x, after: a}}", "runs last"),
         ("directory: srv\nsteps: {a: {payload: x}}", "file: directory: expected an absolute path"),
-        ("env: [A=1]\nsteps: {a: {payload: x}}", "file: env: expected a mapping"),
+        ("env: [A]\nsteps: {a: {payload: x}}", "file: env: expected a mapping"),
         ("env: {}\nenv_vars: {}\nsteps: {a: {payload: x}}", "keep one of them"),
     ],
 )
