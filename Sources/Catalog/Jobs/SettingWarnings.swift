@@ -161,11 +161,9 @@ package struct SettingWarnings {
     let runner = job["runner"]?.stringValue ?? RunnerName.fallback.rawValue
     let wanted = job["secret_env"]?.objectValue?.members.compactMap(\.value.stringValue) ?? []
     guard !wanted.isEmpty, let present = secrets(runner) else { return nil }
-    return wanted.first { !present.containsExactly($0) }.map { Self.missing(secret: $0, of: runner) }
-  }
-
-  static func missing(secret: String, of runner: String) -> String {
-    "runner \"\(runner)\" has no secret \"\(secret)\"; add it with `secret set NAME --runner RUNNER`"
+    return wanted.first { !present.containsExactly($0) }.map {
+      "runner \"\(runner)\" has no secret \"\($0)\"; add it with `secret set NAME --runner RUNNER`"
+    }
   }
 
   /// Says nothing about an expression that means the same in both zones, such as every five minutes.

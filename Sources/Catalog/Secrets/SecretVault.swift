@@ -71,7 +71,7 @@ package final class SecretVault: SecretSource {
 
   package func value(of name: String, runner: RunnerName) throws(SecretUnavailable) -> String {
     guard let entry = entries[StoredSecret.recordName(runner, name)] else {
-      throw SecretUnavailable(SettingWarnings.missing(secret: "\(name)", of: "\(runner)"))
+      throw SecretUnavailable("runner \"\(runner)\" has no secret \"\(name)\"; add it with `secret set`")
     }
     guard let value = entry.secret.value(keys: keys) else {
       throw SecretUnavailable(

@@ -136,7 +136,8 @@ def test_a_schedule_without_its_secret_says_so(node):
     create = "hero schedule create {} --cron @yearly --runner once --secret-env T=late true"
     for command in "hero apply -f late.json", create.format("flagged"):
         assert [remedy in line for line in remarks(shell(node, command))] == [True]
-    assert remedy in shell(node, 'hero job wait "$(hero schedule trigger filed)" 2>&1; hero schedule logs filed').stderr
+    logs = shell(node, 'hero job wait "$(hero schedule trigger filed)" 2>&1; hero schedule logs filed')
+    assert 'has no secret "late"' in logs.stderr
     assert remarks(shell(node, f"echo v | hero secret set late --runner once; {create.format('complete')}")) == []
 
 
