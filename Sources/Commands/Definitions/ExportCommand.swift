@@ -60,10 +60,9 @@ struct ExportCommand: AsyncParsableCommand {
     if !variables.isEmpty {
       StandardStreams.error("note: before you apply it, set \(variables.joined(separator: ", "))\n")
     }
-    if file.count == 1, !names.isEmpty {
-      StandardStreams.error(
-        "note: every definition belongs to a file; pass --name with one of \(names.prefix(20).joined(separator: ", "))\n"
-      )
+    if name == nil, !names.isEmpty {
+      let others = names.prefix(20).joined(separator: ", ")
+      StandardStreams.error("note: this leaves out what was applied from files; pass --name with one of \(others)\n")
     }
   }
 

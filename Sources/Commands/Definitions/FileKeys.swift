@@ -160,7 +160,8 @@ extension FileSection {
     ] + scheduledJobKeys.map { $0.inside("job") },
     advice: [
       "concurrency_policy concurrency prohibit_overlap": "write overlap: queue, skip, replace or allow",
-      "steps pipeline": "put the steps into a template, and write template: NAME", "node": "write require: node=NAME",
+      "steps pipeline": "move them to the top level as templates: {NAME: {steps: …}}, and write template: NAME here",
+      "node": "write require: node=NAME",
       "on_calendar at when": "write cron: \"0 3 * * *\" or every: 5m", "description": "write it as a # comment",
     ])
 

@@ -47,6 +47,9 @@ final class FileReport {
     if seen.insert(ExactText(place.path)).inserted { errors.append((place.line ?? 0, describe(place, remark))) }
   }
 
+  /// Drops later errors about a place.
+  func dismiss(_ path: String) { seen.insert(ExactText(path)) }
+
   func add(_ field: String, _ remark: String) { add(place(of: field), remark) }
 
   func add(_ field: String, _ failure: CommandFailure) {

@@ -72,6 +72,8 @@ struct FileTranslator {
       }
       let isNamed = entry["name"].map { $0.text?.isExactly(name ?? "") == true }
       if isNamed == false, name != nil { report.add(place, ": its name differs from its key; remove the name") }
+      // The error about `steps` says what to do instead.
+      if entry["steps"] != nil, section["steps"] == nil { report.dismiss("\(place.path).command") }
       let own = path(entries.count, name ?? "")
       let members = entry.members.filter { name == nil || !$0.key.isExactly("name") }
       entries.append((name, object(members, section, path: own, at: place)))
@@ -120,12 +122,28 @@ struct FileTranslator {
 
   private func steps(_ setting: Setting, path: String) -> JSON {
     var steps = JSONObject()
-    for (name, given) in entries(setting.value, .step, at: setting.place, path: { "\(path).\($1)" }) {
+    let all = entries(setting.value, .step, at: setting.place, path: { "\(path).\($1)" })
+    // A list runs in order, as in other tools, unless it has an order of its own.
+    let isSequence =
+      setting.value.members.isEmpty && all.allSatisfy { $0.fields["after"] == nil && $0.fields["input_from"] == nil }
+    var previous: String?
+    for (name, given) in all {
       var fields = given
       let field = "\(path).\(name ?? "")"
       guard let name, steps[name] == nil else {
         report.add(field, name == nil ? ": a step in a list needs a name" : ": an earlier step has this name")
         continue
+      }
+      // The catalog stops at the first invalid name.
+      do throws(InvalidDefinition) {
+        _ = try JobGraph.steps(.object(JSONObject(members: [(name, ["payload": "x"])])))
+      } catch {
+        report.add(field, ": \(error.message)")
+        report.dismiss(setting.place.path)
+      }
+      if isSequence, fields["always"] != true {
+        if let previous { fields["after"] = [.string(previous)] }
+        previous = name
       }
       if fields["payload"] == nil, fields["file"] == nil {
         report.add(field, ": expected a mapping with either command or file")
@@ -144,6 +162,8 @@ struct FileTranslator {
     switch (key.shape, value.text) {
     case (.command, nil) where isListOfText: return .string(words.map(shellWord).joined(separator: " "))
     case (.pairs, let text) where text != nil || isListOfText: return try Self.pairs(text.map { [$0] } ?? words)
+    case (.pairs, nil) where field == "resources" && value.members.contains { !$0.value.members.isEmpty }:
+      throw .usage("expected amounts without a further level, such as {cpus: 0.5, memory: 128MiB}")
     case (.sources, let text) where (text ?? words.first)?.utf8.contains(UInt8(ascii: "=")) == true:
       return try Self.pairs(text.map { [$0] } ?? words)
     case (.list, _?): return types.json(.list([value]), field: field)

@@ -104,7 +104,10 @@ struct UsageMistake {
     // The word may be the secret's value.
     if advice == nil, command == "secret set" { return surplus }
     var hints = (advice ?? hint(for: "OPTION")).map { [$0] } ?? []
-    if invocation.isGroup, hints.isEmpty { hints = ["options follow the command"] }
+    if invocation.isGroup, hints.isEmpty {
+      let isForList = invocation.command.subcommand("list").flatMap { Parameter.all(of: $0)[name: name] } != nil
+      hints = ["options follow the command" + (isForList ? ", as in `\(invocation.name) list \(name)`" : "")]
+    }
     if mayBelongToScript, !scriptHint.isEmpty {
       hints = (name.hasPrefix("--") ? hints : []) + scriptHint
     } else {

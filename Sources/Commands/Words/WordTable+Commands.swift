@@ -50,7 +50,8 @@ extension WordTable {
       enable : use `service start NAME` or `schedule resume NAME`; both last across restarts
       disable mask : use `service stop NAME` or `schedule pause NAME`; both last across restarts
       up deploy compose stack : `apply -f FILE` sets up the services and schedules of a file
-      down : `service stop NAME` stops a service; `apply -f FILE --prune` deletes what a file no longer has
+      down : `service stop NAME` stops a service; to delete all entries of a file, keep only its name: line and run \
+      `apply -f FILE --prune`
       scale : use `service scale NAME COUNT` or `runner set NAME --concurrency N`
       rollout rollback revert : use `service show NAME`, `service restart NAME` or `service rollback NAME`
       deployment deployments unit units program process : a program that keeps running is a service: `service list`
@@ -71,7 +72,8 @@ extension WordTable {
       import : use `apply -f FILE`, `schedule import-crontab FILE` or `store import FILE`
       doctor info diagnose debug problems cluster-info : `status` shows what needs attention; also see `cluster status`
       ping : `health` checks that a node responds
-      alert alerts notify : `webhook create NAME --url URL` sends alerts, and `status` shows the open problems
+      alert alerts notify : `webhook create NAME --url URL` sends alerts, with --event job.failed for each failed job; \
+      `status` shows the open problems
       login auth connect : `profile add NAME --endpoint NODE --secret-file FILE` saves a key; then `profile use NAME`
       logout : `profile use --none` selects no profile, and `profile delete NAME` deletes its key
       whoami : `rpc key.current` describes the key in use, and `profile list` shows the current profile

@@ -9,7 +9,7 @@ extension WordTable {
       --rm : omit it: a job's directory is always removed, and its record stays until `job delete ID`
       --restart : `--retries N` repeats a failed job; `service create NAME COMMAND` keeps a program running
       --replicas --count --parallelism --completions -a : `--array 1-N` makes several jobs
-      --delay --at --in --eta --countdown --begin --start-at : use `--run-at +5m` or `--run-at TIME`
+      --delay --at --in --eta --countdown --begin --start-at : use `--run-at +5m` or `--run-at '2027-01-05 09:00'`
       --expires --deadline : `--start-before TIME` limits the wait, and `--timeout DURATION` the run
       --depends-on --depends --dependency --needs --requires : use `--after ID`
       --cron --every --schedule --interval : `schedule create NAME --cron EXPR COMMAND` runs a job regularly
@@ -89,7 +89,7 @@ extension WordTable {
       "runner register, runner set": """
       --parallel = --concurrency
       -c --max-jobs --jobs -j --slots : use `--concurrency N`
-      --rate-limit : use `--rate 10/1m`
+      --rate-limit = --rate
       --timeout : use `--default-timeout DURATION`
       """,
       "secret set": """

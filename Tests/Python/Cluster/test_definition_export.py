@@ -318,8 +318,9 @@ def test_what_flags_have_created_moves_into_a_file(sandbox):
     assert (done.stdout, done.stderr) == (BY_FLAGS, "")
     adopted = node.cli("apply", "-f", write(node, BY_FLAGS)).stdout
     assert adopted.startswith("adopt runner mail\nadopt schedule backup\nadopt service web\n")
+    node.cli("runner", "create", "later")
     done = node.cli("export")
-    assert done.stdout == "name: exported-2\n" and "--name with one of exported" in done.stderr
+    assert done.stdout == "name: exported-2\nrunners:\n  later: {}\n" and "--name with one of exported" in done.stderr
     node.cli("schedule", "pause", "backup")
     done = node.cli("export", "--name", "exported")
     assert done.stdout == BY_FLAGS and "backup is paused" in done.stderr

@@ -259,6 +259,13 @@ def test_a_step_and_the_command_line_override_the_defaults(node):
     assert (b["after"], b["max_attempts"], b["retry_on"]) == (["over.a"], 3, ["failed", "timeout", "signal"])
 
 
+def test_steps_in_a_list_run_in_order_unless_they_have_their_own(node):
+    text = "steps:\n- {name: a, run: x}\n- {name: end, run: x, always: true}\n- {name: b, run: x}\n- {name: c, run: x"
+    for run, own, expected in ("seq", "", [None, ["seq.a"], ["seq.b"]]), ("dag", ", needs: a", [None, None, ["dag.a"]]):
+        assert "warning" not in node.cli("submit", "--id", run, "--pipeline", write(node, f"{text}{own}}}")).stderr
+        assert [node.call("job.get", job_id=f"{run}.{name}").get("after") for name in "abc"] == expected
+
+
 MISTAKES = """name: shop
 schedules:
   backup:
@@ -325,6 +332,9 @@ def test_all_errors_come_at_once(node):
             "name: a\nschedules: {s: {every: 1m, template: t, param: B=1}}\ntemplates: {t: {cmd: x}}\nx: 1",
             {2: "B", 4: "x"},
         ),
+        ("name: a\nschedules:\n  s:\n    every: 1h\n    steps: {a: {cmd: x}}", {5: "templates: {NAME"}),
+        ("name: a\nservices: {w: {cmd: x, resources: {limits: {cpu: 1}}}}", {2: "such as {cpus: 0.5"}),
+        ("steps:\n- {name: a b, run: x}\n- {name: c d, run: x}", {2: "a name has", 3: "a name has"}),
         ("name: a\nservices:\n  web: ./server", {3: "such as {command:"}),
         ("name: a\nservices:\n  web: {name: api, command: x}", {3: "differs from its key"}),
         ("name: a\nschedules:\n  s: {every: 1m, time_zone: UTC, time-zone: UTC, file: gone}", {3: ""}),

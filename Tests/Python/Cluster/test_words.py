@@ -135,6 +135,7 @@ def test_each_hint_for_an_option_is_shown(commands):
         ("run -e A=b -- sh -c env", "--env NAME=VALUE", "too many"),
         ("submit --priority high true", "start first: -100 to 100", "too many"),
         ("run ls -w 80", "-- ls -w 80", "--directory"),
+        ("jobs --status failed", "`hero-supervisor job list --status`", "did you mean"),
         ("run -it bash", "no terminal", "missing payload"),
         ("run --timout 5 true", 'did you mean "--timeout"?', "too many"),
         ("run --bogus true", 'no option "--bogus"', "did you mean"),
