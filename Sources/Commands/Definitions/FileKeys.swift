@@ -140,7 +140,8 @@ extension FileSection {
     "runner",
     ["name", "queue", "node", "concurrency", "workers", "on_node_loss"].map { FileKey($0) } + retryKeys + [
       FileKey("executors", "", .commas), FileKey("default_timeout_seconds", "default_timeout", .duration),
-      FileKey("lease_seconds", "lease", .duration), FileKey("rate", "", .rate), FileKey("require", "", .commas),
+      FileKey("lease_seconds", "lease", .duration), FileKey("rate", "rate rate_limit", .rate),
+      FileKey("require", "", .commas),
       FileKey("prefer", "", .commas), FileKey("resources", "resources resource", .pairs),
       FileKey("max_resources", "max_resources max_resource", .pairs),
     ],
@@ -182,9 +183,9 @@ extension FileSection {
     ])
 
   static let pipeline = FileSection(
-    "pipeline", [FileKey("steps", "", .steps), artifacts] + optionKeys + submissionKeys,
+    "pipeline", [FileKey("name"), FileKey("steps", "", .steps), artifacts] + optionKeys + submissionKeys,
     advice: [
-      "name description": "a pipeline has none; remove it, or write it as a # comment",
+      "description": "write it as a # comment",
       "id context_id after on_failure input_from must_exist":
         "it differs between runs; pass the flag to `job run`, such as --id",
       "unique unique_for array": "set it on a step",
@@ -224,7 +225,8 @@ extension FileSection {
     ],
     advice: [
       "pin": "write node: NAME",
-      "restart restart_policy autorestart autostart retries": "a service is always restarted; remove it",
+      "restart restart_policy autorestart autostart retries":
+        "a service is always started, and always restarted; remove it",
       "healthcheck health_check liveness_probe readiness_probe": "write check: COMMAND",
       "depends_on after needs": "services have no order; let the program wait for what it needs",
       "deploy scale instances": "write count: N", "require": "set it on the service's runner, or write node: NAME",

@@ -69,7 +69,9 @@ struct JobLogs: AsyncParsableCommand {
     if runner != nil, timestamps, !follow { throw ValidationError("with --runner, --timestamps requires --follow") }
     if let attempt, attempt < 1 { throw ValidationError("--attempt must be at least 1, got \(attempt)") }
     guard let since else { return }
-    if runner == nil { throw ValidationError("--since requires --runner; for one job, use --tail") }
+    if runner == nil {
+      throw ValidationError("--since requires --runner; for one job, use --tail, or `service logs NAME --tail N`")
+    }
     guard TimeSpan(argument: since)?.milliseconds != nil else {
       throw ValidationError("--since: expected \(TimeSpan.expectation), got \(quoted(since))")
     }

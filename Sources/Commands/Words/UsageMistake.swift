@@ -77,6 +77,10 @@ struct UsageMistake {
   /// - Parameter error: the parser's error, which is reported unless an option is unknown or an argument is surplus.
   func failure(_ error: any Error, ignoresSurplus: Bool = false) -> CommandFailure {
     var failure = unknownOptions.first.map(unknown) ?? (hasSurplus && !ignoresSurplus ? surplus : refusal(error))
+    if unknownOptions.isEmpty, hasSurplus, !ignoresSurplus {
+      let other = refusal(error)
+      if other.message.hasPrefix("The value") { failure.hints += [other.message] + other.hints }
+    }
     let synopsis = invocation.isGroup ? "<command> [options]" : parameters.synopsis
     failure.hints += ["usage: \(invocation.name) \(synopsis)", "see `\(invocation.name) -h`"]
     return failure
@@ -112,6 +116,12 @@ struct UsageMistake {
       hints = (name.hasPrefix("--") ? hints : []) + scriptHint
     } else {
       hints += furtherOptions(than: name)
+      // An option's value and two more words.
+      if invocation.path.first == "job", invocation.command is any TakesShellCommand.Type, terminator == nil,
+        invocation.rest.suffix(3).allSatisfy({ !$0.hasPrefix("-") })
+      {
+        hints.append("quote a command of several words, or put it after --")
+      }
     }
     return .usage("\(command.isEmpty ? invocation.name : command) has no option \(quoted(name))", hints: hints)
   }

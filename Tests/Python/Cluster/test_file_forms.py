@@ -260,7 +260,8 @@ def test_a_step_and_the_command_line_override_the_defaults(node):
 
 
 def test_steps_in_a_list_run_in_order_unless_they_have_their_own(node):
-    text = "steps:\n- {name: a, run: x}\n- {name: end, run: x, always: true}\n- {name: b, run: x}\n- {name: c, run: x"
+    text = "name: CI\nsteps:\n- {name: a, run: x}\n- {name: end, run: x, always: true}\n"
+    text += "- {name: b, run: x}\n- {name: c, run: x"
     for run, own, expected in ("seq", "", [None, ["seq.a"], ["seq.b"]]), ("dag", ", needs: a", [None, None, ["dag.a"]]):
         assert "warning" not in node.cli("submit", "--id", run, "--pipeline", write(node, f"{text}{own}}}")).stderr
         assert [node.call("job.get", job_id=f"{run}.{name}").get("after") for name in "abc"] == expected
