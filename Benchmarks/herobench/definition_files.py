@@ -21,7 +21,7 @@ STARTS = ["version", "job list", "job submit true"]
 def run(binary: str, node: Node, *words: str) -> tuple[float, str]:
     """Returns the command's CPU seconds and its output."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith("HERO_")}
-    environment["HERO_ENDPOINTS"] = f"127.0.0.1:{node.port}"
+    environment |= {"HERO_ENDPOINTS": f"127.0.0.1:{node.port}", "HERO_SECRET": node.secret}
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
     done = subprocess.run([binary, *words], env=environment, capture_output=True, text=True, timeout=300)
     after = resource.getrusage(resource.RUSAGE_CHILDREN)
