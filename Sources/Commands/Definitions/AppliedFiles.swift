@@ -95,10 +95,9 @@ struct AppliedFiles {
   func warnings(on node: NodeConnection?, where isWanted: (_ noun: String, _ name: JSON?) -> Bool) async -> [String] {
     let runners = (fields["runners"]?.elements ?? []).map { (ExactText($0[cell: "name"]), $0.objectValue ?? [:]) }
     let directories = Set(files.map(\.directory))
-    return await SettingWarnings.find(
-      .fields, on: node, runners: Dictionary(runners) { $1 },
-      isLocalFile: { path in directories.contains { LocalFileHint.isFile("\($0)/\(path)") } }
-    ) { finder in
+    let given = Dictionary(runners) { $1 }
+    let isLocalFile = { (path: String) in directories.contains { LocalFileHint.isFile("\($0)/\(path)") } }
+    return await SettingWarnings.find(.fields, on: node, runners: given, isLocalFile: isLocalFile) { finder in
       DefinitionKind.all.flatMap { kind in
         (fields[kind.list]?.elements ?? []).filter { isWanted(kind.noun, $0["name"]) }
           .flatMap { finder.about($0.objectValue ?? [:], of: kind) }
