@@ -4,7 +4,7 @@ import JSONRPC
 import Supervisor
 import Terminal
 
-/// One line of an export (docs/internals/export.md).
+/// One line of an export (docs/reference/storage-layouts.md).
 ///
 ///     {"format":"hero-supervisor-export","version":2,…}      the header
 ///     {"record":{…}}                                         one per key, schedule, setting and the like

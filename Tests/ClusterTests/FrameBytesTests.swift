@@ -5,7 +5,7 @@ import Testing
 @testable import Wire
 
 /// What travels on a peer link, to the byte: nodes of other versions read and write just this.
-/// (docs/internals/peer-protocol.md, Frames)
+/// (docs/reference/peer-links.md, Frames)
 @Suite("Peer links: written bytes", .timeLimit(.minutes(5)))
 struct FrameBytesTests {
   private func bytes(_ hexadecimal: String) throws -> [UInt8] {

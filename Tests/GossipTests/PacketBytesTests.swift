@@ -4,7 +4,7 @@ import Testing
 @testable import Gossip
 
 /// What members send and keep, to the byte: members of other versions read and write just this.
-/// (docs/internals/peer-protocol.md, A packet)
+/// (docs/reference/peer-protocol.md, A packet)
 @Suite("Packets: written bytes", .timeLimit(.minutes(5)))
 struct PacketBytesTests {
   private func bytes(_ hexadecimal: String) throws -> [UInt8] {

@@ -6,7 +6,7 @@ import Testing
 @testable import Registry
 
 /// What distributed calls carry, to the byte: nodes of other versions read and write just this, and a field that moves on
-/// both sides would come back as it was. (docs/internals/peer-protocol.md, Channel 1)
+/// both sides would come back as it was. (docs/reference/peer-links.md, Channel 1)
 @Suite("Distributed calls: written bytes", .timeLimit(.minutes(5)))
 struct WireBytesTests {
   private func isWritten<Value: WireValue & Equatable>(
