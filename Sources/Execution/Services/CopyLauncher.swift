@@ -127,13 +127,15 @@ struct CopyLauncher: Sendable {
     return order
   }
 
-  func launch(_ setup: Setup) throws(UVError) -> JobProcess {
+  /// - Parameter onExec: called on the loop once the program runs.
+  func launch(_ setup: Setup, onExec: @escaping @Sendable () -> Void) throws(UVError) -> JobProcess {
     var order = setup.order
     order.stopSignal = setup.program.stopSignal
     // A worker lets its jobs finish, and they run in sessions of their own.
     order.stopsOnlyMainGroup = setup.program.workerAccess != nil
     order.stopsOnlyMainProcess = setup.program.stopsOnlyMainProcess
-    return try spawn(order, setup, in: setup.group, readsInput: setup.input != nil, grace: setup.program.stopGrace)
+    return try spawn(
+      order, setup, in: setup.group, readsInput: setup.input != nil, grace: setup.program.stopGrace, onExec: onExec)
   }
 
   /// Runs a check, which cancellation kills.
@@ -188,14 +190,15 @@ struct CopyLauncher: Sendable {
   }
 
   private func spawn(
-    _ order: LaunchOrder, _ setup: Setup, in group: ControlGroups.Group?, readsInput: Bool, grace: Duration
+    _ order: LaunchOrder, _ setup: Setup, in group: ControlGroups.Group?, readsInput: Bool, grace: Duration,
+    onExec: (@Sendable () -> Void)? = nil
   ) throws(UVError) -> JobProcess {
     var order = order
     let isExclusive = setup.program.isExclusive
     if isExclusive { order.deadline = processes.assumeIsolated { $0.deadlineMilliseconds(orEarlier: nil) } }
     let process = try JobProcess(
       order, job: setup.program.job.id, in: setup.workspace.path, readsInput: readsInput, by: launcher, group: group,
-      maxOutputBytes: 1000, killGrace: grace, on: workspaces.loop, mask: setup.mask)
+      maxOutputBytes: 1000, killGrace: grace, on: workspaces.loop, mask: setup.mask, onExec: onExec)
     processes.assumeIsolated { isExclusive ? $0.add(process.pid) : $0.addExempt(process.pid) }
     return process
   }

@@ -13,7 +13,8 @@ package actor ServiceCopy {
   private let launcher: CopyLauncher
   private let logs: ServiceLogs
   private let logName: String
-  private let stopRequests: Waiters
+  /// Resumed by a stop, and when the program has been executed.
+  private let changes: Waiters
   private var resources: NodeResources?
   private var policy = RestartPolicy()
   private var process: JobProcess?
@@ -23,6 +24,8 @@ package actor ServiceCopy {
   private var stderr = LineAssembler()
   /// How long the latest process ran.
   private var lastRun = Duration.zero
+  /// Whether the launcher has yet to execute the program, which can take seconds on a busy machine.
+  private var awaitsExec = false
   private var isStopping = false
   private var isKilled = false
   private var keeping: Task<Void, Never>?
@@ -36,7 +39,7 @@ package actor ServiceCopy {
     launcher = execution.copyLauncher
     self.logs = logs
     self.logName = logName
-    stopRequests = Waiters(on: execution.loop)
+    changes = Waiters(on: execution.loop)
   }
 
   package var status: CopyStatus {
@@ -55,7 +58,7 @@ package actor ServiceCopy {
   /// - Parameter force: skips the grace period, also that of a stop in progress.
   package func stop(force: Bool = false) async {
     if !exchange(&isStopping, with: true) { enter(keeping == nil ? .stopped : .stopping) }
-    stopRequests.resumeAll()
+    changes.resumeAll()
     if !force {
       await process?.stop("stopped")
     } else if !exchange(&isKilled, with: true) {
@@ -138,7 +141,7 @@ package actor ServiceCopy {
   }
 
   private func pause(for time: Duration) async {
-    await stopRequests.waitUnlessCancelled(while: { !isStopping }, atMost: time)
+    await changes.waitUnlessCancelled(while: { !isStopping }, atMost: time)
   }
 
   private func runOnce() async -> CopyEnd {
@@ -168,10 +171,12 @@ package actor ServiceCopy {
 
   private func supervise(_ setup: CopyLauncher.Setup) async -> CopyEnd {
     if process == nil, !isStopping {
-      do throws(UVError) { process = try launcher.launch(current(setup)) } catch {
+      do throws(UVError) {
+        process = try launcher.launch(current(setup)) { self.assumeIsolated { $0.noteExec() } }
+      } catch {
         return CopyEnd(.notStarted(error), of: program)
       }
-      running = setup
+      (running, awaitsExec) = (setup, true)
       facts.started = .now
       note("starting")
     }
@@ -206,6 +211,12 @@ package actor ServiceCopy {
     return setup
   }
 
+  private func noteExec() {
+    guard exchange(&awaitsExec, with: false), process != nil else { return }
+    facts.started = .now
+    changes.resumeAll()
+  }
+
   private func enter(_ state: CopyStatus.State) { facts.state = state }
 
   // MARK: Health
@@ -217,6 +228,7 @@ package actor ServiceCopy {
   }
 
   private func watchHealth(_ setup: CopyLauncher.Setup) async {
+    await changes.waitUnlessCancelled(while: { awaitsExec && !isStopping })
     var delay = RestartPolicy.timeUntilHealthy
     guard let check = program.check else {
       if await survives(delay) { becomeHealthy() }

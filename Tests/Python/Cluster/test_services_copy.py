@@ -1,5 +1,6 @@
 """One copy of a service on one machine: isolation, restarts, checks, stops and logs."""
 
+import fcntl
 import os
 import signal
 import subprocess
@@ -48,6 +49,21 @@ def copy_with(node, name, condition):
         return node.call("service.get", name=name)["copies"]
 
     return wait_for(lambda: f"a change in {copies()}", lambda: next(filter(condition, copies()), None))
+
+
+def test_a_copy_is_not_healthy_before_its_program_runs(sandbox):
+    program = sandbox.path / "slow"
+    program.write_text("#!/bin/sh\nexec sleep 600\n")
+    program.chmod(0o755)
+    config = {"executors": {"slow": {"command": [str(program)]}}, "runners": [{"name": "r", "queue": "r"}]}
+    node = Cluster(sandbox, sandbox.store("sqlite"), 1, config).nodes[0]
+    with program.open() as held:
+        # A lease on the file blocks its execution until it is closed. SIGURG, unlike SIGIO, is ignored.
+        fcntl.fcntl(held, fcntl.F_SETSIG, signal.SIGURG)
+        fcntl.fcntl(held, fcntl.F_SETLEASE, fcntl.F_WRLCK)
+        node.call("service.create", name="slow", runner="r", payload="x", executor="slow")
+        assert copy_with(node, "slow", lambda copy: (copy["uptime_seconds"] or 0) > 2)["state"] == "starting"
+    assert copy_with(node, "slow", lambda copy: copy["state"] == "healthy")["pid"]
 
 
 @pytest.mark.parametrize("executor", ["shell", "wrapped", "confined", "sandboxed"])
