@@ -53,6 +53,7 @@ let package = Package(
     .library(name: "Cluster", targets: ["Cluster"]),
     .library(name: "Supervisor", targets: ["Supervisor"]),
     .library(name: "SupervisorAPI", targets: ["SupervisorAPI"]),
+    .library(name: "Commands", targets: ["Commands"]),
     .library(name: "Configuration", targets: ["NodeSettings", "CConfiguration"]),
   ],
   dependencies: [
@@ -296,7 +297,7 @@ let package = Package(
     .target(name: "TestKit", dependencies: ["EventLoop"], path: "Tests/TestKit", swiftSettings: swift),
     .testTarget(name: "ExactTextTests", dependencies: ["ExactText"], swiftSettings: tests),
     .testTarget(name: "EventLoopTests", dependencies: ["EventLoop", "TestKit"], swiftSettings: tests),
-    // Clusters in virtual time, for the tests and for the table in docs/internals/gossip.md.
+    // Clusters in virtual time, for the tests and the simulator.
     .target(
       name: "GossipSimulator", dependencies: ["Gossip", .product(name: "HeapModule", package: "swift-collections")],
       path: "Tests/GossipSimulator", swiftSettings: simulated),
@@ -392,8 +393,8 @@ let package = Package(
     .testTarget(
       name: "FuzzTests",
       dependencies: [
-        "Catalog", "Cluster", "NodeSettings", "Gossip", "Hosting", "JSONRPC", "JobModel", "Registry", "Runners",
-        "Supervisor", "SupervisorAPI", "TLS", "TestKit", "Webhooks",
+        "Catalog", "Cluster", "Commands", "NodeSettings", "Gossip", "Hosting", "JSONRPC", "JobModel", "Registry",
+        "Runners", "Supervisor", "SupervisorAPI", "TLS", "TestKit", "Webhooks",
       ], exclude: ["Corpus"],
       swiftSettings: tests),
   ],

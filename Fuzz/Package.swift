@@ -13,6 +13,7 @@ let package = Package(
         .product(name: "Supervisor", package: "hero-supervisor"),
         .product(name: "SupervisorAPI", package: "hero-supervisor"),
         .product(name: "Configuration", package: "hero-supervisor"),
+        .product(name: "Commands", package: "hero-supervisor"),
       ])
   ],
   swiftLanguageModes: [.v6]

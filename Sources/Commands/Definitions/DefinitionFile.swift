@@ -18,9 +18,12 @@ struct DefinitionFile {
   /// - Parameter kind: `nil` decides by whether the file has `steps`.
   /// - Throws: if the file cannot be read, or is not YAML.
   init(_ path: String, as kind: Kind?) throws(CommandFailure) {
-    let input = try InputText(path)
     let full = path.hasPrefix("/") ? path : "\(DataDirectory.workingDirectory)/\(path)"
-    directory = String(full[..<(full.lastIndex(of: "/") ?? full.startIndex)])
+    try self.init(InputText(path), in: String(full[..<(full.lastIndex(of: "/") ?? full.startIndex)]), as: kind)
+  }
+
+  init(_ input: InputText, in directory: String, as kind: Kind?) throws(CommandFailure) {
+    self.directory = directory
     report = FileReport(name: input.name)
     let document: YAMLValue
     do throws(CommandFailure) { document = try Self.parse(input) } catch {

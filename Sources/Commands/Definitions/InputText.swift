@@ -19,6 +19,10 @@ struct InputText {
     } catch {
       throw .usage("cannot read \(name): \(error.reason)")
     }
+    try self.init(bytes, named: name)
+  }
+
+  init(_ bytes: [UInt8], named name: String) throws(CommandFailure) {
     for end: UInt8 in [0x0A, 0x0D] where !bytes.lazy.filter({ $0 == end }).dropFirst(Self.maximumLines).isEmpty {
       throw .usage("\(name) has more than \(Self.maximumLines) lines")
     }

@@ -18,7 +18,7 @@ import Supervisor
 /// The first byte of an input selects who reads the rest: "A" the first case, "B" the second. Add new cases at the end.
 enum FuzzTarget: CaseIterable {
   case packet, state, frames, introduction, values, membership, records, sealed, schedule, credentials
-  case service, template, webhook
+  case service, template, webhook, file
 
   init(_ byte: UInt8) { self = Self.allCases[Int(byte &- UInt8(ascii: "A")) % Self.allCases.count] }
 
@@ -52,6 +52,7 @@ enum FuzzTarget: CaseIterable {
     case .service: return readService(bytes)
     case .template: return readTemplate(bytes)
     case .webhook: return readWebhook(bytes)
+    case .file: return readFile(bytes)
     }
     return true
   }
