@@ -80,7 +80,12 @@ package struct JobField: Sendable {
   }
   package static func names(of form: Form) -> Set<String> { Set(all.filter { $0.form == form }.map(\.name)) }
 
-  static let mappings = Array(names(of: .names))
+  private static let mappings = Array(names(of: .names))
+
+  /// Whether a field is a mapping that is written as other languages write an empty one: `null` in Go, `[]` in PHP.
+  static func isEmptyMapping(_ value: JSON, of key: String) -> Bool {
+    (value.isNull || value.arrayValue?.isEmpty == true) && mappings.containsExactly(key)
+  }
 
   private typealias Parser<Value> = @Sendable (Params) -> (String) throws(JSONRPCError) -> Value
 
@@ -136,11 +141,11 @@ extension Job {
 }
 
 extension JSONObject {
-  /// Replaces the ways in which other languages write an empty mapping of a job: `null` in Go, and `[]` in PHP.
+  /// Replaces the empty mappings of a job that `JobField.isEmptyMapping` recognises.
   func withEmptyMappings() -> JSONObject {
     var job = self
-    for (key, value) in members where value.isNull || value.arrayValue?.isEmpty == true {
-      if JobField.mappings.containsExactly(key) { job[key] = key == "env_vars" ? .object([:]) : .null }
+    for (key, value) in members where JobField.isEmptyMapping(value, of: key) {
+      job[key] = key == "env_vars" ? .object([:]) : .null
     }
     return job
   }

@@ -87,9 +87,9 @@ package struct SettingWarnings {
       + ScriptWarnings.about(graph, over: defaults, inputs: inputs) + found.prefix(Self.maximumWarnings)
   }
 
-  func about(_ template: Template) -> [String] {
+  package func about(_ template: Template) -> [String] {
     let jobs = about(template.graph, variables: template.parameters.map(\.name))
-    return (template.parameters.compactMap(\.warning) + jobs).map { "template \(template.name): \($0)" }
+    return template.warnings + jobs.map { "template \(template.name): \($0)" }
   }
 
   /// Says why a job's retry settings repeat no failed attempt; `nil` if they do, or if it has none.

@@ -38,13 +38,9 @@ package struct Template: Sendable {
   var generation: Int64 = 0
   /// One job of each step, with default or empty values. Only `validated` sets them.
   var samples: [Job] = []
-  /// The warnings about its job or steps. Only `validated` sets them.
-  var jobWarnings: [String] = []
 
-  /// What its author should know, although the template is valid.
-  package var warnings: [String] {
-    (parameters.compactMap(\.warning) + jobWarnings).map { "template \(name): \($0)" }
-  }
+  /// What its author should know about its parameters. `SettingWarnings` adds what concerns its jobs.
+  package var warnings: [String] { parameters.compactMap(\.warning).map { "template \(name): \($0)" } }
 
   /// What all members must support. An older one cannot read a step with an unknown field, whatever its value.
   package var jobFeatures: Set<ClusterFeature> {

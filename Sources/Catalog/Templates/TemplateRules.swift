@@ -66,7 +66,6 @@ extension Template {
     let runBytes = template.size.bytes(with: defaults, id: name.rawValue, caller: "")
     try require(runBytes, atMost: RunSize.maximumBytes, "bytes in the jobs of one run", at: place)
     template.samples = try template.firstJobs(with: defaults, at: given.path)
-    template.jobWarnings = SettingWarnings().about(template.graph, variables: template.parameters.map(\.name))
     return template
   }
 
@@ -96,8 +95,7 @@ extension Template {
       guard let fields = job.objectValue else { return job }
       // A null `strict` is stored, because it overrides the template's.
       let kept = fields.members.filter { key, value in
-        !(value.isNull && !key.isExactly("strict"))
-          && !(value.arrayValue?.isEmpty == true && JobField.mappings.containsExactly(key))
+        value.isNull ? key.isExactly("strict") : !JobField.isEmptyMapping(value, of: key)
       }
       return .object(JSONObject(members: kept))
     }

@@ -10,7 +10,7 @@ extension SupervisorAPI {
         let grant = try authenticator.admit(params, call, fields: ["secret", "name"] + Template.fields)
         try grant.refuseWorkerService()
         let template = try await mapCatalogErrors { try await catalog.templates.set(params, grant) }
-        return await describe(template: template, inFull: true)
+        return await describe(template: template, warnings: SettingWarnings().about(template))
       },
       "template.delete": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(params, call, fields: ["secret", "name"])
@@ -21,24 +21,30 @@ extension SupervisorAPI {
       },
       "template.get": Method(parameters: ["name"], byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(params, call)
-        return try await describe(template: catalog.templates.template(params.name("name"), grant), inFull: true)
+        let template = try catalog.templates.template(params.name("name"), grant)
+        return await describe(template: template, warnings: template.warnings)
       },
       "template.list": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) -> JSON in
         let grant = try authenticator.admit(params, call)
         var listed: [JSON] = []
         for template in registry.overrides.templates.all where template.runners.allSatisfy({ grant.allows($0) }) {
-          listed.append(await describe(template: template, inFull: false))
+          listed.append(.object(await outline(of: template)))
         }
         return ["templates": .array(listed)]
       },
     ]
   }
 
-  private func describe(template: Template, inFull: Bool) async -> JSON {
+  private func outline(of template: Template) async -> JSONObject {
     var object = template.outline
     object["owner"] = await owner(.template, template.name.rawValue)
-    if inFull, !template.warnings.isEmpty { object["warnings"] = JSON(strings: template.warnings) }
-    if inFull { for (field, value) in template.members.members { object[field] = value } }
+    return object
+  }
+
+  private func describe(template: Template, warnings: [String]) async -> JSON {
+    var object = await outline(of: template)
+    if !warnings.isEmpty { object["warnings"] = JSON(strings: warnings) }
+    for (field, value) in template.members.members { object[field] = value }
     return .object(object)
   }
 }
