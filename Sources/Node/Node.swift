@@ -363,7 +363,7 @@ package actor Node {
         ].compactMap(\.self)
         return notices.isEmpty ? nil : notices.joined(separator: "; ")
       })
-    endpoint.serveArtifacts(of: service)
+    endpoint.attach(service)
     var options = api.server
     let keys = RequestKeys(
       authenticator: auth, metrics: metrics, maximumBatch: api.maxBatch, audit: trail, scanning: SerialWork(on: loop))

@@ -50,7 +50,7 @@ public final class HTTPEndpoint: Sendable {
     self.notice = notice
   }
 
-  package func serveArtifacts(of api: SupervisorAPI) { self.api.withLock { $0 = api } }
+  package func attach(_ api: SupervisorAPI) { self.api.withLock { $0 = api } }
 
   /// Handles a request. An unknown path gets 404, an unsupported HTTP method 405.
   public func answer(_ request: HTTPRequest) async -> HTTPResponse {
@@ -175,7 +175,7 @@ public final class HTTPEndpoint: Sendable {
 
   /// With `?drained=404`, a balancer learns to send no new calls, and to let those in flight finish.
   private func readiness(_ request: HTTPRequest) async -> HTTPResponse {
-    let registry = SupervisorAPI.query(of: request.target)["drained"] == "404" ? api.withLock { $0?.registry } : nil
+    let registry = request.queryFields["drained"] == "404" ? api.withLock { $0?.registry } : nil
     if let registry, registry.context.lifecycle.phase > .open { return .text("stopping\n", status: 404) }
     if let reason = await unreadiness() { return .text("not ready: \(reason)\n", status: 503) }
     if registry?.view.ownership.isDrained == true { return .text("drained\n", status: 404) }

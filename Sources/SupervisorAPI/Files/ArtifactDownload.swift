@@ -10,7 +10,7 @@ import Synchronization
 extension SupervisorAPI {
   func download(_ request: HTTPRequest) async -> HTTPResponse {
     let call = APICall(request)
-    do throws(JSONRPCError) { return try await artifact(Self.query(of: request.target), call) } catch {
+    do throws(JSONRPCError) { return try await artifact(request.queryFields, call) } catch {
       let statuses = [
         ErrorCode.invalidParams: 400, ErrorCode.unauthorized: 401, ErrorCode.notFound: 404, ErrorCode.wrongState: 409,
       ]
@@ -49,13 +49,5 @@ extension SupervisorAPI {
       response.streamedLength = file.size
     }
     return response
-  }
-
-  static func query(of target: String) -> [String: String] {
-    var fields: [String: String] = [:]
-    for (name, value) in String(target.drop { $0 != "?" }.dropFirst()).assignments(separatedBy: "&") {
-      fields[name] = JobOptions.decoded(value.utf8.map { $0 == UInt8(ascii: "+") ? 0x20 : $0 })
-    }
-    return fields
   }
 }
