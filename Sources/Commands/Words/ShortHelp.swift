@@ -55,7 +55,12 @@ struct ShortHelp {
     let parameters = Parameter.all(of: invocation.command).filter {
       $0.isVisible && !$0.names.contains("--help") && !$0.names.contains("--version")
     }
-    func entry(_ parameter: Parameter) -> [String] { Self.entry("  " + parameter.title, parameter.help, column: 28) }
+    func entry(_ parameter: Parameter) -> [String] {
+      // The parser gives a flag and its inversion the same help.
+      let positive = parameter.title.hasPrefix("--no-") ? parameters[name: "--" + parameter.title.dropFirst(5)] : nil
+      let help = positive.map { "The opposite of \($0.title)." } ?? parameter.help
+      return Self.entry("  " + parameter.title, help, column: 28)
+    }
     let options = ranked(parameters.filter { !$0.isArgument })
     var body = examples + (parameters.isEmpty ? [] : [""]) + parameters.filter(\.isArgument).flatMap(entry)
     var lines = heading(parameters.synopsis)

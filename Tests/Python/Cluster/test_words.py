@@ -55,6 +55,10 @@ def test_short_help_fits_a_screen(commands):
         assert f"hero-supervisor {path}".strip() + " --help`" in lines[-1], path
 
 
+def test_short_help_tells_a_flag_from_its_inversion():
+    assert "The opposite of --allow-private." in summary("webhook", "update")
+
+
 def test_only_a_request_for_short_help_gets_it():
     assert offline().stdout == summary() and summary().startswith("Every day\n  run COMMAND     Run a job")
     assert offline("job").stdout == summary("job")
