@@ -1,4 +1,4 @@
-// Clusters in virtual time, larger and longer than a test may take: the tables of docs/internals/gossip.md.
+// Clusters in virtual time, larger and longer than a test may take (docs/internals/gossip.md).
 //
 //   swift run -c release gossip-simulator scale [SEEDS [MEMBERS…]]      what is sent, and how long things take
 //   swift run -c release gossip-simulator silence [RUNS]                until a silent host has failed, small clusters

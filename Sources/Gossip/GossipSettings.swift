@@ -4,7 +4,7 @@ import Glibc
 ///
 /// `lan` follows the LAN profile of HashiCorp's memberlist library, except where that was measured to be too slow. In a
 /// cluster of five, memberlist's values detected a silent host in 5.8 s (median) and 8.6 s (worst case); four parallel
-/// probes and a shorter suspicion reduce that to 3.6 s and 4.3 s (docs/internals/gossip.md).
+/// probes and a shorter suspicion reduce that to 3.6 s and 4.3 s.
 public struct GossipSettings: Hashable, Sendable {
   /// How long a probe may go unanswered before its target is suspected.
   public var probeInterval: Duration

@@ -12,7 +12,7 @@ package struct NodeCommand: ParsableCommand {
     discussion: """
       SIGTERM or Ctrl-C shuts the node down: running jobs get jobs.drain_seconds to
       finish, then it exits with 0. SIGHUP reloads the files of cluster.keys,
-      cluster.tls and api.tls without downtime.
+      secrets.keys, cluster.tls and api.tls, and reopens the audit file.
 
       Flags override HERO_… variables, which override the configuration file. See
       docs/reference/configuration.md for all settings.
