@@ -101,7 +101,7 @@ const signalButton = name => actionButton("service.signal", "Signal …", async 
     [`Sent ${answer.signal} to ${signalled.length} of the copies of ${name}.`, ...failed.map(({node, reason}) => `Not on ${node}: ${reason}.`)].join(" "));
 }, {label: `Signal ${name}`});
 
-function buttons({name, count, revision, stopped_by: stoppedBy}, refresh) {
+function buttons({name, count, previous_revision: previousRevision, stopped_by: stoppedBy}, refresh) {
   const button = (action, done, question) => {
     const method = `service.${action.toLowerCase().replace(" ", "")}`;
     return actionButton(method, question ? `${action} …` : action, async () => {
@@ -112,7 +112,7 @@ function buttons({name, count, revision, stopped_by: stoppedBy}, refresh) {
   const input = h("input", {name: "count", type: "number", min: 0, value: count, required: true});
   return [
     button("Scale", "scaled", {fields: [field("Copies on each node", input)]}),
-    revision > 1 && button("Roll back", "rolled back", {
+    previousRevision !== undefined && button("Roll back", "rolled back", {
       text: "It returns to the program from before its last update. Running copies are replaced one at a time.",
     }),
     stoppedBy ? button("Start", "started") : [

@@ -388,6 +388,17 @@ def test_a_service_shows_its_copies_and_log(node, page):
     page.confirm("Stop")
     page.sees("web stopped.", "0 of 0")
 
+    # A restart raises the revision, but leaves no program to return to.
+    node.call("service.create", name="restarted", runner="default", payload="exec sleep 600")
+    node.call("service.restart", name="restarted")
+    assert node.call("service.get", name="restarted")["revision"] == 2
+    page.go("#/services")
+    page.click("restarted")
+    page.find("//h1[.='restarted']")
+    page.find("//button[@aria-label='Scale restarted']")
+    assert "Roll back" not in page.text()
+    node.call("service.delete", name="restarted")
+
 
 def test_a_template_is_run_and_scheduled(node, page):
     params = {"TENANT": {"pattern": "[a-z<>]+"}, "FORMAT": {"default": "pdf", "choices": ["pdf", "csv"]}}
