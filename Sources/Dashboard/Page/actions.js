@@ -51,16 +51,17 @@ export async function deleteJob(id, isRun) {
   }
 }
 
-/** Calls a method for each of some jobs, a few at a time, and sums up. */
-export async function performAll(method, ids, done) {
+/** Deletes jobs, a few at a time, and reports the outcome. */
+export async function deleteAll(ids) {
+  const method = "job.delete";
   const errors = [];
-  let changed = 0;
+  let deleted = 0;
   const rest = [...ids];
   const worker = async () => {
     for (let id = rest.shift(); id !== undefined; id = rest.shift()) {
       try {
         await connection.call(method, {job_id: id});
-        changed += 1;
+        deleted += 1;
       } catch (error) {
         errors.push(error);
       }
@@ -68,6 +69,6 @@ export async function performAll(method, ids, done) {
   };
   await Promise.all(Array.from({length: 8}, worker));
   if (errors.some(error => error.code === UNAUTHORIZED)) session.refuse(method);
-  if (changed) notify(`${count(changed, "job")} ${done}.`);
-  if (errors.length) notify(`${count(errors.length, "job")} not ${done}: ${errors[0].message}`, true);
+  if (deleted) notify(`${count(deleted, "job")} deleted.`);
+  if (errors.length) notify(`${count(errors.length, "job")} not deleted: ${errors[0].message}`, true);
 }

@@ -1,6 +1,6 @@
 // Several jobs at once.
 
-import {actionButton, performAll} from "./actions.js";
+import {actionButton, deleteAll} from "./actions.js";
 import {retryJobs, stopJobs} from "./changes.js";
 import {ask, notify} from "./dialog.js";
 import {h} from "./dom.js";
@@ -79,7 +79,7 @@ export class Selection {
     if (!rows) return;
     const ids = rows.flat();
     if (!await ask(`Delete ${count(ids.length, "job")}?`, {text: someOf(ids), action: "Delete", danger: true})) return;
-    await performAll("job.delete", ids, "deleted");
+    await deleteAll(ids);
     this.#finish();
   }
 
