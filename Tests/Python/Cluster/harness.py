@@ -33,6 +33,9 @@ QUICK_DETECTION = {"cluster": {"profile": "lan"}}
 # In seconds: the shortest time for which a node waits for a peer, and the longest stall that a call sits out.
 SHORTEST_WAIT, LONGEST_STALL = 0.5, 10
 TRAITS = {method["name"]: method["x-traits"] for method in json.loads((ROOT / "openrpc.json").read_text())["methods"]}
+# The first or second words of the commands that only read.
+READING_COMMANDS = ("export", "logs", "ps", "status")
+READING_VERBS = ("count", "list", "overview", "show", "status", "top", "workers")
 # Variables with which a Python process finds the client package.
 WITH_CLIENT = {"PYTHONPATH": str(ROOT / "clients/python")}
 
@@ -106,8 +109,13 @@ def settled(node, method, /, **params):
     return wait_for(f"{method} {params} to be available at {node.name}", attempt)[0]
 
 
-def submit(node, *jobs):
-    assert [outcome for outcome in settled(node, "jobs.submit", jobs=list(jobs)) if "error" in outcome] == []
+def submit(node, *jobs, **options):
+    outcomes = settled(node, "jobs.submit", jobs=list(jobs), **options)
+    assert [outcome for outcome in outcomes if "error" in outcome] == []
+
+
+def problems(node, kind):
+    return [problem for problem in node.call("cluster.problems")["problems"] if problem["kind"] == kind]
 
 
 def members(node):
@@ -116,6 +124,12 @@ def members(node):
 
 def links(node):
     return int(re.search(r"^hero_cluster_links (\d+)", node.http("GET", "/metrics")[1], re.M)[1])
+
+
+def wait_until_linked(nodes):
+    """Waits until these nodes are the only members, and each has a link to every other."""
+    alive = {node.name: "alive" for node in nodes}
+    wait_for("linked members", lambda: all(members(node) == alive and links(node) == len(nodes) - 1 for node in nodes))
 
 
 def wait_for_postgres(*nodes):
@@ -179,7 +193,8 @@ class Member(Node):
             return ", ".join(re.findall(r"((?:\w+, )*\w+) cannot be reached", done.stderr)).split(", ")
 
         call = functools.partial(super().cli, *arguments, **options)
-        is_read = arguments[1:] and arguments[1] in ("list", "count", "overview", "show", "status", "top", "workers")
+        first, second, *_ = *arguments, None, None
+        is_read = first in READING_COMMANDS or second in READING_VERBS
         return through_stall(self.others, call, missing) if is_read else call()
 
 

@@ -3,13 +3,9 @@
 import glob
 import json
 
-from harness import Cluster, members, merged, settled
+from harness import Cluster, members, merged, problems, settled
 from live_nodes import KEY, Node, wait_for
 from test_join import Machine, echo
-
-
-def problems(node, kind):
-    return [problem for problem in node.call("cluster.problems")["problems"] if problem["kind"] == kind]
 
 
 def schedule(node, name, runner):

@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from balancer import Balancer
-from harness import TRAITS, TRANSIENT, Cluster, links, members, merged, paused, settled
+from harness import TRAITS, TRANSIENT, Cluster, members, merged, paused, settled, wait_until_linked
 from live_nodes import BINARY, KEY, PATIENCE, ROOT, Node, RPCError, job, wait_for
 from test_join import Machine, store_flags
 
@@ -104,8 +104,7 @@ class Scene:
             settled(n2, "runner.update", name=runner, concurrency=20)
 
     def wait_until_whole(self):
-        for node in self.nodes:
-            wait_for("peers", lambda node=node: list(members(node).values()) == ["alive"] * 3 and links(node) == 2)
+        wait_until_linked(self.nodes)
         self.balancer.wait_for(n1="UP", n2="UP", n3="UP")
 
     def start_calls(self, name, ids, runner):

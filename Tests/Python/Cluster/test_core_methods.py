@@ -7,7 +7,7 @@ import itertools
 import json
 
 import pytest
-from harness import Gates, error_code, links, members, settled
+from harness import Gates, error_code, settled, wait_until_linked
 from live_nodes import ROOT, RPCError, Sandbox, job, wait_for
 from test_join import Machine
 
@@ -27,11 +27,6 @@ def start_cluster(sandbox):
         node.join(token).start()
     wait_until_linked(nodes)
     return nodes
-
-
-def wait_until_linked(nodes):
-    alive = {node.name: "alive" for node in nodes}
-    wait_for("three linked members", lambda: all(members(node) == alive and links(node) == 2 for node in nodes))
 
 
 def wait_until_equal(read, expected):

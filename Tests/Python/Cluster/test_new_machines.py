@@ -3,10 +3,11 @@
 import json
 import shutil
 import subprocess
+import time
 
-from harness import Cluster, members, settled, sql
-from live_nodes import wait_for
-from test_changing_machines import later, problems
+from harness import Cluster, members, problems, settled, sql
+from live_nodes import PATIENCE, wait_for
+from test_changing_machines import later
 from test_join import Machine, echo, store_flags
 
 RESERVED = "hero-supervisor-member.invalid"
@@ -111,8 +112,11 @@ def test_a_signal_does_not_cut_the_stop_of_a_decommissioned_node_short(sandbox, 
     store = new_store("postgres")
     n1, n2 = Cluster(sandbox, store, 2).nodes
     wait_for("the decommissioning", lambda: n1.call("node.decommission", node="n2")["state"] == "decommissioned")
-    while n2.process.poll() is None:
+    deadline = time.monotonic() + PATIENCE
+    # The pauses of `wait_for` grow, and could miss a short phase of the stop.
+    while n2.process.poll() is None and time.monotonic() < deadline:
         n2.process.terminate()
+        time.sleep(0.0005)
     assert n2.process.returncode == 0
     assert sql(store["postgres"]["url"], "SELECT name FROM hero_nodes WHERE NOT is_over") == "n1"
 

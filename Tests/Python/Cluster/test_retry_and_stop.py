@@ -13,6 +13,7 @@ import urllib.parse
 
 import pytest
 import test_run_endings
+from harness import submit
 from hero_supervisor import Client
 from live_nodes import BINARY, KEY, Node, wait_for
 
@@ -61,7 +62,7 @@ class Group:
             steps["clean"]["after"] = [name for name in steps if name != "clean"]
             common = {"runner": "here", "caller_id": self.caller, "context_id": self.context}
             links = {name: {"after": [*map(self.id, step.get("after", []))]} for name, step in steps.items()}
-            submit(s, *[common | step | links[name] | {"id": self.id(name)} for name, step in steps.items()])
+            submit(s.node, *[common | step | links[name] | {"id": self.id(name)} for name, step in steps.items()])
         elif kind == "template":
             s.call("template.set", name=self.name, runner="here", steps=steps)
             s.call("template.run", name=self.name, id=self.name, caller_id=self.caller)
@@ -115,10 +116,6 @@ class Selection:
     by: str
     # The selector of `jobs.stop` and `jobs.retry`.
     params: dict
-
-
-def submit(s, *jobs, **options):
-    assert [outcome for outcome in s.call("jobs.submit", jobs=list(jobs), **options) if "error" in outcome] == []
 
 
 def planned(result):
@@ -401,7 +398,7 @@ def plain(job_id, payload="true", **fields):
 
 def test_a_stop_leaves_the_jobs_that_a_client_created_and_says_so(shared):
     s = shared
-    submit(s, plain("draft", caller_id="drafts"), start=False)
+    submit(s.node, plain("draft", caller_id="drafts"), start=False)
     assert notes_in(s.node.cli("job", "stop", "--caller", "drafts", "--all").stderr) == {"not_started"}
     assert s.get("draft")["status"] == "created"
 
@@ -409,11 +406,11 @@ def test_a_stop_leaves_the_jobs_that_a_client_created_and_says_so(shared):
 def test_only_the_confirmed_jobs_are_retried(shared):
     s = shared
     for name, payload in ("kept", "false"), ("mended", f"! mkdir {s.gates.path}/seen"), ("gone", "false"):
-        submit(s, plain(f"seen-{name}", payload, caller_id="seen"))
+        submit(s.node, plain(f"seen-{name}", payload, caller_id="seen"))
         s.end(f"seen-{name}")
     plan = s.call("jobs.retry", filter={"caller_id": "seen"}, dry_run=True)["plan"]
 
-    submit(s, plain("seen-late", "false", caller_id="seen"))
+    submit(s.node, plain("seen-late", "false", caller_id="seen"))
     s.call("job.retry", job_id="seen-mended")
     s.call("job.delete", job_id="seen-gone")
     s.end("seen-late")
@@ -434,7 +431,7 @@ def test_the_dashboard_changes_only_what_it_has_shown(shared, dashboard, verb):
     dashboard.page.click(f"{verb.capitalize()} …")
     assert sorted(dashboard.listed("Planned jobs")) == [group.id("2"), group.id("3")]
     payload = "exec sleep 600" if verb == "stop" else "false"
-    submit(s, plain(group.id("4"), payload, caller_id=group.caller, context_id=group.context))
+    submit(s.node, plain(group.id("4"), payload, caller_id=group.caller, context_id=group.context))
     group.reaches(status, "4")
     dashboard.confirm(verb.capitalize())
     group.reaches("failed" if verb == "stop" else "completed", "2", "3")
@@ -445,7 +442,7 @@ def test_the_dashboard_changes_only_what_it_has_shown(shared, dashboard, verb):
 def test_the_dashboard_has_the_node_order_rows_that_depend_on_each_other(shared, dashboard):
     s = shared
     group = Group(s, "pipeline")
-    submit(s, plain("<b>report", after=[group.id("next")], caller_id=group.caller))
+    submit(s.node, plain("<b>report", after=[group.id("next")], caller_id=group.caller))
     group.outcome()
     dashboard.tick({"caller_id": group.caller})
     dashboard.page.click("Retry …")
@@ -494,7 +491,7 @@ def test_a_plan_is_refused_if_its_clean_up_has_started_since(shared):
 
 def test_a_clean_up_is_found_without_a_context(shared):
     s = shared
-    submit(s, plain("bare-work", "false", caller_id="bare"), plain("bare-clean", after=["bare-work"], always=True))
+    submit(s.node, plain("bare-work", "false", caller_id="bare"), plain("bare-clean", after=["bare-work"], always=True))
     s.end("bare-clean")
     preview = s.call("jobs.retry", filter={"caller_id": "bare"}, dry_run=True)
     assert planned(preview) == ["bare-work", "bare-clean"]
@@ -505,7 +502,7 @@ def test_a_clean_up_is_found_behind_more_than_a_page_of_its_context(shared):
     group = Group(s, "linked", has_next=False, clean=s.step("here")["payload"])
     group.reaches("running", "clean")
     others = [plain(f"filler-{number}", executor="echo", context_id=group.context) for number in range(250)]
-    submit(s, *others, start=False)
+    submit(s.node, *others, start=False)
     assert refusals(s.call("jobs.retry", **group.select("status").params)) == {group.id("work"): WRONG_STATE}
     s.gates.open(group.id("clean"))
     group.outcome()
@@ -596,7 +593,7 @@ def test_bad_input_is_rejected_with_its_field(shared, method):
 
 def test_a_dry_run_by_ids_lists_a_job_in_the_wrong_state_as_refused(shared):
     s = shared
-    submit(s, plain("over"), plain("ahead", after=["never"]))
+    submit(s.node, plain("over"), plain("ahead", after=["never"]))
     s.end("over")
     for method, job_id in ("jobs.stop", "over"), ("jobs.retry", "ahead"):
         preview = s.call(method, ids=[job_id], dry_run=True)

@@ -4,12 +4,8 @@ import time
 
 import pytest
 from database import outage
-from harness import SAFE_LEASE, SHORTEST_DELAYS, Cluster, is_locked, settled, sql, submit
+from harness import SAFE_LEASE, SHORTEST_DELAYS, Cluster, is_locked, problems, settled, sql, submit
 from live_nodes import KEY, PATIENCE, job, wait_for
-
-
-def problems(node, kind):
-    return [problem for problem in node.call("cluster.problems")["problems"] if problem["kind"] == kind]
 
 
 def status(node, job_id):
