@@ -1,10 +1,12 @@
 """What needs attention: `cluster.attention`, `status` and `schedule status`."""
 
 import http.server
+import itertools
 import json
 import re
 import shlex
 import threading
+import time
 
 import pytest
 from database import outage
@@ -50,6 +52,23 @@ def follow(node, output):
     """Runs the commands to which `status` points, and returns what they print."""
     commands = re.findall(r"^  see: hero-supervisor (.*)", output, re.M)
     return [node.cli(*shlex.split(command)).stdout for command in commands]
+
+
+def submit_unplaceable(node, prefix, *flags):
+    """Runs `job submit`, and returns the id that it passed and the finished process.
+
+    The command omits its warning if the lookup takes over a second, so a slow one without it is repeated.
+    """
+    numbers = itertools.count()
+
+    def attempt():
+        name, begun = f"{prefix}{next(numbers)}", time.monotonic()
+        done = node.cli("job", "submit", f"--id={name}", *flags, "true")
+        if done.stderr.startswith("warning: job") or time.monotonic() - begun < 1:
+            return name, done
+        node.call("jobs.stop", ids=done.stdout.splitlines())
+
+    return wait_for("a timely lookup", attempt)
 
 
 def test_status_lists_a_failed_run_until_it_is_repaired(node, tmp_path):
@@ -141,11 +160,11 @@ def test_a_job_that_no_node_can_run_is_named(sandbox, new_store):
 
     assert n1.cli("job", "submit", "--resource", "cpus=0.1", "true").stderr == ""
     awkward = '-big" cannot run: it'
-    for name, flags, reason in (
+    for prefix, flags, reason in (
         (awkward, ["--resource", "gpus=99"], "needs gpus=99"),
         ("far", ["--require", "node=n9"], "requires node=n9"),
     ):
-        done = n1.cli("job", "submit", f"--id={name}", *flags, "true")
+        name, done = submit_unplaceable(n1, prefix, *flags)
         assert done.stdout == f"{name}\n"
         assert done.stderr.startswith(f"warning: job {name} cannot start yet: a job {reason}")
         expect(n1, f"Job {name} cannot run")
@@ -165,7 +184,7 @@ def test_a_job_that_no_node_can_run_is_named(sandbox, new_store):
         n1.call("job.stop", job_id=name)
         expect(n1)
 
-    done = n1.cli("job", "submit", "--id", "many", "--array", "1-50", "--resource", "gpus=99", "true")
+    _, done = submit_unplaceable(n1, "many", "--array", "1-50", "--resource", "gpus=99")
     assert re.findall(r"warning: job (\S+)", done.stderr) == [done.stdout.split()[0]]
     expect(n1, f"Job {done.stdout.split()[0]} cannot run")
 

@@ -1,6 +1,7 @@
 """An id names one job, and unique keys hold, in a whole SQLite cluster.
 
-A member has one second to reply to the check of an id. The tests that count on its reply are marked `timing`.
+With the harness's profile, a member has 6 s to reply to the check of an id, and is then skipped. The tests that count
+on every reply are marked `timing`.
 """
 
 import contextlib
@@ -107,7 +108,7 @@ def test_concurrent_creators_and_transfers_leave_one_job_per_id(cluster):
     def decide(node, jobs):
         return wait_for("a decision", lambda: set(TRANSIENT).isdisjoint(found := submit(node, jobs)) and found)
 
-    # Ids are exclusive among the members that reply within a second, so a round with a slower one proves nothing.
+    # Ids are exclusive among the members that reply in time, so a round with a slower one proves nothing.
     for context in "12345":
         ids = [f"j{context}-{number:03}" for number in range(300)]
         a, b = ([echo(job_id, runner, run_at=LATER, context_id=context) for job_id in ids] for runner in "ab")

@@ -3,7 +3,7 @@
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import members
+from harness import LONGEST_STALL, members
 from live_nodes import PATIENCE, wait_for
 from test_in_place import Scene, is_alive
 
@@ -69,12 +69,19 @@ def test_a_node_that_joins_during_a_restart_is_told_of_it(sandbox, new_store):
 
 
 def test_a_waiting_reader_gets_the_events_after_the_restart(sandbox, new_store):
-    s, pool = Scene(sandbox, new_store("sqlite")), ThreadPoolExecutor(1)
-    cursor = s.other.call("events.list")["cursor"]
+    s = Scene(sandbox, new_store("sqlite"))
     # The wait is shorter than one poll of a peer, which the restart cuts off.
-    page = pool.submit(s.other.call, "events.list", after=cursor, kinds=["job.completed"], wait_seconds=29)
-    pool.shutdown(wait=False)
-    s.begin("later")
-    s.restart()
-    s.gates.open("later")
-    assert [event["job"] for event in page.result()["events"]] == ["later"]
+    wait = 29
+    for name in "first", "second", "third":
+        cursor, begun, pool = s.other.call("events.list")["cursor"], time.monotonic(), ThreadPoolExecutor(1)
+        page = pool.submit(s.other.call, "events.list", after=cursor, kinds=["job.completed"], wait_seconds=wait)
+        pool.shutdown(wait=False)
+        s.begin(name)
+        s.restart()
+        s.gates.open(name)
+        s.result(name)
+        # An empty page proves nothing if the job ended too late for the wait.
+        was_timely = time.monotonic() - begun < wait - LONGEST_STALL
+        if page.result()["events"] or was_timely:
+            break
+    assert [event["job"] for event in page.result()["events"]] == [name]
