@@ -7,7 +7,7 @@ import socket
 import sqlite3
 
 import pytest
-from harness import SAFE_LEASE, Cluster, merged, sql, with_lease
+from harness import LONGEST_STALL, SAFE_LEASE, Cluster, merged, sql, with_lease
 from live_nodes import BINARY, PATIENCE, Node, wait_for
 from sealed_exports import rewrite
 from test_in_place import Scene
@@ -70,7 +70,9 @@ def test_the_database_host_that_worked_last_is_tried_first(sandbox, new_store):
     store = new_store("postgres")
     # It completes the TCP handshake, and then stays silent.
     silent = sandbox.enter_context(socket.create_server(("127.0.0.1", 0)))
-    url = store["postgres"]["url"].replace("@", f"@127.0.0.1:{silent.getsockname()[1]},") + "?connect_timeout=2"
+    url = store["postgres"]["url"].replace("@", f"@127.0.0.1:{silent.getsockname()[1]},")
+    # The timeout also applies to the real server, which must not be given up because of a stall.
+    url += f"?connect_timeout={LONGEST_STALL}"
     s = Scene(sandbox, merged(store, {"postgres": {"url": url}}), size=1)
     s.begin("kept")
     assert restart(s.node) == "0 "

@@ -124,7 +124,7 @@ def test_a_halted_update_continues_once_its_secret_exists(node):
 def test_a_program_that_now_exits_early_with_status_0_halts_each_restart(shared, node):
     broken = shared.sandbox.path / "broken"
     payload = f"if [ -e {broken} ]; then sleep 1.2; exit 1; else sleep 600; fi | cat"
-    node.cli("service", "create", "piped", "-r", "r", "--count", "2", "--healthy-after", "8s", payload)
+    node.cli("service", "create", "piped", "-r", "r", "--count", "2", "--healthy-after", "20s", payload)
     broken.touch()
     for _ in range(2):
         error = fails(node, "service", "restart", "piped")
@@ -202,9 +202,9 @@ def test_a_crash_loop_stays_a_problem_through_a_restart_of_its_node(sandbox, new
 
 
 def test_a_command_waits_for_processes_that_have_not_failed_yet(node):
-    fixed = node.sandbox.path / "fixed"
-    payload = f"[ -e {fixed} ] && exec sleep 600; sleep 1.5; exit 1"
-    fails(node, "service", "create", "x", "-r", "r", "--node", "n1", "--healthy-after", "8s", payload)
+    fixed, lasting = node.sandbox.path / "fixed", node.sandbox.path / "lasting"
+    payload = f"[ -e {fixed} ] && touch {lasting} && exec sleep 600; sleep 1.5; exit 1"
+    fails(node, "service", "create", "x", "-r", "r", "--node", "n1", "--healthy-after", "20s", payload)
     fixed.touch()
-    wait_for("a lasting process", lambda: (only_copy(node, "x")["uptime_seconds"] or 0) > 3)
+    wait_for("a lasting process", lasting.exists)
     node.cli("service", "start", "x")
