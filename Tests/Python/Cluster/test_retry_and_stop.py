@@ -602,12 +602,14 @@ def test_a_dry_run_by_ids_lists_a_job_in_the_wrong_state_as_refused(shared):
     s.call("job.stop", job_id="ahead")
 
 
-def test_the_dry_run_of_a_python_retry_does_not_use_up_the_rate_limit(sandbox):
+def test_the_extra_lookups_of_python_do_not_use_up_the_rate_limit(sandbox):
     config = {"runners": [{"name": "here"}], "auth": {"admin_secrets": [KEY], "max_calls_per_second": 1}}
     node = Node(sandbox, BINARY, "alone", config).start()
     node.call("jobs.submit", jobs=[plain("once", "false")])
     node.call("job.result", job_id="once")
     with Client(node.address, key=node.call("key.create", name="slow", scopes=["user"])["key"]) as client:
         client.retry("once")
-    node.call("job.result", job_id="once")
-    assert node.call("job.get", job_id="once")["attempt"] == 2
+        node.call("job.result", job_id="once")
+        assert node.call("job.get", job_id="once")["attempt"] == 2
+        client.delete("once")
+    assert node.call("jobs.list") == []

@@ -222,6 +222,16 @@ class AsyncClient:
             fields["timeout"] = timeout
         return fields
 
+    async def _call_within_rate(self, method: str, params: dict[str, Any]) -> None:
+        """Waits once for the key's rate limit, which this client's own extra lookups may have used up."""
+        try:
+            await self.call(method, params)
+        except Unavailable as error:
+            if not _rpc.is_key_rate_limit(error):
+                raise
+            await sleep((error.data["retry_after_ms"] + 1) / 1000)
+            await self.call(method, params)
+
     async def create(self, job: Job) -> str:
         """Records a job, and returns its id; `start` queues it."""
         (encoded,) = await self._submissions.encode(self.call, [job])
@@ -245,21 +255,14 @@ class AsyncClient:
         """
         params = {"job_id": job_id, **await self._retry_fields(timeout)}
         preview = await self._calls.try_once("jobs.retry", {"ids": [job_id], "dry_run": True})
-        try:
-            await self.call("job.retry", params)
-        except Unavailable as error:
-            if not _rpc.is_key_rate_limit(error):
-                raise
-            # The dry run may have been the last call that the key was allowed in this second.
-            await sleep((error.data["retry_after_ms"] + 1) / 1000)
-            await self.call("job.retry", params)
+        await self._call_within_rate("job.retry", params)
         for note in (preview or {}).get("notes", []):
             remedy = f"; to cover that, retry {' '.join(note['retry'])}" if note.get("retry") else ""
             log.warning("retry of %s: %s%s", job_id, note["message"], remedy)
 
     async def delete(self, job_id: str) -> None:
         """Deletes a job that is not running, and any job that still waits to run its `on_final_failure` task."""
-        await self.call("job.delete", {"job_id": job_id})
+        await self._call_within_rate("job.delete", {"job_id": job_id})
         second = {"job_id": _second_job.id_for(job_id)}
         details = await self._calls.try_once("job.get", second)
         if details and _second_job.belongs_to(job_id, details) and details["status"] not in ENDED:

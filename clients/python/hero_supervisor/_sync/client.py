@@ -223,6 +223,16 @@ class Client:
             fields["timeout"] = timeout
         return fields
 
+    def _call_within_rate(self, method: str, params: dict[str, Any]) -> None:
+        """Waits once for the key's rate limit, which this client's own extra lookups may have used up."""
+        try:
+            self.call(method, params)
+        except Unavailable as error:
+            if not _rpc.is_key_rate_limit(error):
+                raise
+            sleep((error.data["retry_after_ms"] + 1) / 1000)
+            self.call(method, params)
+
     def create(self, job: Job) -> str:
         """Records a job, and returns its id; `start` queues it."""
         (encoded,) = self._submissions.encode(self.call, [job])
@@ -246,21 +256,14 @@ class Client:
         """
         params = {"job_id": job_id, **self._retry_fields(timeout)}
         preview = self._calls.try_once("jobs.retry", {"ids": [job_id], "dry_run": True})
-        try:
-            self.call("job.retry", params)
-        except Unavailable as error:
-            if not _rpc.is_key_rate_limit(error):
-                raise
-            # The dry run may have been the last call that the key was allowed in this second.
-            sleep((error.data["retry_after_ms"] + 1) / 1000)
-            self.call("job.retry", params)
+        self._call_within_rate("job.retry", params)
         for note in (preview or {}).get("notes", []):
             remedy = f"; to cover that, retry {' '.join(note['retry'])}" if note.get("retry") else ""
             log.warning("retry of %s: %s%s", job_id, note["message"], remedy)
 
     def delete(self, job_id: str) -> None:
         """Deletes a job that is not running, and any job that still waits to run its `on_final_failure` task."""
-        self.call("job.delete", {"job_id": job_id})
+        self._call_within_rate("job.delete", {"job_id": job_id})
         second = {"job_id": _second_job.id_for(job_id)}
         details = self._calls.try_once("job.get", second)
         if details and _second_job.belongs_to(job_id, details) and details["status"] not in ENDED:
