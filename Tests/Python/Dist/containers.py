@@ -69,7 +69,7 @@ def isolate():
         tmp_dir = "{STATE}/libpod"
         [network]
         network_backend = "netavark"
-        network_config_dir = "{STATE}/networks"
+        network_config_dir = "{own}/networks"
         """)
     yield
     shutil.rmtree(own)
