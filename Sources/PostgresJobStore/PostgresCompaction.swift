@@ -4,6 +4,10 @@ import JobModel
 /// Rewrites the tables that grow with jobs, so that their unused space returns to the file system.
 struct PostgresCompaction {
   let connection: PostgresConnection
+  let loop: EventLoop
+
+  /// VACUUM passes over rows that an open transaction can still see, and over pages that are in use.
+  private static let vacuumPatience = Duration.seconds(10)
 
   func run() async throws -> (before: Int, after: Int) {
     await SessionSettings.migration.apply(to: connection)
@@ -17,17 +21,32 @@ struct PostgresCompaction {
     try await execute(VacuumReserve.release)
     let before = try await number(TableSizes.query.sql)
     var needs: [(table: String, bytes: Int)] = []
-    for table in VacuumReserve.tables {
-      // This frees empty pages at the end without a copy. It can fail on a full disk, which the check below reports.
-      _ = try? await execute("VACUUM \(table)")
-      needs.append((table, try await neededRoom(for: table)))
-    }
+    await freeEnds()
+    for table in VacuumReserve.tables { needs.append((table, try await neededRoom(for: table))) }
     // Each table makes room for the next.
     for (table, bytes) in needs.sorted(by: { $0.bytes < $1.bytes }) {
       try await requireRoom(bytes, for: table)
       try await execute("VACUUM (FULL, ANALYZE) \(table)")
     }
     return (before, try await number(TableSizes.query.sql))
+  }
+
+  /// Frees the empty pages at the tables' ends, without a copy. It can fail on a full disk, which `requireRoom` reports.
+  private func freeEnds() async {
+    for table in VacuumReserve.tables { _ = try? await execute("VACUUM \(table)") }
+  }
+
+  private func requireRoom(_ bytes: Int, for table: String) async throws {
+    let deadline = ContinuousClock.now + Self.vacuumPatience
+    while try await !hasRoom(bytes) {
+      guard .now < deadline else {
+        throw PostgresJobStoreError(
+          description: "\(table) needs \(sizeText(bytes)) of free space on the server; delete jobs or other files first"
+        )
+      }
+      try await loop.sleep(for: .seconds(1))
+      await freeEnds()
+    }
   }
 
   /// Estimates the size of a table's copy with its indexes, and of the WAL for writing it.
@@ -43,13 +62,12 @@ struct PostgresCompaction {
   }
 
   /// SQL cannot report free space, so this takes it for a moment, with a table that writes no WAL.
-  private func requireRoom(_ bytes: Int, for table: String) async throws {
+  private func hasRoom(_ bytes: Int) async throws -> Bool {
     let trial = "CREATE UNLOGGED TABLE hero_room AS \(VacuumReserve.filler(bytes: bytes))"
     let answer = await connection.run([.begin, Statement(sql: trial), Statement(sql: "ROLLBACK")], within: nil)
-    guard case .failure(let error) = answer else { return }
+    guard case .failure(let error) = answer else { return true }
     guard error.isDiskFull else { throw error }
-    throw PostgresJobStoreError(
-      description: "\(table) needs \(sizeText(bytes)) of free space on the server; delete jobs or other files first")
+    return false
   }
 
   @discardableResult
@@ -65,6 +83,6 @@ extension PostgresJobStore {
   package func compact() async throws -> (before: Int, after: Int) {
     let connection = try await options.connect(on: loop)
     defer { connection.close() }
-    return try await PostgresCompaction(connection: connection).run()
+    return try await PostgresCompaction(connection: connection, loop: loop).run()
   }
 }

@@ -5,10 +5,12 @@ import json
 import re
 import secrets
 import shutil
+import subprocess
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from harness import Cluster, error_code, patient, settled, sql
-from live_nodes import BINARY, Node, job, wait_for
+from live_nodes import BINARY, Node, job, postgres_program, wait_for
 from volumes import MIB, Volume, disk, low_disks
 
 RUNNERS = {"runners": [{"name": "r", "concurrency": 4}]}
@@ -187,6 +189,28 @@ def test_an_idle_node_seldom_measures_postgres(sandbox, new_store):
     wait_for("another measurement", lambda: disk(node)["store_bytes"] > idle)
 
 
+def compact_beside_a_reader(node, url, volume):
+    """The only room is that of deleted jobs, which a transaction can still see when the command first looks."""
+    names = [f"seen{number}" for number in range(5)]
+    for name in names:
+        settled(node, "job.run", job=bulky(name))
+    with contextlib.suppress(OSError):
+        volume.filler.write_bytes(bytes(volume.free_bytes - MIB // 4))
+    command = [postgres_program("psql"), "-qAt", url]
+    with ThreadPoolExecutor() as pool:
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as reader:
+            print("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1;", file=reader.stdin, flush=True)
+            assert reader.stdout.readline() == "1\n"
+            for name in names:
+                settled(node, "job.delete", job_id=name)
+            since = sql(url, "SELECT now()")
+            compaction = pool.submit(node.cli, "store", "compact")
+            trials = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND query = 'ROLLBACK'"
+            trials += f" AND backend_start > '{since}'"
+            wait_for("a trial", lambda: compaction.done() or sql(url, trials) != "0")
+        compaction.result()
+
+
 def test_a_full_postgres_volume_can_be_shrunk(sandbox, new_store):
     url = new_store("postgres")["postgres"]["url"]
     volume = Volume(sandbox, sandbox.path / "tablespace", 20)
@@ -223,4 +247,8 @@ def test_a_full_postgres_volume_can_be_shrunk(sandbox, new_store):
         volume.filler.write_bytes(bytes(volume.free_bytes - MIB // 4))
     refused = node.cli("store", "compact", check=False)
     assert refused.returncode == 1 and "of free space on the server" in refused.stderr, refused.stderr
+    assert node.call("job.result", job_id="j0") == kept
+
+    volume.filler.unlink()
+    compact_beside_a_reader(node, store["postgres"]["url"], volume)
     assert node.call("job.result", job_id="j0") == kept
