@@ -9,6 +9,11 @@ struct CheckSchedule {
 
   init(_ check: CopyProgram.Check) { self.check = check }
 
+  /// The time after which `check` would have restarted a program that never responds.
+  static func timeToStart(under check: CopyProgram.Check) -> Duration {
+    check.startPeriod + (check.interval + check.timeout) * failureLimit
+  }
+
   var needsRestart: Bool { failures >= Self.failureLimit }
 
   /// Returns the delay before the next check, which is short while a rolling change may wait for it.

@@ -13,7 +13,7 @@ package struct CopyStatus: Hashable, Sendable {
   package var state = State.starting
   /// The process ID of its launcher, while it runs.
   package var launcher: Int32?
-  /// When the current process started.
+  /// When the current process executed its program.
   package var started: ContinuousClock.Instant?
   package var restarts = 0
   /// The recent failures; see `RestartPolicy`.

@@ -24,8 +24,6 @@ package actor ServiceCopy {
   private var stderr = LineAssembler()
   /// How long the latest process ran.
   private var lastRun = Duration.zero
-  /// Whether the launcher has yet to execute the program, which can take seconds on a busy machine.
-  private var awaitsExec = false
   private var isStopping = false
   private var isKilled = false
   private var keeping: Task<Void, Never>?
@@ -45,8 +43,12 @@ package actor ServiceCopy {
   package var status: CopyStatus {
     var current = facts
     current.failures = policy.failures(at: .now)
+    if awaitsExec { current.started = .now }
     return current
   }
+
+  /// Whether the launcher has yet to execute the program, which can take seconds on a busy machine.
+  private var awaitsExec: Bool { process != nil && facts.started == nil }
 
   package func start(holding resources: NodeResources? = nil) {
     guard keeping == nil, !isStopping else { return }
@@ -176,8 +178,7 @@ package actor ServiceCopy {
       } catch {
         return CopyEnd(.notStarted(error), of: program)
       }
-      (running, awaitsExec) = (setup, true)
-      facts.started = .now
+      running = setup
       note("starting")
     }
     guard let process else { return CopyEnd(reason: "stopped") }
@@ -212,7 +213,7 @@ package actor ServiceCopy {
   }
 
   private func noteExec() {
-    guard exchange(&awaitsExec, with: false), process != nil else { return }
+    guard awaitsExec else { return }
     facts.started = .now
     changes.resumeAll()
   }
@@ -227,8 +228,25 @@ package actor ServiceCopy {
     return !isStopping && !Task.isCancelled
   }
 
+  /// Returns when the program runs, or ends a process that has not got there in the time that its check allows.
+  private func watchExec() async {
+    let (start, limit) = (SuspendingClock.now, program.check.map(CheckSchedule.timeToStart))
+    while awaitsExec {
+      await changes.waitUnlessCancelled(while: { awaitsExec && !isStopping }, atMost: .seconds(1))
+      // A restart in place loses the pipe that reports the exec.
+      if awaitsExec, await mainProcess() != nil { noteExec() }
+      if isStopping || Task.isCancelled { return }
+      if awaitsExec, let limit, start.duration(to: .now) >= limit {
+        enter(.stopping)
+        await process?.stop("its program has not started in \(limit.components.seconds) s")
+        return
+      }
+    }
+  }
+
   private func watchHealth(_ setup: CopyLauncher.Setup) async {
-    await changes.waitUnlessCancelled(while: { awaitsExec && !isStopping })
+    await watchExec()
+    if facts.state == .stopping { return }
     var delay = RestartPolicy.timeUntilHealthy
     guard let check = program.check else {
       if await survives(delay) { becomeHealthy() }

@@ -1,6 +1,7 @@
 """One copy of a service on one machine: isolation, restarts, checks, stops and logs."""
 
 import fcntl
+import functools
 import os
 import signal
 import subprocess
@@ -55,15 +56,24 @@ def test_a_copy_is_not_healthy_before_its_program_runs(sandbox):
     program = sandbox.path / "slow"
     program.write_text("#!/bin/sh\nexec sleep 600\n")
     program.chmod(0o755)
-    config = {"executors": {"slow": {"command": [str(program)]}}, "runners": [{"name": "r", "queue": "r"}]}
+    executors = {"shell": SHELL, "slow": {"command": [str(program)]}}
+    config = {"executors": executors, "runners": [{"name": "r", "queue": "r"}]}
     node = Cluster(sandbox, sandbox.store("sqlite"), 1, config).nodes[0]
     with program.open() as held:
         # A lease on the file blocks its execution until it is closed. SIGURG, unlike SIGIO, is ignored.
         fcntl.fcntl(held, fcntl.F_SETSIG, signal.SIGURG)
         fcntl.fcntl(held, fcntl.F_SETLEASE, fcntl.F_WRLCK)
-        node.call("service.create", name="slow", runner="r", payload="x", executor="slow")
-        assert copy_with(node, "slow", lambda copy: (copy["uptime_seconds"] or 0) > 2)["state"] == "starting"
-    assert copy_with(node, "slow", lambda copy: copy["state"] == "healthy")["pid"]
+        create_slow = functools.partial(node.call, "service.create", runner="r", payload="x", executor="slow")
+        create_slow(name="slow")
+        copy_with(node, "slow", lambda copy: copy["uptime_seconds"] is not None)
+        node.cli("cluster", "restart", "--local")
+        create_slow(name="checked", check={"command": "true", "interval": 1, "timeout": 1, "start_period": 0})
+        ended = copy_with(node, "checked", lambda copy: copy["last_error"])
+        assert ended["last_error"] == "its program has not started in 6 s"
+        (copy,) = node.call("service.get", name="slow")["copies"]
+        assert (copy["state"], copy["restarts"]) == ("starting", 0) and copy["uptime_seconds"] < 6
+    copy = copy_with(node, "slow", lambda copy: copy["state"] == "healthy")
+    assert copy["pid"] and copy["restarts"] == 0
 
 
 @pytest.mark.parametrize("executor", ["shell", "wrapped", "confined", "sandboxed"])
