@@ -96,9 +96,14 @@ def pause_before_retry(error: HeroError, repeatable: bool) -> Optional[float]:
     return min(milliseconds / 1000, 5) if isinstance(milliseconds, (int, float)) and milliseconds >= 0 else 0.5
 
 
-def is_key_rate_limit(error: Unavailable) -> bool:
-    """Whether the node refused the call unread. This refusal has no cause of its own, but names the setting."""
-    return "retry_after_ms" in error.data and "(auth.max_calls_per_second)" in str(error.data.get("reason"))
+def pause_for_rate_limit(error: HeroError) -> Optional[float]:
+    """Returns the seconds to wait if the key's rate limit refused the call unread, and otherwise `None`."""
+    if not isinstance(error, Unavailable) or "retry_after_ms" not in error.data:
+        return None
+    # This refusal has no cause of its own, but names the setting.
+    if "(auth.max_calls_per_second)" not in str(error.data.get("reason")):
+        return None
+    return (float(error.data["retry_after_ms"]) + 1) / 1000
 
 
 def _is_temporary(error: HeroError) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import logging
 import math
 import re
 import time
@@ -58,14 +59,22 @@ class AsyncCalls:
             log.warning("the response to %s is incomplete; unreachable nodes: %s", method, ", ".join(result.unreachable))
         return result
 
-    async def try_once(self, method: str, params: Any) -> Any:
-        """Makes a call whose result is optional. Returns `None` if it fails or takes longer than the failover timeout."""
-        call = Call(method, params, repeatable=False, deadline=time.monotonic() + self._transport.timeout)
-        try:
-            return (await self._transport.send(call)).value
-        except HeroError as error:
-            log.debug("continuing without %s: %s", method, error)
-            return None
+    async def try_once(self, method: str, params: Any, *, waits_for_rate: bool = False) -> Any:
+        """Makes a call whose result is optional. Returns `None` if it fails or takes longer than the failover timeout.
+
+        :param waits_for_rate: whether to repeat the call within that time if the key's rate limit refuses it.
+        """
+        deadline = time.monotonic() + self._transport.timeout
+        while True:
+            try:
+                return (await self._transport.send(Call(method, params, repeatable=False, deadline=deadline))).value
+            except HeroError as error:
+                pause = _rpc.pause_for_rate_limit(error) if waits_for_rate else None
+                if pause is None or time.monotonic() + pause > deadline:
+                    level = logging.DEBUG if pause is None else logging.WARNING
+                    log.log(level, "continuing without %s: %s", method, error)
+                    return None
+            await sleep(pause)
 
     async def batch(self, method: str, calls: list[Any]) -> dict[int, Any]:
         """Makes calls that do not wait in one request. Returns the results of those that succeed, by position."""

@@ -227,9 +227,9 @@ class AsyncClient:
         try:
             await self.call(method, params)
         except Unavailable as error:
-            if not _rpc.is_key_rate_limit(error):
+            if (pause := _rpc.pause_for_rate_limit(error)) is None:
                 raise
-            await sleep((error.data["retry_after_ms"] + 1) / 1000)
+            await sleep(pause)
             await self.call(method, params)
 
     async def create(self, job: Job) -> str:
@@ -264,9 +264,9 @@ class AsyncClient:
         """Deletes a job that is not running, and any job that still waits to run its `on_final_failure` task."""
         await self._call_within_rate("job.delete", {"job_id": job_id})
         second = {"job_id": _second_job.id_for(job_id)}
-        details = await self._calls.try_once("job.get", second)
+        details = await self._calls.try_once("job.get", second, waits_for_rate=True)
         if details and _second_job.belongs_to(job_id, details) and details["status"] not in ENDED:
-            await self._calls.try_once("job.delete", second)
+            await self._calls.try_once("job.delete", second, waits_for_rate=True)
 
     async def status(self, job_id: str) -> JobStatus:
         return JobStatus.read(await self.call("job.status", {"job_id": job_id}))

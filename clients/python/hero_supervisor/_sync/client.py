@@ -228,9 +228,9 @@ class Client:
         try:
             self.call(method, params)
         except Unavailable as error:
-            if not _rpc.is_key_rate_limit(error):
+            if (pause := _rpc.pause_for_rate_limit(error)) is None:
                 raise
-            sleep((error.data["retry_after_ms"] + 1) / 1000)
+            sleep(pause)
             self.call(method, params)
 
     def create(self, job: Job) -> str:
@@ -265,9 +265,9 @@ class Client:
         """Deletes a job that is not running, and any job that still waits to run its `on_final_failure` task."""
         self._call_within_rate("job.delete", {"job_id": job_id})
         second = {"job_id": _second_job.id_for(job_id)}
-        details = self._calls.try_once("job.get", second)
+        details = self._calls.try_once("job.get", second, waits_for_rate=True)
         if details and _second_job.belongs_to(job_id, details) and details["status"] not in ENDED:
-            self._calls.try_once("job.delete", second)
+            self._calls.try_once("job.delete", second, waits_for_rate=True)
 
     def status(self, job_id: str) -> JobStatus:
         return JobStatus.read(self.call("job.status", {"job_id": job_id}))
