@@ -11,8 +11,8 @@ struct CorpusTests {
     let files = try FileManager.default.contentsOfDirectory(atPath: directory.path).sorted()
     let inputs = try files.map { [UInt8](try Data(contentsOf: directory.appendingPathComponent($0))) }
       .filter { $0.first.map(FuzzTarget.init) == target }.map { Array($0.dropFirst()) }
-    let accepted = inputs.count { target.read($0) }
-    #expect(accepted > 0)
+    #expect(!inputs.isEmpty)
+    for input in inputs { #expect(target.read(input), "\(String(decoding: input, as: UTF8.self))") }
     var random = TestSeed.generator("\(target)")
     for input in inputs where !input.isEmpty {
       for _ in 0..<200 { target.read(mutated(input, &random)) }

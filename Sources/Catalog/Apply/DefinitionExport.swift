@@ -86,9 +86,7 @@ package struct DefinitionExport: Sendable {
       throw JSONRPCError.wrongState(
         "This node cannot decrypt the webhook \"\(hook.name)\"", data: ["setting": "secrets.keys"])
     }
-    var entry = JSONObject(members: name.members + [("server", .string(hook.server))] + hook.settings.members)
-    if !hook.signingSecrets.isEmpty { entry["signing_secret"] = true }
-    return .object(entry)
+    return .object(hook.exported)
   }
 
   private static func warning(about value: any Definition, _ defaults: RunnerDefaults) -> String? {

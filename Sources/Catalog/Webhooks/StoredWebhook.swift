@@ -74,6 +74,13 @@ extension StoredWebhook: Definition {
     return .object(object)
   }
 
+  /// Its entry in `config.export`.
+  var exported: JSONObject {
+    var entry = JSONObject(members: [("name", .string(name)), ("server", .string(server))] + settings.members)
+    if !signingSecrets.isEmpty { entry["signing_secret"] = true }
+    return entry
+  }
+
   /// Like `definition`, and marks the credentials that `successor` replaces.
   package func definition(replacedBy successor: StoredWebhook) -> JSONObject {
     var object = definition.objectValue ?? [:]

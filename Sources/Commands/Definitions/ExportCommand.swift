@@ -67,7 +67,7 @@ struct ExportCommand: AsyncParsableCommand {
   }
 
   /// Returns a webhook that takes its credentials from variables, and adds their names to `variables`.
-  private static func webhook(_ entry: JSONObject, adding variables: inout [String]) -> JSONObject {
+  static func webhook(_ entry: JSONObject, adding variables: inout [String]) -> JSONObject {
     var fields = JSONObject(
       members: [("url", entry["server"] ?? .null)]
         + entry.members.filter { $0.key != "server" && $0.key != "signing_secret" })

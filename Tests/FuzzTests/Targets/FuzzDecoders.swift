@@ -68,8 +68,8 @@ private func readSchedule(_ bytes: [UInt8]) -> Bool {
     _ = schedule.job(at: time)
   }
   if let firing = Firing(body: bytes) { _ = Schedule.id(of: name, at: firing.jobTime) }
-  _ = try? CronExpression(String(decoding: bytes, as: UTF8.self))
-  return schedule != nil
+  let cron = try? CronExpression(String(decoding: bytes, as: UTF8.self))
+  return schedule != nil || cron != nil
 }
 
 /// A file of cluster keys, and a certificate that has these bytes as its subject and as its alternative names.

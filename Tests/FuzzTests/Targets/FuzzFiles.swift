@@ -22,6 +22,7 @@ func readFile(_ bytes: [UInt8]) -> Bool {
       requireExportable(entry, kind)
     }
   }
+  fields["webhooks"]?.arrayValue?.compactMap(\.objectValue).forEach(requireExportable(webhook:))
   return true
 }
 
@@ -41,9 +42,23 @@ private func requireExportable(_ entry: JSONObject, _ kind: DefinitionKind) {
     let section = FileSection.lists.first(where: { $0.key == kind.list })?.value
   else { preconditionFailure("a valid entry has no definition: \(entry)") }
   exported["name"] = .string(name)
+  let (text, reread) = printAndRead(ShortForm.of(exported, kind, section), named: name, kind)
+  precondition(reread.flatMap(kind.definition)?.isSpelling(of: stored) == true, "\(stored) was exported as\n\(text)")
+}
+
+/// Its credentials become references, so only its settings can be compared.
+private func requireExportable(webhook entry: JSONObject) {
+  guard let hook = try? StoredWebhook(Params(entry)) else { preconditionFailure("a valid entry is refused: \(entry)") }
+  var variables: [String] = []
+  let (text, reread) = printAndRead(
+    ExportCommand.webhook(hook.exported, adding: &variables), named: hook.name, .webhook)
+  let settings = reread.flatMap { try? StoredWebhook(Params($0)) }.map { JSON.object($0.settings) }
+  precondition(settings?.isSpelling(of: .object(hook.settings)) == true, "\(hook.settings) was exported as\n\(text)")
+}
+
+private func printAndRead(_ entry: JSONObject, named name: String, _ kind: DefinitionKind) -> (String, JSONObject?) {
   var file: JSONObject = ["name": "fuzz"]
-  file[kind.list] = .object(JSONObject(members: [(name, .object(ShortForm.of(exported, kind, section)))]))
+  file[kind.list] = .object(JSONObject(members: [(name, .object(entry))]))
   let text = YAMLWriter.text(of: file)
-  let reread = parse(Array(text.utf8)).flatMap(validFields)?[kind.list]?[0]?.objectValue.flatMap(kind.definition)
-  precondition(reread?.isSpelling(of: stored) == true, "\(stored) was exported as\n\(text)")
+  return (text, parse(Array(text.utf8)).flatMap(validFields)?[kind.list]?[0]?.objectValue)
 }
