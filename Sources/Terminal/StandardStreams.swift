@@ -12,6 +12,10 @@ package enum StandardStreams {
   /// Writes escaped text to standard error, without adding a newline.
   package static func error(_ text: String) { write(Array(text.printable(keepingLines: true).utf8), to: STDERR_FILENO) }
 
+  package static func warn(_ warnings: [String]) {
+    for warning in warnings { error("warning: \(warning.printable())\n") }
+  }
+
   /// Prints a name or id on its own line: escaped on a terminal, byte for byte otherwise.
   package static func out(name: String) { isatty(STDOUT_FILENO) == 1 ? out(name + "\n") : out(Array("\(name)\n".utf8)) }
 

@@ -32,9 +32,3 @@ extension SettingWarnings {
     return search(finder)
   }
 }
-
-extension StandardStreams {
-  static func warn(_ warnings: [String]) {
-    for warning in warnings { error("warning: \(warning.printable())\n") }
-  }
-}
