@@ -26,12 +26,12 @@ package struct ExportFile {
   }
 
   /// Creates a file with mode 0600; fails if the path already exists.
-  package static func make(_ path: String) throws(CommandFailure) -> ExportFile {
+  package static func make(_ path: String, canResume: Bool = true) throws(CommandFailure) -> ExportFile {
     let descriptor = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
     if descriptor < 0 && errno == EEXIST {
+      let resumption = canResume ? "--resume continues an interrupted export; otherwise " : ""
       throw CommandFailure(
-        message: "\(path) already exists",
-        hints: ["--resume continues an interrupted export; otherwise remove the file or choose another name"],
+        message: "\(path) already exists", hints: ["\(resumption)remove the file or choose another name"],
         status: .usage)
     }
     guard descriptor >= 0 else {

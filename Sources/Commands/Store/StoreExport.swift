@@ -73,7 +73,7 @@ struct StoreExport: AsyncParsableCommand {
   private func exportCluster() async throws {
     if let directory = store.dataDir { setenv("HERO_DATA_DIR", directory, 1) }
     let node = try NodeConnection.open(client)
-    let file = try output.map(ExportFile.make) ?? .standardOutput
+    let file = try output.map { try ExportFile.make($0, canResume: false) } ?? .standardOutput
     do throws(CommandFailure) { report(try await download(from: node, into: file)) } catch {
       if let output { unlink(output) }
       var failure = error

@@ -68,6 +68,8 @@ def test_everything_survives_two_restores(sandbox, new_store, gates, receiver, k
     before, settings = stored(n1), [n1.call("runner.get", name=name) for name in ("r", "remote", "paused")]
     assert n1.respond("store.export", {}, key=keys["kept"])["error"]["code"] == -32001
     n1.cli("store", "export", "--cluster", "--output", "first")
+    refusal = n1.cli("store", "export", "--cluster", "--output", "first", check=False).stderr
+    assert "first already exists" in refusal and "--resume" not in refusal
     assert (sandbox.path / "first").stat().st_mode & 0o777 == 0o600
     cluster.kill(n1, n2)
 
