@@ -401,6 +401,20 @@ let package = Package(
   swiftLanguageModes: [.v6]
 )
 
+// SwiftPM recompiles a target only when a direct dependency changes. Its code also depends on the layout of types from
+// indirect ones, so an incremental build could crash unless those count as direct too.
+let declared = Dictionary(uniqueKeysWithValues: package.targets.map { ($0.name, $0.dependencies) })
+for target in package.targets {
+  var seen: Set<String> = []
+  var pending = target.dependencies[...]
+  target.dependencies = []
+  while let dependency = pending.popFirst() {
+    guard seen.insert("\(dependency)").inserted else { continue }
+    target.dependencies.append(dependency)
+    if case .byNameItem(let name, _) = dependency { pending += declared[name] ?? [] }
+  }
+}
+
 // SwiftPM compiles all test targets or none, so `make test` names those that it does not run.
 let omittedTargets = Context.environment["HERO_OMITTED_TEST_TARGETS"]?.split(separator: " ") ?? []
 package.targets.removeAll { omittedTargets.contains($0.name[...]) }
