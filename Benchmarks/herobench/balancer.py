@@ -84,7 +84,7 @@ class Scene:
         variables = os.environ | {"HERO_ENDPOINTS": f"{node.address}:{node.port}", "HERO_SECRET": SECRET}
         drain = [self.binary, "cluster", "drain", node.name, "--wait"]
         subprocess.run(drain, env=variables, check=True, capture_output=True, timeout=120)
-        # As docs/operations/reverse-proxy.md says, and a second for the overhead of a call.
+        # As docs/operations/keys-and-tls.md says, and a second for the overhead of a call.
         time.sleep(CHECK_INTERVAL + LONGEST_JOB + 1)
         node.process.terminate()
         node.process.wait(120)

@@ -6,7 +6,7 @@ import socket
 
 from live_nodes import ROOT, wait_for
 
-[SERVERS] = re.findall(r"```text\n(.*?)```", (ROOT / "docs/operations/reverse-proxy.md").read_text(), re.S)
+[SERVERS] = re.findall(r"```text\n(.*?)```", (ROOT / "docs/operations/keys-and-tls.md").read_text(), re.S)
 
 
 class Balancer:
