@@ -147,7 +147,13 @@ class SickNode(BrokenMachine):
     def begin(self):
         self.work, self.misplaced = self.target.data / "work", self.target.data / "misplaced"
         self.work.rename(self.misplaced)
-        assert self.other or self.runs_elsewhere()
+        if self.other or self.runs_elsewhere():
+            return
+        # The node still held the directory that the previous repair deleted, so it has healed itself with a new one.
+        assert self.work.exists()
+        self.recover()
+        self.work.rename(self.misplaced)
+        assert self.runs_elsewhere()
 
     def recover(self):
         # A node that has started meanwhile has made a new one.
