@@ -1,10 +1,10 @@
 """Services whose copies write down their starts, and tell by a lock whether they run."""
 
 from harness import is_locked, settled
-from live_nodes import wait_for
+from live_nodes import PATIENCE, wait_for
 
 
-def wait_for_state(node, name, state="running", nodes=None):
+def wait_for_state(node, name, state="running", nodes=None, patience=PATIENCE):
     """Returns the service once it has the state and, if `nodes` is given, one copy for each of its entries."""
 
     def reached():
@@ -12,7 +12,7 @@ def wait_for_state(node, name, state="running", nodes=None):
         places = [copy["node"] for copy in service["copies"]]
         return service["state"] == state and nodes in (None, places) and service
 
-    return wait_for(lambda: f"{state} on {nodes}: {node.call('service.get', name=name)}", reached)
+    return wait_for(lambda: f"{state} on {nodes}: {node.call('service.get', name=name)}", reached, patience)
 
 
 class Probe:

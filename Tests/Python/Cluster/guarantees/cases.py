@@ -109,7 +109,10 @@ class MissingSecret(Case):
         def get():
             return self.call("service.get", name=self.name)
 
-        wait_for(lambda: f"the old program of {get()}", lambda: get()["state"] == "halted" and has_copy(self.probe))
+        def is_kept():
+            return get()["state"] == "halted" and has_copy(self.probe)
+
+        wait_for(lambda: f"the old program of {get()}", is_kept, self.scene.patience)
         restored = self.call("service.rollback", name=self.name)
         assert not any(restored.get(field) for field in self.change), restored
 
@@ -134,7 +137,7 @@ class CrowdedService(Case):
 
     def check(self):
         """Some node has room, since the orders that take a node away also end the long jobs."""
-        wait_for_state(self.scene.node, self.runner)
+        wait_for_state(self.scene.node, self.runner, patience=self.scene.patience)
 
 
 class LargeJob(Case):
