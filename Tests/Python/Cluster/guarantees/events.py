@@ -159,9 +159,15 @@ class SickNode(BrokenMachine):
         # A node that has started meanwhile has made a new one.
         with contextlib.suppress(FileExistsError):
             self.work.mkdir(0o711)
-        for path in self.misplaced.iterdir():
-            path.rename(self.work / path.name)
-        self.misplaced.rmdir()
+        self.wait_for("the misplaced directory to be empty", self.move_back)
+
+    def move_back(self):
+        """The node still holds the directory, so entries can come and go meanwhile."""
+        with contextlib.suppress(OSError):
+            for path in self.misplaced.iterdir():
+                path.rename(self.work / path.name)
+            self.misplaced.rmdir()
+        return not self.misplaced.exists()
 
 
 class FullDisk(BrokenMachine):
