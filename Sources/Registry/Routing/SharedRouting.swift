@@ -122,6 +122,7 @@ actor SharedRouting: NodeActor, JobRouting {
         hasResponded = !error.isUnreachable
       }
     }
+    if let state = await renewWithoutStore(lease, within: min(limit, Self.firstRenewalLimit)) { return state }
     if !hasResponded, await recordRenewal(of: lease) { return .active }
     do throws(SupervisorError) {
       let (holder, state) = try await askHolder(of: lease.job, within: limit) {
@@ -134,6 +135,18 @@ actor SharedRouting: NodeActor, JobRouting {
       if await recordRenewal(of: lease) { return .active }
       throw error
     }
+  }
+
+  /// Only the database records where a lease has moved, so while that is down, all members are asked. They are spared
+  /// once the runner's owner or the node lease is gone, when every renewal would ask in vain.
+  private func renewWithoutStore(_ lease: WorkLease, within limit: Duration) async -> RenewalState? {
+    guard await shared.unavailability() != nil, !services.lifecycle.isSuspended,
+      let claim = view.claim(of: lease.runner), view.isPresent(claim.owner)
+    else { return nil }
+    let answers = await router.askMembers(within: limit) { ($0.name, try await $0.call(Calls.renew, lease)) }
+    guard let (holder, state) = answers.values.first(where: { $0.1 != .lost }) else { return nil }
+    formerOwners[lease.job] = holder
+    return state
   }
 
   /// The store logs its own failures, and the lease's holder logs the owner's.
