@@ -107,6 +107,8 @@ package actor LeasedWork {
 
   package func renew(_ lease: WorkLease) async -> RenewalState {
     if store.shared != nil, await store.jobs.unavailability() != nil { hold.postponeTimeout(at: .now) }
+    // The worker must keep its result until that is on disk, because this process may end first.
+    if case .finished? = report?.end, stage <= .accepted, lease.number == self.lease.number { return .active }
     return hold.renew(lease.number, at: .now)
   }
 
