@@ -4,7 +4,7 @@ import re
 import time
 
 from database import outage
-from harness import SAFE_LEASE, with_lease
+from harness import SAFE_LEASE, settled, submit, with_lease
 from holders import ALL, JOB_LEASE, REMOTE, Holders, completed, expect, finish, release, wait_for_ends, wait_for_starts
 from live_nodes import wait_for
 
@@ -83,3 +83,25 @@ def test_long_outages_lose_no_result_and_use_up_no_attempt(sandbox, new_store):
     for remedy in wait_for("the problem", remedies):
         # Work survives less than four fifths of a lease.
         assert int(re.search(r"lease_seconds\D*(\d+)", remedy)[1]) * 0.8 > lease + 1, remedy
+
+
+def test_an_outage_costs_neither_a_moved_lease_nor_a_result_that_its_owner_has_not_stored(sandbox, new_store, gates):
+    store, names = with_lease(new_store("postgres"), 120), ("peer", "worker")
+    holders = Holders(sandbox, store)
+    holders.add_runners(names, slots=1)
+    # Unlike the other jobs here, these print only at their end and have no files, whose upload would hold back the report.
+    submit(holders.node, *(gates.job(name, name, max_attempts=1) for name in names))
+    wait_for("the jobs to start", lambda: len(gates.starts()) == len(names))
+    holders.cluster.runner("moved", holders.owner, workers="remote", lease_seconds=3600)
+    submit(holders.node, {"id": "moved", "runner": "moved", "payload": "x"})
+    [work] = holders.call("work.fetch", runner="moved", worker="w", wait_seconds=30)
+    # The lease stays at the former owner, which only the database records.
+    holders.cluster.move("moved", holders.cluster.nodes[1])
+
+    with outage(store):
+        gates.open(*names)
+        # Each holder renews its lease, and repeats its report, while the owner has the result only in memory.
+        time.sleep(JOB_LEASE)
+        assert settled(holders.node, "work.renew", leases=[work["lease"]])[0]["state"] == "active"
+        holders.cluster.kill(holders.owner)
+    assert [holders.call("job.result", job_id=name) for name in names] == [{"success": f"{n}\n"} for n in names]
