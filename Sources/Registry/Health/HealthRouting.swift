@@ -56,7 +56,20 @@ actor HealthRouting: NodeActor, SiteDirectory {
     } else if runner.workers == .local && !hasExecutor || hasExecutor && !ownHealth.mayStart(work) {
       sites.formUnion(successors(for: work, of: runner).map(WorkSite.peer))
     }
+    if !sites.isEmpty, sites.allSatisfy({ isBroken(Detours.Place(site: $0, work: work)) }) {
+      sites.formUnion(returningPeers(for: work, of: runner).map(WorkSite.peer))
+    }
     return sites
+  }
+
+  /// The peers that have been down for no longer than a reboot takes. Otherwise a sick node would fail the whole queue
+  /// while they restart.
+  private nonisolated func returningPeers(for work: WorkKind, of runner: Runner) -> [NodeName] {
+    let (ownership, earliest) = (view.ownership, GossipNode.now - .seconds(TestDelays.capped(300)))
+    return ownership.missing.filter {
+      ownership.members[$0.member].map { $0.since > earliest } == true && fits($0, runner) && fits($0, work)
+        && ownership.health(of: $0.member).mayStart(work)
+    }
   }
 
   nonisolated func isBroken(_ place: Detours.Place) -> Bool {

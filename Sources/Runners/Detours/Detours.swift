@@ -10,6 +10,8 @@ package struct Detours {
   package struct Place: Hashable {
     package let site: WorkSite
     package let work: WorkKind
+
+    package init(site: WorkSite, work: WorkKind) { (self.site, self.work) = (site, work) }
   }
 
   /// A site's backoff for one kind of job. The first job after it is the probe.

@@ -4,7 +4,8 @@ import os
 import shutil
 import signal
 
-from harness import Cluster, settled
+import pytest
+from harness import SHORT_DELAYS, Cluster, settled
 from live_nodes import BINARY, KEY, Node, job, wait_for
 from volumes import Volume
 
@@ -74,6 +75,25 @@ def test_jobs_go_around_sick_nodes_until_they_are_repaired(sandbox, store, gates
     for job_id in submit(n1, "c", 3, executor="tool") + submit(n1, "d", 1, "busy", executor="tool"):
         assert 'cannot run executor "tool"' in settled(n1, "job.result", job_id=job_id)["error"]
     cluster.stop(n1, n2, n3)
+
+
+@pytest.mark.parametrize("returns", [True, False])
+def test_a_sick_node_waits_a_while_for_a_peer_that_is_down(sandbox, returns):
+    cluster = Cluster(sandbox, SQLITE, 0)
+    n1, n2 = [cluster.add(config=tool(sandbox, name)) for name in ("n1", "n2")]
+    n1.variables |= {} if returns else SHORT_DELAYS
+    cluster.start(n1, n2)
+    cluster.runner("r", n1, workers="cluster")
+    cluster.runner("local", n1)
+    cluster.stop(n2)
+    (sandbox.path / "n1.tool").unlink()
+    ids = submit(n1, "a", 2, executor="tool") + submit(n1, "b", 2, "local", executor="tool")
+    if returns:
+        wait_for("the fault", lambda: subjects(n1) == {"n1"})
+        cluster.start(n2)
+        assert sites(n1, ids) == {"n2"}
+    else:
+        assert all('cannot run executor "tool"' in settled(n1, "job.result", job_id=each)["error"] for each in ids)
 
 
 def test_wrong_keys_wrong_jobs_and_retries(sandbox):
