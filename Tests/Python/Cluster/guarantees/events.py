@@ -249,7 +249,9 @@ class RestartInPlace(Event):
         time.sleep(1 if self.other else 0)
 
     def pids(self):
-        services = self.scene.call("service.list")
+        # The services of a stopped runner may still await their own stop.
+        stopped = {each["name"] for each in self.scene.call("get_all_runner_status") if "stop" in each["state"]}
+        services = [each for each in self.scene.call("service.list") if each["runner"] not in stopped]
         names = [each["name"] for each in services if each["state"] in ("running", "halted")]
         running = [self.scene.call("service.get", name=name) for name in names]
         return {(service["name"], copy["pid"]) for service in running for copy in service["copies"]}
