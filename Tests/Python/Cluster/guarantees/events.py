@@ -4,6 +4,7 @@ import contextlib
 import os
 import signal
 import time
+from datetime import datetime
 
 from database import outage
 from live_nodes import BINARY, job
@@ -143,6 +144,20 @@ class SickNode(BrokenMachine):
     @classmethod
     def may_overlap(cls, earlier):
         return super().may_overlap(earlier) and earlier is not cls
+
+    def prepare(self):
+        super().prepare()
+        work = self.scene.work
+
+        def has_script(job):
+            since = datetime.fromisoformat(job["started_at"]).timestamp()
+            return job["id"] not in work.jobs or any(start.time >= since for start in work.starts(job["id"]))
+
+        def running():
+            return self.scene.call("jobs.query", status="running", limit=1000)["jobs"]
+
+        # A shell that is running already, but has yet to open its script, would fail like any program without its files.
+        self.wait_for("the running jobs to open their scripts", lambda: all(map(has_script, running())))
 
     def begin(self):
         self.work, self.misplaced = self.target.data / "work", self.target.data / "misplaced"
