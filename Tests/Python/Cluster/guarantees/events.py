@@ -4,7 +4,6 @@ import contextlib
 import os
 import signal
 import time
-from datetime import datetime
 
 from database import outage
 from live_nodes import BINARY, job
@@ -147,17 +146,7 @@ class SickNode(BrokenMachine):
 
     def prepare(self):
         super().prepare()
-        work = self.scene.work
-
-        def has_script(job):
-            since = datetime.fromisoformat(job["started_at"]).timestamp()
-            return job["id"] not in work.jobs or any(start.time >= since for start in work.starts(job["id"]))
-
-        def running():
-            return self.scene.call("jobs.query", status="running", limit=1000)["jobs"]
-
-        # A shell that is running already, but has yet to open its script, would fail like any program without its files.
-        self.wait_for("the running jobs to open their scripts", lambda: all(map(has_script, running())))
+        self.scene.work.before_files_vanish()
 
     def begin(self):
         self.work, self.misplaced = self.target.data / "work", self.target.data / "misplaced"

@@ -117,6 +117,9 @@ class Features:
             self.finished.end()
             self.finished.wait("job")
 
+    def before_files_vanish(self):
+        pass
+
     def outage_began(self):
         self.finished.end()
 

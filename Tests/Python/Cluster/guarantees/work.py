@@ -5,6 +5,7 @@ import fcntl
 import itertools
 import threading
 import time
+from datetime import datetime
 
 import ledger
 from live_nodes import job, wait_for
@@ -142,6 +143,18 @@ class Work:
             lambda: all(running().get(name, 0) >= count for name, count in wanted.items()),
             scene.patience,
         )
+
+    def before_files_vanish(self):
+        """A shell that runs already, but has yet to open its script, would fail like any program without its files."""
+
+        def has_script(job):
+            since = datetime.fromisoformat(job["started_at"]).timestamp()
+            return job["id"] not in self.jobs or any(start.time >= since for start in self.starts(job["id"]))
+
+        def have_scripts():
+            return all(map(has_script, self.scene.call("jobs.query", status="running", limit=1000)["jobs"]))
+
+        wait_for("the running jobs to open their scripts", have_scripts, self.scene.patience)
 
     def end_running_jobs(self):
         self.first_gate.open()
