@@ -89,7 +89,7 @@ def test_an_outage_costs_neither_a_moved_lease_nor_a_result_that_its_owner_has_n
     store, names = with_lease(new_store("postgres"), 120), ("peer", "worker")
     holders = Holders(sandbox, store)
     holders.add_runners(names, slots=1)
-    # Unlike the other jobs here, these print only at their end and have no files, whose upload would hold back the report.
+    # These jobs upload no output or files before their reports, which therefore reach the owner.
     submit(holders.node, *(gates.job(name, name, max_attempts=1) for name in names))
     wait_for("the jobs to start", lambda: len(gates.starts()) == len(names))
     holders.cluster.runner("moved", holders.owner, workers="remote", lease_seconds=3600)
