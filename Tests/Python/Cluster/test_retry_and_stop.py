@@ -613,5 +613,6 @@ def test_the_extra_lookups_of_python_do_not_use_up_the_rate_limit(sandbox):
         assert node.call("job.get", job_id="once")["attempt"] == 2
         second = plain("on-failure.once", '{"on_failure_of": "once"}') | {"after": ["once"], "always": True}
         node.call("jobs.submit", jobs=[second | {"run_at": "2040-01-01T00:00:00Z"}])
+        assert node.call("job.get", job_id="on-failure.once")["status"] == "queued"
         client.delete("once")
     assert node.call("jobs.list") == []
