@@ -30,8 +30,19 @@ extension ClusterNode {
     restarting[peer] != nil || restartEndTimes[peer].map { $0.duration(to: .now) < time } == true
   }
 
+  /// Makes calls to a restarting peer without holding them.
+  /// - Returns: `nil` if there is no link to the peer, or `calls` fails.
+  package func reachRestarting<Value: Sendable>(_ peer: MemberName, _ calls: @Sendable () async throws -> Value) async
+    -> Value?
+  {
+    guard await links?.link(to: peer) != nil else { return nil }
+    return try? await Self.$holdsCalls.withValue(false, operation: calls)
+  }
+
+  @TaskLocal private static var holdsCalls = true
+
   func awaitRestart(of peer: MemberName, atMost limit: Duration?) async throws(ClusterError) {
-    guard restarting[peer] != nil else { return }
+    guard restarting[peer] != nil, Self.holdsCalls else { return }
     if await restartEnds.waitUnlessCancelled(while: { restarting[peer] != nil }, atMost: limit) { return }
     throw Task.isCancelled ? .cancelled : .unreachable(peer, reason: "\(peer) is restarting")
   }

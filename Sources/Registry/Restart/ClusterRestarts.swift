@@ -88,13 +88,27 @@ package actor ClusterRestarts: NodeActor {
       guard nextProbe <= .now else { continue }
       nextProbe = .now + .seconds(1)
       if await PortProbe.isRefused(at: peer.profile.address.rawValue, on: services.loop) { break }
-      // After a crash, the next process knows of no restart.
+      if await deniesRestart(peer, in: cluster) {
+        services.logger.info("the announced restart is over", metadata: ["member": "\(peer.name)"])
+        break
+      }
+      // The next process is there, even if it cannot be asked.
       if await cluster.member(peer.name)?.profile.startedAt != peer.profile.startedAt {
         deadline = min(deadline, .now + .seconds(5))
       }
     }
     if await cluster.restarting[peer.name] == peer.profile.startedAt { await cluster.endRestart(of: peer.name) }
     await tell(Array(newcomers), of: peer.nodeName, begins: false)
+  }
+
+  /// An announcement does not say which process it is about, and a node that was frozen reads it after the restart.
+  private func deniesRestart(_ peer: Member, in cluster: ClusterNode) async -> Bool {
+    await cluster.reachRestarting(peer.name) { [peers] in
+      let report = try await peers.ask(peer.nodeName, within: .seconds(1), "restart") {
+        try await $0.call(Calls.lastRestart)
+      }
+      return report?.state != .pending
+    } ?? false
   }
 
   /// When each live peer has started.

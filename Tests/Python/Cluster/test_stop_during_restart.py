@@ -3,7 +3,7 @@
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import LONGEST_STALL, members
+from harness import LONGEST_STALL, members, paused
 from live_nodes import PATIENCE, wait_for
 from test_in_place import Scene, is_alive
 
@@ -85,3 +85,13 @@ def test_a_waiting_reader_gets_the_events_after_the_restart(sandbox, new_store):
         if page.result()["events"] or was_timely:
             break
     assert [event["job"] for event in page.result()["events"]] == [name]
+
+
+def test_an_announcement_that_arrives_after_the_restart_holds_no_calls(sandbox, new_store):
+    s = Scene(sandbox, new_store("sqlite"))
+    s.configure({"cluster": {"join_timeout_seconds": 1}})
+    with paused(s.other.process):
+        s.restart()
+    # Otherwise n2 holds its calls until a time limit, which is 45 s if it has already heard of the new process.
+    wait_for("n1's denial", lambda: "the announced restart is over" in (sandbox.path / "n2.log").read_text())
+    assert s.other.call("node.status", node="n1")["restart"]["state"] == "done"
