@@ -6,6 +6,8 @@ package struct LeaseHold: Hashable, Sendable {
   /// When the lease expires unless it is renewed.
   package private(set) var end: ContinuousClock.Instant
   package private(set) var ending: AttemptEnd?
+  /// Whether the owner has stored the ending, or never will.
+  private var isSettled = false
   /// Why the job is to be stopped, if it is.
   package private(set) var stopReason: String?
   /// Whether a remote worker may have been told to stop. Unlike a node, it does not report whether it has cut the job
@@ -42,7 +44,10 @@ package struct LeaseHold: Hashable, Sendable {
 
   package mutating func renew(_ number: UInt64, at now: ContinuousClock.Instant) -> RenewalState {
     elapse(at: now)
-    guard number == lease.number, ending == nil else { return .lost }
+    guard number == lease.number else { return .lost }
+    // The worker must keep its result until that is on disk, because the owner may die first.
+    if case .finished? = ending, !isSettled { return .active }
+    guard ending == nil else { return .lost }
     end = now + .seconds(lease.seconds)
     noteContact(at: now)
     if !hasTimedOut, lease.holder == nil { isWorkerStopping = stopReason != nil }
@@ -58,6 +63,9 @@ package struct LeaseHold: Hashable, Sendable {
     self.ending = ending
     return true
   }
+
+  /// Notes that the ending is on disk, or will not be written.
+  package mutating func settle() { isSettled = true }
 
   /// Grants a full period after the owner was paused, since the holder could neither renew nor report meanwhile.
   package mutating func resume(at now: ContinuousClock.Instant) {

@@ -29,7 +29,7 @@ struct LeaseHoldTests {
     if count >= 2000 {
       #expect(ends.expired > 0 && ends.refused > 0 && ends.resumed > 0 && ends.released > 0, "\(ends)")
       #expect(ends.stopped > 0 && ends.repeated > 0 && ends.retried > 0, "\(ends)")
-      #expect(ends.held > 0 && ends.fenced > 0 && ends.paused > 0, "\(ends)")
+      #expect(ends.held > 0 && ends.fenced > 0 && ends.paused > 0 && ends.unstored > 0, "\(ends)")
     }
   }
 }
@@ -38,7 +38,7 @@ struct LeaseHoldTests {
 private struct LeaseModel {
   struct Counts {
     var expired = 0, refused = 0, resumed = 0, released = 0, stopped = 0, repeated = 0, retried = 0
-    var held = 0, fenced = 0, paused = 0
+    var held = 0, fenced = 0, paused = 0, unstored = 0
     mutating func add(_ other: Counts) {
       expired += other.expired
       refused += other.refused
@@ -50,6 +50,7 @@ private struct LeaseModel {
       held += other.held
       fenced += other.fenced
       paused += other.paused
+      unstored += other.unstored
     }
   }
 
@@ -88,6 +89,9 @@ private struct LeaseModel {
   /// In the memory of the owner; `nil` while it is down.
   private var holds: [JobID: LeaseHold]? = [:]
   private var pausedUntil = 0
+  private var diskDownUntil = 0
+  /// The leases whose result is only in the memory of the owner.
+  private var unstored: Set<UInt64> = []
   /// Since when the owner has been able to respond without a break.
   private var upSince = 0
   private var workers: [[JobID: Work]]
@@ -159,12 +163,16 @@ private struct LeaseModel {
   private mutating func disturb() {
     if chance(2) {
       log.append("\(time): the owner dies")
-      holds = nil
+      (holds, unstored) = (nil, [])
     } else if holds == nil, chance(10) {
       restart()
     } else if holds != nil, time > pausedUntil, chance(1) {
       pausedUntil = time + Int.random(in: 1...40, using: &random)
       log.append("\(time): the owner is paused until \(pausedUntil)")
+    }
+    if time > diskDownUntil, chance(1) {
+      diskDownUntil = time + Int.random(in: 1...40, using: &random)
+      log.append("\(time): the disk is down until \(diskDownUntil)")
     }
     // A worker that is killed says nothing any more.
     if chance(2), let worker = workers.indices.randomElement(using: &random) { workers[worker] = [:] }
@@ -196,8 +204,9 @@ private struct LeaseModel {
   private mutating func elapse() {
     let now = now
     for id in holds?.keys.sorted() ?? [] {
+      let hadEnded = holds![id]!.ending != nil
       holds![id]!.elapse(at: now)
-      if holds![id]!.ending == .expired {
+      if holds![id]!.ending == .expired, !hadEnded {
         counts.expired += 1
         if time - upSince < settings.leaseSeconds {
           fail("\(id) expired before its worker had a whole lease to report")
@@ -209,7 +218,7 @@ private struct LeaseModel {
 
   /// Writes what follows from the end of a lease, if it has ended.
   private mutating func write(_ id: JobID) {
-    guard let hold = holds?[id], let record = records[id],
+    guard time >= diskDownUntil, let hold = holds?[id], let record = records[id],
       let step = hold.report(nil, timeoutSeconds: 0)?.verdict(
         for: record, settings, stop: hold.stopReason.map { .requested($0, .stopped, key: nil) }, fraction: 0, at: date)?
         .step
@@ -230,6 +239,13 @@ private struct LeaseModel {
     } catch { fail("\(id): \(error)") }
     // The owner may die before it answers.
     holds![id] = nil
+    unstored.remove(hold.lease.number)
+  }
+
+  /// A report is answered once the end of its lease is on disk.
+  private mutating func answer(_ lease: WorkLease) {
+    write(lease.job)
+    if holds![lease.job]?.lease.number != lease.number { send(.answered(lease)) }
   }
 
   /// A tenth of the lease before its end, a worker kills a job that still runs. It reports until the owner responds.
@@ -253,7 +269,9 @@ private struct LeaseModel {
   private mutating func deliver(_ message: Message) {
     switch message {
     case .fetch(let worker, let asked):
-      guard holds != nil, let id = records.values.filter({ $0.status == .queued }).map(\.job.id).min() else { return }
+      guard holds != nil, time >= diskDownUntil,
+        let id = records.values.filter({ $0.status == .queued }).map(\.job.id).min()
+      else { return }
       let lease = JobLease(
         number: random.next(), seconds: settings.leaseSeconds, worker: WorkerName(trusted: "w\(worker)"))
       records[id] = try! JobTransition.start(at: date, lease: lease).apply(to: records[id]!)
@@ -276,6 +294,10 @@ private struct LeaseModel {
       let now = now
       let state = holds![lease.job]!.renew(lease.number, at: now)
       if state != .lost, hold.lease.number != lease.number { fail("an old lease of \(lease.job) was renewed") }
+      if unstored.contains(lease.number) {
+        counts.unstored += 1
+        if state != .active { fail("a worker was told to drop a result of \(lease.job) that is not on disk") }
+      }
       send(.renewed(worker: worker, lease, state, asked: asked))
       write(lease.job)
     case .renewed(let worker, let lease, let state, let asked):
@@ -296,8 +318,8 @@ private struct LeaseModel {
       if isFirst, workers.contains(where: { $0[lease.job]?.lease == lease && $0[lease.job]!.hasLapsed }) {
         counts.held += 1
       }
-      write(lease.job)
-      send(.answered(lease))
+      if isFirst { unstored.insert(lease.number) }
+      answer(lease)
       if !isFirst {
         if records[lease.job]!.isEnded(by: lease, reporting: outcome) {
           counts.repeated += 1
@@ -309,8 +331,7 @@ private struct LeaseModel {
       guard holds != nil else { return }
       let now = now
       if holds![lease.job]?.close(lease.number, by: end, at: now) == true, end == .released { counts.released += 1 }
-      write(lease.job)
-      send(.answered(lease))
+      answer(lease)
     case .answered(let lease):
       for worker in workers.indices where workers[worker][lease.job]?.lease == lease {
         workers[worker][lease.job] = nil

@@ -99,6 +99,7 @@ package actor LeasedWork {
   /// Notes that the runner has finished with this attempt: the end of the lease is on disk, or will not be written.
   func dropped(isRecorded: Bool) {
     stage = isRecorded ? .recorded : .abandoned
+    hold.settle()
     changes.resumeAll()
     outputSignal.signal()
   }
@@ -107,8 +108,6 @@ package actor LeasedWork {
 
   package func renew(_ lease: WorkLease) async -> RenewalState {
     if store.shared != nil, await store.jobs.unavailability() != nil { hold.postponeTimeout(at: .now) }
-    // The worker must keep its result until that is on disk, because this process may end first.
-    if case .finished? = report?.end, stage <= .accepted, lease.number == self.lease.number { return .active }
     return hold.renew(lease.number, at: .now)
   }
 
