@@ -68,7 +68,7 @@ actor HealthRouting: NodeActor, SiteDirectory {
     let (ownership, earliest) = (view.ownership, GossipNode.now - .seconds(TestDelays.capped(300)))
     return ownership.missing.filter {
       ownership.members[$0.member].map { $0.since > earliest } == true && fits($0, runner) && fits($0, work)
-        && ownership.health(of: $0.member).mayStart(work)
+        && hasExecutor($0, for: work) != false && ownership.health(of: $0.member).mayStart(work)
     }
   }
 

@@ -77,18 +77,21 @@ def test_jobs_go_around_sick_nodes_until_they_are_repaired(sandbox, store, gates
     cluster.stop(n1, n2, n3)
 
 
-@pytest.mark.parametrize("returns", [True, False])
-def test_a_sick_node_waits_a_while_for_a_peer_that_is_down(sandbox, returns):
-    cluster = Cluster(sandbox, SQLITE, 0)
-    n1, n2 = [cluster.add(config=tool(sandbox, name)) for name in ("n1", "n2")]
-    n1.variables |= {} if returns else SHORT_DELAYS
+@pytest.mark.parametrize(
+    ("kind", "peer"), [("sqlite", "returns"), ("postgres", "returns"), ("sqlite", "stays away"), ("sqlite", "lacks it")]
+)
+def test_a_sick_node_waits_a_while_for_a_peer_that_is_down(sandbox, new_store, kind, peer):
+    cluster = Cluster(sandbox, new_store(kind), 0)
+    n1 = cluster.add(config=tool(sandbox, "n1"))
+    n2 = cluster.add(config={} if peer == "lacks it" else tool(sandbox, "n2"))
+    n1.variables |= SHORT_DELAYS if peer == "stays away" else {}
     cluster.start(n1, n2)
     cluster.runner("r", n1, workers="cluster")
     cluster.runner("local", n1)
     cluster.stop(n2)
     (sandbox.path / "n1.tool").unlink()
     ids = submit(n1, "a", 2, executor="tool") + submit(n1, "b", 2, "local", executor="tool")
-    if returns:
+    if peer == "returns":
         wait_for("the fault", lambda: subjects(n1) == {"n1"})
         cluster.start(n2)
         assert sites(n1, ids) == {"n2"}
