@@ -9,6 +9,7 @@ package struct ExportFile {
   /// `nil` for standard output.
   let path: String?
   private let descriptor: Int32
+  private var canResume = true
 
   /// Streams the export to standard output, where it cannot be resumed.
   package static let standardOutput = ExportFile(path: nil, descriptor: STDOUT_FILENO)
@@ -37,7 +38,7 @@ package struct ExportFile {
     guard descriptor >= 0 else {
       throw CommandFailure(message: "cannot create \(path): \(errorText(errno))", status: .failed)
     }
-    return ExportFile(path: path, descriptor: descriptor)
+    return ExportFile(path: path, descriptor: descriptor, canResume: canResume)
   }
 
   /// Opens an interrupted export and truncates it to its last checkpoint, or creates the file if it is missing.
@@ -116,6 +117,6 @@ package struct ExportFile {
   private func failure(_ verb: String, _ code: Int32) -> CommandFailure {
     CommandFailure(
       message: "cannot \(verb) \(path ?? "standard output"): \(errorText(code))",
-      hints: ["fix the cause, then repeat the command with --resume"], status: .failed)
+      hints: ["fix the cause, then repeat the command\(canResume ? " with --resume" : "")"], status: .failed)
   }
 }

@@ -78,7 +78,6 @@ struct StoreExport: AsyncParsableCommand {
       if let output { unlink(output) }
       var failure = error
       failure.message = "the export failed: \(error.message)"
-      failure.hints.removeAll { $0.contains("--resume") }
       if [ErrorCode.unreachable, ErrorCode.wrongState].contains(error.code) { failure.status = .failed }
       throw failure
     }
