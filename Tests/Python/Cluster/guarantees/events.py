@@ -246,19 +246,24 @@ class RestartInPlace(Event):
     problems = ("service_unplaced",)
 
     def begin(self):
-        self.copies = None if self.other else self.pids()
+        self.copies = None if self.other else self.pids(self.is_in_place)
         self.since = time.time()
         self.process = self.scene.command("cluster", "restart", "--all")
         # The next event meets a restart, and not only its check.
         time.sleep(1 if self.other else 0)
 
-    def pids(self):
+    def is_in_place(self, service, copy):
+        """A service follows its runner, which the previous event may have moved a moment ago."""
+        owner = self.scene.call("get_runner_status", actor_id=service["runner"])["node"]
+        return service.get("node") or service["nodes"] == "all" or copy["node"] == owner
+
+    def pids(self, counts=lambda service, copy: True):
         # The services of a stopped runner may still await their own stop.
         stopped = {each["name"] for each in self.scene.call("get_all_runner_status") if "stop" in each["state"]}
         services = [each for each in self.scene.call("service.list") if each["runner"] not in stopped]
         names = [each["name"] for each in services if each["state"] in ("running", "halted")]
         running = [self.scene.call("service.get", name=name) for name in names]
-        return {(service["name"], copy["pid"]) for service in running for copy in service["copies"]}
+        return {(each["name"], copy["pid"]) for each in running for copy in each["copies"] if counts(each, copy)}
 
     def recover(self):
         self.finish(self.process, "cluster", "restart", "--all", unless=self.replace_the_dead)
