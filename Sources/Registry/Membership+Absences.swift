@@ -85,6 +85,11 @@ extension Membership {
     }
   }
 
+  /// Does not wait for `watchAbsences`, because this node may stop as soon as the removal is acknowledged.
+  func noteRemoval(of peer: NodeName) async {
+    await noteLastMember(peers: Set(view.ownership.members.keys).union([peer.member]).subtracting([node.member]))
+  }
+
   private func noteLastMember(peers: Set<MemberName>) async {
     guard !view.ownership.hasPeers else { return await setMemberNote(.lastMember, node.member, to: nil) }
     guard !peers.isEmpty else { return }

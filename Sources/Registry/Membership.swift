@@ -143,6 +143,7 @@ package actor Membership: NodeActor {
     view.keep(await cluster.members)
     reconciliation.request()
     view.changed()
+    await noteRemoval(of: target)
   }
 
   /// Why the node is not ready to serve calls; `nil` if it is ready.

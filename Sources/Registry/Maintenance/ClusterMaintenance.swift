@@ -92,7 +92,10 @@ package actor ClusterMaintenance: NodeActor {
     let deadline = ContinuousClock.now + ClusterSystem.defaultLimit
     while rest == nil, ContinuousClock.now < deadline {
       let isGone = target == node ? await cluster.isClosed : await cluster.member(target.member) == nil
-      if isGone { return .decommissioned(target) }
+      if isGone {
+        if target != node { await membership.noteRemoval(of: target) }
+        return .decommissioned(target)
+      }
       guard await view.change(within: .milliseconds(20)) else { break }
     }
     let holdings = rest ?? NodeHoldings()

@@ -5,9 +5,11 @@ import shutil
 import subprocess
 import time
 
+import pytest
 from harness import Cluster, members, problems, settled, sql
 from live_nodes import PATIENCE, wait_for
 from test_changing_machines import later
+from test_disks import gauge
 from test_join import Machine, echo, store_flags
 
 RESERVED = "hero-supervisor-member.invalid"
@@ -119,6 +121,23 @@ def test_a_signal_does_not_cut_the_stop_of_a_decommissioned_node_short(sandbox, 
         time.sleep(0.0005)
     assert n2.process.returncode == 0
     assert sql(store["postgres"]["url"], "SELECT name FROM hero_nodes WHERE NOT is_over") == "n1"
+
+
+@pytest.mark.parametrize("method", ["node.decommission", "cluster.forget"])
+def test_the_last_node_misses_nobody_even_if_it_dies_right_after_the_removal(sandbox, new_store, method):
+    cluster = Cluster(sandbox, new_store("postgres"), 2)
+    n1, n2 = cluster.nodes
+    if method == "cluster.forget":
+        cluster.kill(n1)
+        wait_for("its failure", lambda: members(n2)["n1"] == "failed")
+        n2.call(method, node="n1")
+    else:
+        wait_for("the decommissioning", lambda: n2.call(method, node="n1")["state"] == "decommissioned")
+    cluster.kill(n2)
+    n1.process.wait(PATIENCE)
+    cluster.start(n2)
+    wait_for("a failed search for its seed", lambda: n2.call("cluster.status")["alone"])
+    assert gauge(n2, "hero_cluster_alone") == 0
 
 
 def test_all_members_that_are_gone_are_forgotten(sandbox, new_store):
