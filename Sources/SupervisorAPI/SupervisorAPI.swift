@@ -24,6 +24,7 @@ public struct SupervisorAPI: Sendable {
   package var webhookTester: (any WebhookTester)?
   package var storeMover: (any StoreMover)?
   package let waits: JobWaits
+  let unrecordedStops = UnrecordedStops()
   var catalog: CatalogWriters {
     CatalogWriters(host: registry, records: RecordWriter(records), vault: secrets, keys: authenticator.created)
   }

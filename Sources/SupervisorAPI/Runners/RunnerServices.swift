@@ -1,11 +1,18 @@
 import EventLoop
 import JSONRPC
 import Supervisor
+import Synchronization
 
 // What the runner methods do with a runner's services.
 
+/// The runners that were told to stop while that could not be noted in their services' records.
+final class UnrecordedStops: Sendable {
+  let runners = Mutex<Set<RunnerName>>([])
+}
+
 extension SupervisorAPI {
   func startRunner(_ name: RunnerName, _ grant: Grant) async throws(JSONRPCError) {
+    unrecordedStops.runners.withLock { _ = $0.remove(name) }
     try await changing(by: grant) { () async throws(SupervisorError) in try await registry.start(name) }
     if !ownedServices(name).isEmpty { try await catalog.services.setRunnerStop(nil, of: [name]) }
   }
@@ -13,7 +20,9 @@ extension SupervisorAPI {
   /// The jobs end first, because the services may be the workers that run them.
   func stopRunner(_ name: RunnerName, force: Bool, _ grant: Grant) async throws(JSONRPCError) {
     // The runner must stop even if the records cannot be written. The second write then reports that.
-    if !ownedServices(name).isEmpty { try? await catalog.services.setRunnerStop(.pending, of: [name]) }
+    if !ownedServices(name).isEmpty, (try? await catalog.services.setRunnerStop(.pending, of: [name])) == nil {
+      unrecordedStops.runners.withLock { _ = $0.insert(name) }
+    }
     try await changing(by: grant) { () async throws(SupervisorError) in try await registry.stop(name, force: force) }
     let services = ownedServices(name)
     if services.isEmpty { return }
@@ -31,12 +40,16 @@ extension SupervisorAPI {
     }
   }
 
-  /// Stops the services of this node's runners after a `stopRunner` that was interrupted. Runs until it is cancelled.
+  /// Stops the services after a `stopRunner` that was interrupted, or could not write. Runs until it is cancelled.
   package func completeRunnerStops() async {
     // A call that is still there needs a moment to say whether its stop is forced.
     var idle: Set<RunnerName> = []
     await registry.loop.repeating("stop the services of a stopped runner", every: .seconds(2), logger: logger) {
       let earlier = exchange(&idle, with: [])
+      for name in unrecordedStops.runners.withLock({ $0 }) {
+        try await catalog.services.setRunnerStop(.pending, of: [name])
+        unrecordedStops.runners.withLock { _ = $0.remove(name) }
+      }
       for name in registry.overrides.services.stoppingRunners {
         let status = await registry.local.runners[name]?.status(queued: 0)
         if status?.state == .stopped, status?.running == 0 { idle.insert(name) }

@@ -4,9 +4,10 @@ import re
 import time
 
 from database import outage
-from harness import SAFE_LEASE, settled, submit, with_lease
+from harness import SAFE_LEASE, Cluster, error_code, settled, submit, with_lease
 from holders import ALL, JOB_LEASE, REMOTE, Holders, completed, expect, finish, release, wait_for_ends, wait_for_starts
 from live_nodes import wait_for
+from service_probes import wait_for_state
 
 
 def test_an_owner_that_returns_after_the_lease_gets_the_results(sandbox, new_store):
@@ -105,3 +106,16 @@ def test_an_outage_costs_neither_a_moved_lease_nor_a_result_that_its_owner_has_n
         assert settled(holders.node, "work.renew", leases=[work["lease"]])[0]["state"] == "active"
         holders.cluster.kill(holders.owner)
     assert [holders.call("job.result", job_id=name) for name in names] == [{"success": f"{n}\n"} for n in names]
+
+
+def test_a_runner_that_stops_in_an_outage_stops_its_services_afterwards(sandbox, new_store):
+    store = new_store("postgres")
+    cluster = Cluster(sandbox, store, 2)
+    n1, n2 = cluster.nodes
+    cluster.runner("r", n1)
+    n2.call("service.create", name="web", runner="r", payload="exec sleep 600")
+    wait_for_state(n2, "web", "running")
+    with outage(store):
+        assert error_code(n2, "stop_runner", actor_id="r") == -32009
+    assert settled(n2, "get_runner_status", actor_id="r")["state"] == "stopped"
+    wait_for_state(n2, "web", "stopped")
