@@ -101,6 +101,9 @@ class Scene:
         self.note(f"{node.name} gets {number.name}")
         self.may_interrupt(node.name)
         self.true_problems.add(("node_down", node.name))
+        if self.available and all(map(self.is_drained, self.available)):
+            # A drained node adopts no runner.
+            self.true_problems |= {"schedule_failing", "queue_unserved"}
         node.down_since = time.time()
         node.process.send_signal(number)
         return node.process.wait(self.patience)
