@@ -176,6 +176,8 @@ class RunnerOrder(Event):
     def recover(self):
         if self.other and self.other.refuses_writes and self.other.is_over.wait(self.scene.patience):
             if self.process.poll():
+                # A refused order may show its effect without being durable, so the nodes must accept this one.
+                self.wait_for("the nodes to be ready", lambda: all(node.is_ready() for node in self.scene.available))
                 self.begin()
         self.gate.open()
         status = self.process.wait(self.scene.patience)
