@@ -10,6 +10,11 @@ final class UnrecordedStops: Sendable {
   let runners = Mutex<Set<RunnerName>>([])
 }
 
+/// An error as the log shows it.
+private struct StopFailure: Error, CustomStringConvertible {
+  let description: String
+}
+
 extension SupervisorAPI {
   func startRunner(_ name: RunnerName, _ grant: Grant) async throws(JSONRPCError) {
     unrecordedStops.runners.withLock { _ = $0.remove(name) }
@@ -27,6 +32,7 @@ extension SupervisorAPI {
     let services = ownedServices(name)
     if services.isEmpty { return }
     try await catalog.services.setRunnerStop(force ? .forced : .pending, of: [name])
+    unrecordedStops.runners.withLock { _ = $0.remove(name) }
     try await stopPendingServices(of: name)
   }
 
@@ -46,18 +52,27 @@ extension SupervisorAPI {
     var idle: Set<RunnerName> = []
     await registry.loop.repeating("stop the services of a stopped runner", every: .seconds(2), logger: logger) {
       let earlier = exchange(&idle, with: [])
-      for name in unrecordedStops.runners.withLock({ $0 }) {
-        try await catalog.services.setRunnerStop(.pending, of: [name])
-        unrecordedStops.runners.withLock { _ = $0.remove(name) }
-      }
-      for name in registry.overrides.services.stoppingRunners {
-        let status = await registry.local.runners[name]?.status(queued: 0)
-        if status?.state == .stopped, status?.running == 0 { idle.insert(name) }
-      }
-      _ = try await Array(idle.intersection(earlier)).concurrentMapUntilFailure(atOnce: 64) {
-        (name) async throws(JSONRPCError) in try await stopPendingServices(of: name)
+      do throws(JSONRPCError) {
+        try await recordStops()
+        for name in registry.overrides.services.stoppingRunners {
+          let status = await registry.local.runners[name]?.status(queued: 0)
+          if status?.state == .stopped, status?.running == 0 { idle.insert(name) }
+        }
+        _ = try await Array(idle.intersection(earlier)).concurrentMapUntilFailure(atOnce: 64) {
+          (name) async throws(JSONRPCError) in try await stopPendingServices(of: name)
+        }
+      } catch {
+        throw StopFailure(description: error.message)
       }
     }
+  }
+
+  /// A forced stop is noted as pending too, which has no effect if another node has started the runner since.
+  private func recordStops() async throws(JSONRPCError) {
+    let names = unrecordedStops.runners.withLock { $0 }
+    if names.isEmpty { return }
+    try await catalog.services.setRunnerStop(.pending, of: Array(names))
+    unrecordedStops.runners.withLock { $0.subtract(names) }
   }
 
   /// The services go first, so that an interrupted removal leaves none to a later runner of this name.

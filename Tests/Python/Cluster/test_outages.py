@@ -112,10 +112,16 @@ def test_a_runner_that_stops_in_an_outage_stops_its_services_afterwards(sandbox,
     store = new_store("postgres")
     cluster = Cluster(sandbox, store, 2)
     n1, n2 = cluster.nodes
-    cluster.runner("r", n1)
-    n2.call("service.create", name="web", runner="r", payload="exec sleep 600")
-    wait_for_state(n2, "web", "running")
+    for name in "r", "s":
+        cluster.runner(name, n1)
+        n2.call("service.create", name=name, runner=name, payload="exec sleep 600")
+        wait_for_state(n2, name, "running")
+    log = sandbox.path / "n2.log"
     with outage(store):
         assert error_code(n2, "stop_runner", actor_id="r") == -32009
-    assert settled(n2, "get_runner_status", actor_id="r")["state"] == "stopped"
-    wait_for_state(n2, "web", "stopped")
+        n2.respond("stop_all", {})
+        wait_for("the warning", lambda: "cannot stop the services" in log.read_text())
+    assert "JSONRPCError" not in log.read_text()
+    for name in "r", "s":
+        assert settled(n2, "get_runner_status", actor_id=name)["state"] == "stopped"
+        wait_for_state(n2, name, "stopped")
