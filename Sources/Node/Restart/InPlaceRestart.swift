@@ -97,8 +97,8 @@ actor InPlaceRestart: NodeRestarter {
       workerCertificates: certificates, mustStop: mustStop, work: registry.workKeeper.assumeIsolated { $0.keep() })
     (handover.report.jobs, handover.report.copies) = (handover.work.allAttempts.count, handover.work.replicas.count)
     let variables = store.shared?.options.preferredServer.map { ["\(NodeStore.serverVariable)=\($0)"] } ?? []
-    let failure = handover.execute(program, adding: variables)
-    (handover.report.state, handover.report.error) = (.failed, failure.message)
+    // The report stays pending, because the peers hold their calls only for that long.
+    handover.report.error = handover.execute(program, adding: variables).message
     Self.abandon(handover.execute(.running, adding: variables), logger)
   }
 
@@ -106,8 +106,8 @@ actor InPlaceRestart: NodeRestarter {
   func finish(_ server: HTTPServer, hadPeers: Bool) async {
     guard var report = lastRestart else { return }
     if report.state == .pending {
-      report.state = .done
-      if hadPeers, await !findsPeer() {
+      report.state = report.error == nil ? .done : .failed
+      if report.state == .done, hadPeers, await !findsPeer() {
         report.error = "it reaches none of its peers; check its cluster keys and certificates"
       }
     }
