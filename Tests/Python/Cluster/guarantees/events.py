@@ -246,30 +246,35 @@ class RestartInPlace(Event):
     problems = ("service_unplaced",)
 
     def begin(self):
-        self.copies = None if self.other else self.pids(self.is_in_place)
+        self.copies = None if self.other else self.running()
+        self.owners = {each["name"]: each["node"] for each in self.scene.call("get_all_runner_status")}
         self.since = time.time()
         self.process = self.scene.command("cluster", "restart", "--all")
         # The next event meets a restart, and not only its check.
         time.sleep(1 if self.other else 0)
 
-    def is_in_place(self, service, copy):
-        """A service follows its runner, which the previous event may have moved a moment ago."""
-        owner = self.scene.call("get_runner_status", actor_id=service["runner"])["node"]
-        return service.get("node") or service["nodes"] == "all" or copy["node"] == owner
-
-    def pids(self, counts=lambda service, copy: True):
+    def running(self):
         # The services of a stopped runner may still await their own stop.
         stopped = {each["name"] for each in self.scene.call("get_all_runner_status") if "stop" in each["state"]}
         services = [each for each in self.scene.call("service.list") if each["runner"] not in stopped]
         names = [each["name"] for each in services if each["state"] in ("running", "halted")]
         running = [self.scene.call("service.get", name=name) for name in names]
-        return {(each["name"], copy["pid"]) for each in running for copy in each["copies"] if counts(each, copy)}
+        return {(each["name"], each["runner"], c["node"], c["pid"]) for each in running for c in each["copies"]}
+
+    def lost(self):
+        """A copy may follow its runner, which the previous event may have moved a moment before the restart."""
+        now = self.running()
+        followed = self.at_owner(now) - self.at_owner(self.copies)
+        return {copy for copy in self.copies - now if copy[0] not in followed}
+
+    def at_owner(self, copies):
+        return {name for name, runner, node, _ in copies if node == self.owners[runner]}
 
     def recover(self):
         self.finish(self.process, "cluster", "restart", "--all", unless=self.replace_the_dead)
         if self.copies is not None:
             self.scene.settle()
-            self.wait_for(lambda: f"the copies {self.copies} among {self.pids()}", lambda: self.copies <= self.pids())
+            self.wait_for(lambda: f"the copies {self.lost()} among {self.running()}", lambda: not self.lost())
 
     def replace_the_dead(self):
         """Does what systemd would. A restart that meets an outage may miss its limit, and then ends like a crash."""
