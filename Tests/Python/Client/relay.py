@@ -14,12 +14,18 @@ class Relay(socketserver.ThreadingTCPServer):
         super().__init__(("127.0.0.1", 0), socketserver.BaseRequestHandler)
         self.endpoint = f"http://127.0.0.1:{self.server_address[1]}"
         self.is_cut = False
+        #: How many of the next connections end after the client's first bytes.
+        self.refusals = 0
         #: Set when a request was discarded.
         self.has_dropped = threading.Event()
         self._port = port
         threading.Thread(target=self.serve_forever, args=[0.05], daemon=True).start()
 
     def finish_request(self, request, address):
+        if self.refusals:
+            self.refusals -= 1
+            request.recv(65536)
+            return
         with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", self._port)) as node:
             while True:
                 source = select.select([request, node], [], [])[0][0]

@@ -10,8 +10,9 @@ from unittest import mock
 from both import CLIENTS
 from cluster import Cluster, eventually
 from fake import FakeNode, Lost
+from relay import Relay
 
-from hero_supervisor import ConnectionLost, HeroError, Job, TimedOut, Unauthorized
+from hero_supervisor import CannotConnect, ConnectionLost, HeroError, Job, TimedOut, Unauthorized
 
 PENDING = {"id": 7, "state": "pending", "version": "0.4.0"}
 
@@ -46,6 +47,20 @@ class RestartTests(unittest.TestCase):
             with self.subTest(name), make(cluster.endpoints, cluster.key, **cluster.options, patience=3) as client:
                 process.send_signal(signal.SIGSTOP)
                 threading.Timer(4, process.send_signal, [signal.SIGCONT]).start()
+                self.assertEqual(client.list_runners(), [])
+
+    def test_a_call_outlasts_a_balancer_that_drops_the_tls_handshake(self) -> None:
+        cluster = Cluster(1, by_tls=True)
+        self.addCleanup(cluster.stop)
+        origin, _, port = cluster.endpoints[0].rstrip("/").rpartition(":")
+        relay = Relay(int(port))
+        self.addCleanup(relay.close)
+        endpoint = f"{origin}:{relay.server_address[1]}"
+        for name, make in CLIENTS.items():
+            with self.subTest(name), make(endpoint, cluster.key, **cluster.options) as client:
+                relay.refusals = 5
+                self.assertRaises(CannotConnect, client.list_runners)
+                self.assertEqual(relay.refusals, 2)
                 self.assertEqual(client.list_runners(), [])
 
     def test_a_failure_after_the_check_is_raised(self) -> None:

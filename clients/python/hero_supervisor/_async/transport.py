@@ -26,9 +26,12 @@ _CONTINUE_TIMEOUT = 2.0
 #: For how many seconds a wait avoids an endpoint that has timed out, as long as another one responds.
 _AVOID_SECONDS = 60.0
 
-#: How often the last endpoint may drop a repeatable call, and the seconds before the next try.
+#: How often the last endpoint may drop a handshake or a repeatable call, and the seconds before the next try.
 _MAX_LOSSES = 2
 _LOSS_PAUSE = 0.1
+
+#: How a connection ends during the TLS handshake, for example when a load balancer gives up on the node that it chose.
+_DROPPED_HANDSHAKE = (ssl.SSLEOFError, ssl.SSLZeroReturnError, ConnectionResetError)
 
 
 @dataclass
@@ -123,12 +126,13 @@ class AsyncTransport:
                 # A worker repeats its own calls, and has to know of the outage.
                 if time.monotonic() >= end or call.raises_on_loss or call.method.startswith("work."):
                     raise failure from failure.__cause__
-                if isinstance(error, CannotConnect):
-                    repeats = isinstance(error.__cause__, TimeoutError) and await self._is_listening(endpoint)
+                if isinstance(error, CannotConnect) and isinstance(error.__cause__, TimeoutError):
+                    repeats = await self._is_listening(endpoint)
                 else:
                     losses += 1
+                    is_unsent = isinstance(error, CannotConnect) and isinstance(error.__cause__, _DROPPED_HANDSHAKE)
                     is_cut_off = isinstance(error, ConnectionLost) and not isinstance(error, TimedOut)
-                    repeats = call.repeatable and is_cut_off and losses <= _MAX_LOSSES
+                    repeats = (is_unsent or call.repeatable and is_cut_off) and losses <= _MAX_LOSSES
                 if not repeats:
                     raise failure from failure.__cause__
             await sleep(_LOSS_PAUSE)
