@@ -81,6 +81,8 @@ write_files:
           sleep 5
         fi
       done
+      # A load balancer needs one health check to notice the drain.
+      sleep 3
       # Removes the node from the member list, and deletes nothing.
       hero-supervisor cluster decommission "$name"
 
