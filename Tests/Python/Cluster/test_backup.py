@@ -70,6 +70,9 @@ def test_everything_survives_two_restores(sandbox, new_store, gates, receiver, k
     n1.cli("store", "export", "--cluster", "--output", "first")
     refusal = n1.cli("store", "export", "--cluster", "--output", "first", check=False).stderr
     assert "first already exists" in refusal and "--resume" not in refusal
+    limited = f"trap '' XFSZ; ulimit -f 1; {BINARY} store export --cluster --output large"
+    full = n1.cli("-c", limited, binary="/bin/sh", check=False).stderr
+    assert "cannot write large" in full and "--resume" not in full
     assert (sandbox.path / "first").stat().st_mode & 0o777 == 0o600
     cluster.kill(n1, n2)
 
