@@ -247,7 +247,8 @@ class RestartInPlace(Event):
 
     def begin(self):
         self.copies = None if self.other else self.running()
-        self.owners = {each["name"]: each["node"] for each in self.scene.call("get_all_runner_status")}
+        if self.copies is not None:
+            self.owners = {each["name"]: each["node"] for each in self.scene.call("get_all_runner_status")}
         self.since = time.time()
         self.process = self.scene.command("cluster", "restart", "--all")
         # The next event meets a restart, and not only its check.
