@@ -320,7 +320,8 @@ class LostDisk(Event):
         scene.cluster.wipe(*self.lost)
         scene.loses_jobs |= not scene.is_shared
         # No node is left to see that the others have died, so the new ones wait for their leases.
-        scene.true_problems |= {"node_down"} if scene.is_shared else set()
+        # A firing that the kill interrupted cannot create its job until then.
+        scene.true_problems |= {"node_down", "schedule_failing"} if scene.is_shared else set()
 
     def recover(self):
         self.scene.start(*self.lost)
