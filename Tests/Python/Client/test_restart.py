@@ -62,6 +62,11 @@ class RestartTests(unittest.TestCase):
                 self.assertRaises(CannotConnect, client.list_runners)
                 self.assertEqual(relay.refusals, 2)
                 self.assertEqual(client.list_runners(), [])
+            with self.subTest(name, repeatable=False), make(endpoint, cluster.key, **cluster.options) as client:
+                relay.refusals = 2
+                client.create_key(name, ["read"])
+                self.assertEqual(relay.refusals, 0)
+                self.assertIn(name, [key.name for key in client.list_keys()])
 
     def test_a_failure_after_the_check_is_raised(self) -> None:
         endings = {
