@@ -260,7 +260,9 @@ class RestartInPlace(Event):
         services = [each for each in self.scene.call("service.list") if each["runner"] not in stopped]
         names = [each["name"] for each in services if each["state"] in ("running", "halted")]
         running = [self.scene.call("service.get", name=name) for name in names]
-        return {(each["name"], each["runner"], c["node"], c["pid"]) for each in running for c in each["copies"]}
+        # A halted service keeps its state while a copy stops and starts, as when its runner moves away and back.
+        copies = [(each, c) for each in running for c in each["copies"] if c["pid"] and c["state"] != "stopping"]
+        return {(each["name"], each["runner"], c["node"], c["pid"]) for each, c in copies}
 
     def lost(self):
         """A copy may follow its runner, which the previous event may have moved a moment before the restart."""
