@@ -323,7 +323,7 @@ class LostDisk(Event):
         scene.loses_jobs |= not scene.is_shared
         # No node is left to see that the others have died, so the new ones wait for their leases.
         # A firing that the kill interrupted cannot create its job until then.
-        scene.true_problems |= {"node_down", "schedule_failing"} if scene.is_shared else set()
+        scene.true_problems |= {"node_down", ("schedule_failing", "pipeline")} if scene.is_shared else set()
 
     def recover(self):
         self.scene.start(*self.lost)
