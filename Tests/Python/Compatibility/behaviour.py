@@ -198,11 +198,38 @@ template delete noted
 rpc key.list
 rpc node.features
 store move --yes
+runner create short --retries 1 --backoff 10ms
+runner update short --concurrency 2
+runner show short
+run --runner short --id words -- echo 'a b'
+run --runner short --id twice --retries 1 false
+ps --status failed,timeout
+logs words
+job count --since 1h --search twice --node n1
+job retry --runner short --since 1h --skip-stopped --dry-run
+job delete --runner short --status completed,failed --search words --dry-run
+rpc jobs.retry '{"ids": ["twice", "rules.dump"], "dry_run": true}'
+rpc jobs.stop '{"ids": ["later"], "dry_run": true}'
+apply -f flags.yaml --check
+apply -f missing.yaml --check
+apply -f flags.yaml
+export --name flags
+rpc config.export '{"name": "flags"}'
+schedule update flags --unset env.A --unset timeout
+schedule status flags
+service rollback flags --no-wait
+service update flags --unset env.A
+service rollback flags
+service delete flags
+key show noted
+webhook show idle
+profile show other
 """
 # These come after the metrics, because a restart resets a node's counters.
 LAST_COMMANDS = """
 service delete clock
 runner remove bounded --yes
+runner delete short --yes
 cluster restart n2
 cluster restart missing
 rpc node.status '{"node": "n2"}'
@@ -224,6 +251,13 @@ templates:
     params: {WHO: {pattern: "[a-z]+"}}
     steps: {first: {payload: echo $WHO}, second: {payload: cat first/stdout, input_from: [first]}}
 """
+FLAGS = """
+name: flags
+schedules:
+  flags: {cron: 0 3 29 2 *, runner: short, command: "false", timeout: 30m, retries: 0, env: {A: b}}
+services:
+  flags: {runner: short, command: [sleep, 600], healthy_after: 1s, env: {A: b}}
+"""
 ERRORS = {
     "unknown method": ("no.such.method", {}),
     "invalid parameter": ("jobs.query", {"limit": 0}),
@@ -243,15 +277,18 @@ ERRORS = {
     "unknown webhook": ("webhook.delete", {"name": "missing"}),
     "job above max_resources": ("jobs.create", {"job": job("other", "bounded", resources={"cpus": 2})}),
     "strict without a shell": ("jobs.create", {"job": job("other", "bounded", executor="python", strict=True)}),
+    "rollback of an unknown service": ("service.rollback", {"name": "missing"}),
 }
 ENDED = ["failed", "killed", "slow", "dependent", "expired", "stopped", "no-secret", "no-artifact"]
-ENDED += ["no-directory", "strict", "forced", "rules.check", "rules.skipped", "rules.teardown"]
+ENDED += ["no-directory", "strict", "forced", "rules.check", "rules.skipped", "rules.teardown", "words", "twice"]
 WEBHOOK_SECRET = "whsec_c2VjcmV0LWZvci10ZXN0cy1vbmx5LTI0"
 
 
 def commands(node, lines):
     for line in lines.strip().splitlines():
-        done = node.cli(*shlex.split(line), "--json", check=False)
+        words = shlex.split(line)
+        words.insert(words.index("--") if "--" in words else len(words), "--json")
+        done = node.cli(*words, check=False)
         yield f"`{line}` exits with {done.returncode}"
         rest = done.stdout.strip()
         while rest:
@@ -262,6 +299,9 @@ def commands(node, lines):
             if value and line.startswith("service ") and not line.startswith(("service show", "service list")):
                 # After a change, the copies may be in any state.
                 value.pop("copies", None)
+            if isinstance(value, dict) and line.startswith("service "):
+                # It is present only while a copy is young.
+                value.pop("unproven", None)
             yield from shape(f"`{line}` output", value)
             rest = rest[end:].lstrip()
 
@@ -284,6 +324,16 @@ def members(sandbox, binary):
         yield Node(sandbox, binary, name, {"cluster": cluster, "webhooks": [webhook | {"allow_private": True}]})
 
 
+def attention(sandbox, binary):
+    """Uses a node of its own, on which no other problem comes and goes."""
+    node = Node(sandbox, binary, "alone", {"runners": [{"name": "r"}]}).start()
+    yield from (f"when all is well, {fact}" for fact in commands(node, "status"))
+    node.call("schedule.create", name="failing", cron="0 3 29 2 *", job={"runner": "r", "payload": "false"})
+    node.call("job.result", job_id=node.call("schedule.trigger", name="failing"))
+    wait_for("an item about the failed run", lambda: node.call("cluster.attention")["items"])
+    yield from (f"after a failed run, {fact}" for fact in commands(node, "status\nrpc cluster.attention"))
+
+
 def collect(binary):
     with Sandbox() as sandbox:
         node, peer = members(sandbox, binary)
@@ -291,6 +341,7 @@ def collect(binary):
         attachments.write_inputs(sandbox.path)
         (sandbox.path / "site.yaml").write_text(SITE)
         (sandbox.path / "rules.yaml").write_text(RULES)
+        (sandbox.path / "flags.yaml").write_text(FLAGS)
         for member in (node, peer):
             member.variables |= {"HERO_SECRETS_KEYS": attachments.SECRETS_KEY, "XDG_CONFIG_HOME": str(sandbox.path)}
         node.variables["RECEIVER"] = Receiver(sandbox).url
@@ -313,14 +364,18 @@ def collect(binary):
             yield from values(f"job {name}", node.respond("job.result", [name]).get("result"))
         for path in ("/", "/health", "/ready", "/metrics", "/openrpc.json", "/ws", "/artifacts", "/missing"):
             yield f"GET {path} returns {node.http('GET', path)[0]}"
+        node.cli("cluster", "drain", "n2")
+        yield f"GET /ready?drained=404 at a drained node returns {peer.http('GET', '/ready?drained=404')[0]}"
+        node.cli("cluster", "drain", "n2", "--undo")
         notification = json.dumps({"jsonrpc": "2.0", "method": "list_runners"})
         yield f"a notification to /rpc returns {node.http('POST', '/rpc', notification)}"
         yield from metrics(node.http("GET", "/metrics")[1] + peer.http("GET", "/metrics")[1])
         yield from commands(node, LAST_COMMANDS)
         peer.stop()
         wait_for("n2 to leave", lambda: node.call("cluster.status")["members"]["left"])
-        yield from commands(node, "cluster forget n2")
+        yield from commands(node, "cluster forget n2\ncluster forget --gone")
         yield from commands(peer, "runner status unreachable")
+        yield from attention(sandbox, binary)
 
 
 def api(binary):

@@ -1,5 +1,6 @@
 """Records a data directory from `cluster init`, and yields facts about the cluster that grows from it."""
 
+import contextlib
 import functools
 import http.client
 import json
@@ -11,6 +12,7 @@ from live_nodes import ENVIRONMENT, PATIENCE, Node, Sandbox, wait_for
 from . import archives
 from .facts import shape, values
 
+MEMBER_NAME = "hero-supervisor-member.invalid"
 JOB = ["job", "run", "--runner", "default", "--secret-env", "S=password", "echo $S | base64"]
 
 
@@ -38,6 +40,11 @@ class Member(Node):
         context = ssl.create_default_context(cafile=self.sandbox.path / "n1/ca.pem")
         self.connect = functools.partial(http.client.HTTPSConnection, context=context)
         return super().start()
+
+    def certified_names(self):
+        with contextlib.closing(self.connect(self.address, timeout=PATIENCE)) as connection:
+            connection.connect()
+            return [name for _, name in connection.sock.getpeercert()["subjectAltName"]]
 
     def http(self, method, path, body=None, key=None):
         return super().http(method, path, body, (self.sandbox.path / "n1/admin.secret").read_text().strip())
@@ -69,9 +76,12 @@ def collect(binary, fixtures):
 
         created = first.json("cluster", "token", "create")
         yield from shape("`cluster token create` output", created)
+        yield from shape("`cluster token show` output", first.json("cluster", "token", "show", created["token"]))
         yield from shape("`cluster join` output", joined.json("cluster", "join", created["token"], *joined.flags))
         yield from shape("`cluster token revoke` output", first.json("cluster", "token", "revoke", created["token"]))
         joined.start()
+        for member in (first, joined):
+            yield f"the certificate of {member.name} names {MEMBER_NAME}: {MEMBER_NAME in member.certified_names()}"
         yield from values("secrets at a new member", wait_for("the secret", lambda: joined.call("secret.list")))
 
         first.run("store", "export", "--output", sandbox.path / "export.jsonl")

@@ -8,7 +8,7 @@ import subprocess
 
 from live_nodes import ENVIRONMENT, Node, Sandbox, job, postgres_program, wait_for
 
-from . import archives, attachments, catalog, controls
+from . import archives, attachments, catalog, controls, orders
 from .behaviour import WEBHOOK_SECRET, metrics
 from .facts import shape, values
 from .receiver import Receiver
@@ -100,19 +100,24 @@ def fill(node):
     limits = {"scopes": ["user", "worker"], "runners": ["main"], "caller_id": "shop", "expires_at": FUTURE}
     keys = {name: node.call("key.create", name=name, **limits)["key"] for name in ("valid", "revoked")}
     node.call("key.revoke", name="revoked")
-    return {"keys": keys, "lease": lease, "cursor": cursor} | catalog.fill(node) | controls.fill(node)
+    issued = {"keys": keys, "lease": lease, "cursor": cursor}
+    return issued | catalog.fill(node) | controls.fill(node) | orders.fill(node)
 
 
 def record(binary, fixtures, kind):
     with Sandbox() as sandbox:
         node, url, receiver = node_with_webhook(sandbox, binary, sandbox.store(kind), status=503)
         catalog.configure(node)
+        # With PostgreSQL, a clean stop leaves the file `instance.stopped`.
+        node.start().stop()
         issued = fill(node.start())
         wait_for("a failed webhook delivery", receiver.messages)
+        orders.begin_stops(node)
         node.process.kill()
         node.process.wait()
         (sandbox.path / "issued.json").write_text(json.dumps(issued))
         if url:
+            orders.write_as_peer(url)
             dump = subprocess.check_output([postgres_program("pg_dump"), "--no-owner", url], env=ENVIRONMENT)
             # Older versions of psql do not know these commands.
             dump = re.sub(rb"(?m)^\\(un)?restrict .*\n", b"", dump)
@@ -135,6 +140,10 @@ def has_catalog(fixtures):
 
 def has_controls(fixtures):
     return has_catalog(fixtures) and fixtures.name != "52209536"
+
+
+def has_orders(fixtures):
+    return has_controls(fixtures) and fixtures.name != "cd1a2cfd"
 
 
 def output(node, name, attempt):
@@ -201,8 +210,9 @@ def reopened(binary, fixtures, store):
             subprocess.check_output(restore, input=dump, env=ENVIRONMENT)
         yield from jobs(node.start(), has_history=True)
         events = node.call("events.list", after=issued["cursor"], limit=1000)["events"]
-        # These two jobs may have continued since the node started.
-        yield from values("events", [event for event in events if event["job"] not in ("interrupted", "backing-off")])
+        # These jobs may have continued since the node started.
+        continuing = ["interrupted", "backing-off", *orders.RUNNING]
+        yield from values("events", [event for event in events if event["job"] not in continuing])
         yield from definitions(node)
         for name, key in issued["keys"].items():
             yield from values(f"key {name}", node.respond("key.current", {}, key), ["message", "data"])
@@ -218,6 +228,8 @@ def reopened(binary, fixtures, store):
             yield from catalog.collect(node, Receiver(sandbox), issued, is_import=False)
         if has_controls(fixtures):
             yield from controls.collect(node, issued, is_import=False)
+        if has_orders(fixtures):
+            yield from orders.collect(node, issued, is_import=False)
         yield from shape("cluster.status", node.call("cluster.status"))
         yield from (fact for fact in metrics(node.http("GET", "/metrics")[1]) if " is a " in fact)
 
@@ -245,3 +257,5 @@ def imported(binary, fixtures, store):
             yield from catalog.collect(node, Receiver(sandbox), issued, is_import=True)
         if has_controls(fixtures):
             yield from controls.collect(node, issued, is_import=True)
+        if has_orders(fixtures):
+            yield from orders.collect(node, issued, is_import=True)
