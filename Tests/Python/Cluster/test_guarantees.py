@@ -1,6 +1,7 @@
 """Checks docs/guarantees.md: each event with every feature, and some pairs. `make test-long` has all pairs."""
 
 import functools
+import itertools
 
 import pytest
 from guarantees import driver, plans
@@ -30,14 +31,16 @@ PAIRS = [
     "postgres/patient/stop-job+kill",
     "sqlite/patient/remove-runner+kill",
     "postgres/patient/pause-runner+full-restart",
+    "postgres/patient/2/join,kill",
+    "sqlite/patient/2/failing-jobs+move",
 ]
 
 
 @pytest.mark.parametrize("kind", STORES)
 def test_the_manual_lists_every_feature_and_event(kind):
     assert sorted(promises(kind)) == sorted(FEATURES)
-    listed = EVENT_TITLES + [title for title, _ in table("Orders")]
-    assert sorted(listed) == sorted(event.title for event in EVENTS.values())
+    listed = {row[0] for heading in ("Events", "Orders", "Reports") for row in table(heading)}
+    assert listed == {event.title for event in EVENTS.values()}
 
 
 def single_events():
@@ -60,11 +63,15 @@ def test_a_pair(sandbox, new_store, text):
     driver.play(Plan.parse(text), sandbox, new_store)
 
 
-def test_every_possible_pair_has_one_plan_that_its_text_repeats():
-    found = {tuple(step.event for step in plan.steps): plan for plan in plans.pairs(seed=1)}
-    missing = {(first, second) for first in EVENTS for second in EVENTS} - found.keys()
-    assert missing == {("database-outage", "store-move"), ("store-move", "store-move")}
-    for plan in [*found.values(), *plans.sequences(seed=1, count=20)]:
+def test_every_possible_pair_has_a_plan_on_each_store_that_its_text_repeats():
+    pairs = plans.pairs(seed=1)
+    found = {kind: {tuple(s.event for s in plan.steps) for plan in pairs if plan.store == kind} for kind in STORES}
+    on_sqlite, on_postgres = (EVENTS.keys() - {name} for name in ("database-outage", "store-move"))
+    assert found["postgres"] == set(itertools.product(on_postgres, repeat=2))
+    after_the_move = {("store-move", name) for name in on_postgres}
+    assert found["sqlite"] == set(itertools.product(on_sqlite - {"store-move"}, on_sqlite)) | after_the_move
+    assert {plan.size for plan in pairs} == {2, 3, 4, 5, 6}
+    for plan in [*pairs, *plans.sequences(seed=1, count=20)]:
         assert Plan.parse(str(plan)) == plan
 
 

@@ -1,4 +1,4 @@
-"""Plays every ordered pair of events and some longer sequences, or the given ones."""
+"""Plays every ordered pair of events on both stores, and some longer sequences, or the given ones."""
 
 import argparse
 import json
@@ -17,6 +17,7 @@ from live_nodes import BINARY, ROOT, Sandbox
 from . import driver, plans
 
 OUTPUT = ROOT / ".build/combinations"
+KEPT = ("*.log", "app/ledger", "app/history.pickle")
 
 
 def play_here(plan):
@@ -30,7 +31,7 @@ def play_here(plan):
             kept = OUTPUT / str(plan).replace("/", "_")
             shutil.rmtree(kept, ignore_errors=True)
             kept.mkdir(parents=True)
-            for log in [*sandbox.path.glob("*.log"), *sandbox.path.glob("app/ledger")]:
+            for log in [log for pattern in KEPT for log in sandbox.path.glob(pattern)]:
                 shutil.copy(log, kept)
             print(f"The logs are in {kept}")
             return 1
@@ -40,6 +41,8 @@ def play(plan):
     """Returns the failure, or None. Each plan has its own process, whose end also ends the threads of a failed one."""
     command = [sys.executable, "-B", "-m", __package__, "--here", str(plan)]
     done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    if not done.returncode:
+        print(*(f"{plan}: {line}\n" for line in done.stdout.splitlines()), sep="", end="")
     return done.stdout or f"exit status {done.returncode}" if done.returncode else None
 
 
@@ -63,9 +66,9 @@ class Progress:
 def main():
     parser = argparse.ArgumentParser(prog="scripts/test-combinations", description=__doc__)
     parser.add_argument(
-        "plans", nargs="*", type=plans.Plan.parse, help="such as postgres/defaults/drain+kill@owner,move"
+        "plans", nargs="*", type=plans.Plan.parse, help="such as postgres/defaults/5/drain+kill@owner,move"
     )
-    parser.add_argument("--width", type=int, default=4 * os.cpu_count(), help="how many run at a time")
+    parser.add_argument("--width", type=int, default=2 * os.cpu_count(), help="how many run at a time")
     parser.add_argument("--sequences", type=int, default=20, help="how many longer sequences follow the pairs")
     parser.add_argument("--list", action="store_true", help="only print the plans")
     parser.add_argument("--no-shrinking", action="store_true", help="do not look for a shorter failing sequence")

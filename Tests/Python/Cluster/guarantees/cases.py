@@ -1,9 +1,26 @@
 """Work that is left unfinished before the first event, and must be finished correctly after the last."""
 
-from live_nodes import job, wait_for
+from live_nodes import RPCError, wait_for
 from service_probes import wait_for_state
 
-from .invariants import ended, has_copy
+NOT_FOUND = -32002
+UNFINISHED = ("created", "queued", "running")
+
+
+def ended(scene, name):
+    """Waits for a job's end. Returns None if it was on a lost disk."""
+
+    def get():
+        try:
+            return scene.call("job.get", job_id=name)
+        except RPCError as error:
+            assert error.code == NOT_FOUND and scene.loses_jobs, f"an acknowledged job is lost: {error}"
+
+    def describe():
+        return f"the end of {get()}: {scene.call('job.history', job_id=name)}"
+
+    wait_for(describe, lambda: (get() or {}).get("status") not in UNFINISHED, scene.patience)
+    return get()
 
 
 class Case:
@@ -98,9 +115,9 @@ class MissingSecret(Case):
     change = {"secret_env": {"PASSWORD": "missing"}}
 
     def arrange(self):
-        self.probe = self.work.add_service(self.name, "own")
+        self.work.add_service(self.name, "own")
         before = wait_for_state(self.scene.first, self.name)
-        self.scene.true_problems.add(("service_halted", self.name))
+        self.halt = self.scene.allow_until_closed("service_halted", self.name)
         self.call("service.update", name=self.name, **self.change)
         after = wait_for_state(self.scene.first, self.name, "halted")
         assert [copy["pid"] for copy in after["copies"]] == [before["copies"][0]["pid"]], "the old copy was stopped"
@@ -110,11 +127,13 @@ class MissingSecret(Case):
             return self.call("service.get", name=self.name)
 
         def is_kept():
-            return get()["state"] == "halted" and has_copy(self.probe)
+            return get()["state"] == "halted" and self.work.has_copy(self.name)
 
         wait_for(lambda: f"the old program of {get()}", is_kept, self.scene.patience)
         restored = self.call("service.rollback", name=self.name)
         assert not any(restored.get(field) for field in self.change), restored
+        wait_for_state(self.scene.node, self.name)
+        self.halt.close()
 
 
 class TooLarge(MissingSecret):
@@ -144,21 +163,29 @@ class LargeJob(Case):
     """It needs all devices of a node. Small jobs keep them busy for 100 s, and their runner at its limit."""
 
     title, runner = "A large job passes a stream of small ones", "stream"
-    settings = {"workers": "cluster", "concurrency": 6, "resources": {"devices": 1}, "max_resources": {"devices": 2}}
+    settings = {"workers": "cluster", "resources": {"devices": 1}, "max_resources": {"devices": 2}}
 
     def arrange(self):
         self.add_runner()
+        devices, work = 2 * len(self.scene.cluster.nodes), self.work
+        self.call("runner.update", name=self.runner, concurrency=devices)
         # Their lengths differ, so that no node is empty by chance.
-        jobs = [job(f"stream-{n}", self.runner, f"sleep {2 + n * 7 % 20 / 10}") for n in range(200)]
-        self.call("jobs.submit", jobs=jobs)
-        self.work.may_fail.add(self.work.submit("stream-last", self.runner))
-        wait_for("busy devices", lambda: self.call("jobs.query", runner=self.runner, status="running")["jobs"][5:])
+        scripts = {f"stream-{n}": work.script(seconds=(2 + n * 7 % 20 / 10) * devices / 6) for n in range(200)}
+        scripts["stream-last"] = work.script()
+        self.small = list(scripts)
+        work.submit_scripts(self.runner, scripts)
+
+        def are_busy():
+            return len(self.call("jobs.query", runner=self.runner, status="running")["jobs"]) >= devices
+
+        wait_for("busy devices", are_busy)
         self.work.submit("stream-large", self.runner, priority=100, resources={"devices": 2})
 
     def check_after_jobs(self):
         if ended(self.scene, "stream-large"):
             large, last = (self.work.starts(f"stream-{name}") for name in ("large", "last"))
             assert large and (not last or large[0].time < last[0].time), "the large job waited for all small ones"
+        self.work.note_stop(*self.small)
         self.call("jobs.stop", filter={"runner": self.runner})
 
 

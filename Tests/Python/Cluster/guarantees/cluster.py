@@ -1,13 +1,15 @@
-"""Three nodes from `cluster init` and `cluster join`."""
+"""Nodes from `cluster init` and `cluster join`."""
 
+import contextlib
 import functools
 import http.client
+import itertools
 import json
 import shutil
 import socket
 import subprocess
 
-from harness import Cluster, Member, merged
+from harness import LONGEST_STALL, Cluster, Member, merged
 from live_nodes import BINARY, ENVIRONMENT, KEY, PATIENCE
 
 # What an operator restores before a node starts on a new disk.
@@ -44,6 +46,15 @@ class JoinedNode(Member):
     def cli_endpoint(self):
         return f"unix:{self.data}/api.sock"
 
+    def try_call(self, method, /, **params):
+        """Returns None instead of any error, also if the node freezes meanwhile."""
+        request = json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": params})
+        headers = {"Authorization": f"Bearer {KEY}", "Content-Type": "application/json"}
+        with contextlib.closing(self.connect(self.address, timeout=LONGEST_STALL)) as connection:
+            with contextlib.suppress(OSError, http.client.HTTPException):
+                connection.request("POST", "/", request, headers)
+                return json.load(connection.getresponse()).get("result")
+
     def install(self, binary):
         link = self.program.with_suffix(".new")
         link.symlink_to(binary)
@@ -65,9 +76,10 @@ class JoinedNode(Member):
 
 
 class JoinedCluster(Cluster):
-    def __init__(self, sandbox, url, config, confines=False):
+    def __init__(self, sandbox, url, size, config, confines=False):
         """`url` is that of the database, or None for SQLite. `config` is merged into each node's file."""
-        self.sandbox, self.nodes = sandbox, [JoinedNode(sandbox, f"n{number}") for number in (1, 2, 3)]
+        self.sandbox, self.nodes = sandbox, [JoinedNode(sandbox, f"n{number}") for number in range(1, size + 1)]
+        self.numbers = itertools.count(size + 1)
         self.config = merged({"cluster": {"seeds": [node.peers for node in self.nodes]}}, config)
         self.check_patience(config.get("store", {}).get("postgres", {}), config.get("cluster", {}).get("profile"))
         first = self.nodes[0]
@@ -84,6 +96,12 @@ class JoinedCluster(Cluster):
             # With them, the first node would have waited for the others.
             node.configure(self.config)
         self.start()
+
+    def new_node(self):
+        """Returns a node that has yet to join."""
+        node = JoinedNode(self.sandbox, f"n{next(self.numbers)}")
+        node.others = self.nodes
+        return node
 
     def wipe(self, *nodes):
         """Deletes all but the configuration and the credentials."""

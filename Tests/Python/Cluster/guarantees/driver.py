@@ -4,6 +4,7 @@ import threading
 import time
 from concurrent.futures import FIRST_EXCEPTION, Future, wait
 
+from . import known_faults
 from .plans import EVENTS, SETTINGS
 from .scene import Scene
 from .work import Work
@@ -13,21 +14,32 @@ OVERLAP = 8
 
 
 def play(plan, sandbox, new_store, work=Work, **settings):
-    needs_volumes = any(EVENTS[step.event].needs_volumes for step in plan.steps)
-    scene = Scene(sandbox, new_store, plan.store, SETTINGS[plan.settings] | settings, work, needs_volumes)
+    scene = Scene(sandbox, new_store, plan, SETTINGS[plan.settings] | settings, work)
     scene.work.arrange()
     played = []
     for group in plan.groups():
         events = [EVENTS[step.event](scene, step.target) for step in group]
         scene.work.before_events()
-        for event in events:
-            event.prepare()
-        scene.note(f"== {' + '.join(event.title for event in events)}")
-        overlap(*events) if len(events) == 2 else run(scene, *events)
-        scene.settle()
+        with scene.episode():
+            for event in events:
+                event.prepare()
+            scene.note(f"== {' + '.join(event.title for event in events)}")
+            overlap(*events) if len(events) == 2 else run(scene, *events)
+            scene.settle()
+            scene.work.await_progress()
         played += events
     scene.note("== checks")
-    scene.work.check(played)
+    judge(plan, scene.work.check(played))
+
+
+def judge(plan, violations):
+    unknown = []
+    for violation in violations:
+        if explanation := known_faults.explanation(plan, violation):
+            print(f"Expected failure: {explanation} ({violation})")
+        else:
+            unknown.append(violation)
+    assert not unknown, "\n".join([f"violations: {len(unknown)}", *unknown])
 
 
 def run(scene, event):

@@ -5,6 +5,9 @@ import time
 
 from live_nodes import wait_for
 
+from .history import UNPINNED, Problem
+from .reports import FAULT_DELAY
+
 
 class Event:
     """`begin` returns once the event is in effect, and `recover` once it is over. Another may begin in between."""
@@ -14,6 +17,7 @@ class Event:
     stores, store_afterwards = ("sqlite", "postgres"), None
     # Whether one node less accepts runners afterwards.
     takes_node = False
+    adds_node = False
     # Whether it replaces all stores, or some node's, so that nothing can be in progress meanwhile.
     is_exclusive = False
     # Whether a node or the database does not respond while it lasts.
@@ -29,7 +33,7 @@ class Event:
     # Whether it is an order that waits for a job of its own.
     waits_for_job = False
     needs_volumes = False
-    # The kinds of problem that it makes true.
+    # The kinds of problem that it may make true. `require` names those that it must.
     problems = ()
 
     def __init__(self, scene, target):
@@ -51,7 +55,7 @@ class Event:
         owner = self.scene.owners().get(self.scene.work.runners[0]) if self.wanted == "owner" else self.wanted
         self.target = next((node for node in self.scene.cluster.nodes if node.name == owner), None)
         self.target = self.target or self.scene.cluster.nodes[0]
-        self.scene.true_problems.update(self.problems)
+        self.scene.allow(*self.problems)
 
     def begin(self):
         raise NotImplementedError
@@ -61,6 +65,16 @@ class Event:
 
     def verify(self):
         """Checks after the last event that this one's effect has lasted, and then undoes it."""
+
+    def require(self, kind, subject=None, delay=FAULT_DELAY):
+        """Close the result when the repair begins. Another event may take away the node that reports the problem."""
+        self.scene.allow((kind, subject))
+        problem = Problem(kind, subject, delay, must_stay=not self.other)
+        return self.scene.add(self.scene.history.required_problems, problem)
+
+    def moves_services(self):
+        """The unpinned services may leave the target."""
+        self.scene.excuse(UNPINNED, place=self.target.name, moves=True)
 
     def wait_for(self, description, condition):
         return wait_for(description, condition, self.scene.patience)

@@ -10,10 +10,14 @@ from live_nodes import BINARY, job
 from volumes import disk, low_disks
 
 from .event import Event
-from .scene import EVERYWHERE
+from .history import ALL, ALL_BUT_PINNED, EVERYWHERE, FIRINGS, JOBS, NODES, SERVICES, UNPINNED, Span
+from .reports import FAULT_DELAY, STANDSTILL_DELAY
 
 # What SQLite nodes report about the work of a member that is down, or has returned.
 OF_ABSENCE = ("run_lost", "run_out_of_order", "results_held", "service_unplaced", "node_alone")
+# In seconds: how long after a node's lease its runners move (docs/failures.md), and the time limit of a restart in
+# place (docs/operations/restart.md).
+TAKEOVER, RESTART_LIMIT = 6, 30
 
 
 class NodeFault(Event):
@@ -38,10 +42,12 @@ class Kill(NodeFault):
         self.target = self.scene.take(self.target)
         with self.scene.work.killing():
             self.scene.stop(self.target, signal.SIGKILL)
+        self.report = self.require("node_down", self.target.name)
         self.scene.work.outage_began()
         self.expect_failure()
 
     def recover(self):
+        self.report.close()
         self.scene.start(self.target)
 
 
@@ -60,9 +66,16 @@ class SilentHost(NodeFault):
         scene = self.scene
         self.target, self.since = scene.take(self.target), time.time()
         scene.note(f"{self.target.name} freezes")
-        scene.true_problems |= {"node_down", "lease_too_short", "database_unavailable"}
+        # When it continues, it may blame its peers and the database.
+        scene.allow("node_down", "lease_too_short", "database_unavailable")
+        self.report = self.require("node_down", self.target.name, scene.detection + FAULT_DELAY)
         if scene.is_shared:
-            scene.may_interrupt(self.target.name)
+            scene.pause(ALL_BUT_PINNED, scene.node_lease + TAKEOVER)
+            self.target.excuse = scene.excuse(ALL_BUT_PINNED, place=self.target.name)
+        else:
+            scene.pause(JOBS, scene.detection)
+            scene.excuse(FIRINGS, splits=True)
+            self.target.excuse = scene.excuse(UNPINNED, place=self.target.name, splits=True)
         scene.was_split |= not scene.is_shared
         self.target.process.send_signal(signal.SIGSTOP)
         scene.work.outage_began()
@@ -79,6 +92,7 @@ class SilentHost(NodeFault):
 
         if any(not scene.is_drained(node) for node in scene.cluster.nodes if node is not self.target):
             self.wait_for("the takeover", is_taken_over)
+        self.report.close()
         scene.note(f"{self.target.name} continues")
         self.target.process.send_signal(signal.SIGCONT)
         scene.note_absence(self.target, self.since)
@@ -101,23 +115,30 @@ class DatabaseOutage(Event):
         self.seconds = min(scene.job_lease, scene.node_lease) + 1
         self.stack, self.since = scene.sandbox.enter_context(contextlib.ExitStack()), time.time()
         scene.note("the database stops")
+        self.pause = scene.pause(JOBS)
         self.stack.enter_context(outage(scene.database))
+        self.report = self.require("database_unavailable")
         scene.work.outage_began()
 
     def recover(self):
         scene = self.scene
         time.sleep(max(self.since + self.seconds - time.time(), 0))
+        self.report.close()
         self.stack.close()
+        self.pause.close()
         scene.note("the database is back")
-        if time.time() - self.since > scene.node_lease * 0.8 - 5:
-            scene.true_problems |= {"lease_too_short", "service_unplaced"}
-            for node in scene.cluster.nodes:
-                scene.may_interrupt(node.name, self.since)
         # Without the database, only the owner can renew a job's lease.
         stops_node = self.other and (self.other.is_outage or isinstance(self.other, RestartInPlace))
-        lacks_owner = stops_node or self.seconds > scene.node_lease * 0.8
-        if lacks_owner and scene.outlasts_job_leases(self.since):
-            scene.may_interrupt(EVERYWHERE, self.since)
+        is_too_long = time.time() - self.since > scene.node_lease * 0.8 - 5
+        ends_job_leases = (is_too_long or stops_node) and scene.outlasts_job_leases(self.since)
+        if is_too_long:
+            scene.allow("lease_too_short", "service_unplaced", since=self.since)
+            scene.excuse(ALL_BUT_PINNED, start=self.since, place=EVERYWHERE if ends_job_leases else NODES)
+        elif ends_job_leases:
+            scene.excuse(JOBS, start=self.since)
+        # A service that has stopped cannot start without the database.
+        if is_too_long or self.other:
+            self.pause.names = ALL_BUT_PINNED
 
 
 class BrokenMachine(Event):
@@ -129,6 +150,15 @@ class BrokenMachine(Event):
         self.has_peer = sum(not self.scene.is_drained(node) for node in self.scene.cluster.nodes) > 1
         if self.has_peer and not self.scene.is_drained(self.target):
             self.scene.cluster.runner(self.probe, self.target)
+
+    def breaks(self, kind):
+        self.scene.broken.append(self.target)
+        self.moves_services()
+        self.report = self.require(kind, self.target.name)
+
+    def heals(self):
+        self.report.close()
+        self.scene.broken.remove(self.target)
 
     def runs_elsewhere(self):
         if self.probe not in self.scene.owners():
@@ -150,16 +180,25 @@ class SickNode(BrokenMachine):
 
     def begin(self):
         self.work, self.misplaced = self.target.data / "work", self.target.data / "misplaced"
-        self.work.rename(self.misplaced)
+        self.breaks("node_unhealthy")
+        self.misplace()
         if self.other or self.runs_elsewhere():
             return
         # The node still held the directory that the previous repair deleted, so it has healed itself with a new one.
         assert self.work.exists()
-        self.recover()
-        self.work.rename(self.misplaced)
+        self.repair()
+        self.misplace()
         assert self.runs_elsewhere()
 
+    def misplace(self):
+        self.work.rename(self.misplaced)
+        self.scene.history.lost_scripts.append(time.time())
+
     def recover(self):
+        self.heals()
+        self.repair()
+
+    def repair(self):
         # A node that has started meanwhile has made a new one.
         with contextlib.suppress(FileExistsError):
             self.work.mkdir(0o711)
@@ -185,6 +224,7 @@ class FullDisk(BrokenMachine):
     def begin(self):
         scene = self.scene
         volume = scene.volumes[self.target.name]
+        self.breaks("disk_low")
         volume.fill()
         self.expect("the problem", lambda: self.target.name in low_disks(scene.node))
         self.expect("the refusal", lambda: scene.is_shared or disk(self.target)["full"])
@@ -192,7 +232,36 @@ class FullDisk(BrokenMachine):
         self.expect("a job to run elsewhere", lambda: volume.fill() or self.runs_elsewhere())
 
     def recover(self):
+        self.heals()
         self.scene.volumes[self.target.name].free()
+
+
+class FailingJobs(Event):
+    """Every job of one stream fails, as with an expired password, until that has been reported."""
+
+    title, runner = "Failing jobs", "spread"
+
+    @classmethod
+    def may_overlap(cls, earlier):
+        return super().may_overlap(earlier) and earlier is not cls
+
+    def begin(self):
+        scene = self.scene
+        scene.allow(("jobs_failing", self.runner))
+        # A new owner counts the failures from zero, so the delay begins after the other event.
+        self.pause = scene.pause(self.runner, is_ordered=True)
+        scene.work.failure_mark(self.runner).touch()
+
+    def recover(self):
+        scene = self.scene
+        if self.other:
+            self.wait_for("the end of the other event", self.other.is_over.is_set)
+        self.pause.close()
+        pause, report = scene.pause(self.runner), self.require("jobs_failing", self.runner, STANDSTILL_DELAY)
+        scene.work.await_reports()
+        report.close()
+        scene.work.failure_mark(self.runner).unlink()
+        pause.close()
 
 
 class Restart(NodeFault):
@@ -250,6 +319,7 @@ class RestartInPlace(Event):
         if self.copies is not None:
             self.owners = {each["name"]: each["node"] for each in self.scene.call("get_all_runner_status")}
         self.since = time.time()
+        self.pause = self.scene.pause(JOBS, RESTART_LIMIT * len(self.scene.cluster.nodes))
         self.process = self.scene.command("cluster", "restart", "--all")
         # The next event meets a restart, and not only its check.
         time.sleep(1 if self.other else 0)
@@ -275,6 +345,7 @@ class RestartInPlace(Event):
 
     def recover(self):
         self.finish(self.process, "cluster", "restart", "--all", unless=self.replace_the_dead)
+        self.pause.close()
         if self.copies is not None:
             self.scene.settle()
             self.wait_for(lambda: f"the copies {self.lost()} among {self.running()}", lambda: not self.lost())
@@ -286,8 +357,8 @@ class RestartInPlace(Event):
             if node not in scene.taken and node.process.poll() is not None and self.other.may_fail_restarts:
                 scene.note(f"{node.name} has died in its restart")
                 scene.taken.add(node)
-                scene.may_interrupt(node.name, self.since)
-                scene.true_problems |= {("node_down", node.name), *OF_ABSENCE}
+                node.excuse = scene.excuse(place=node.name, start=self.since)
+                scene.allow(("node_down", node.name), *OF_ABSENCE, since=self.since)
                 node.down_since = self.since
                 scene.start(node)
 
@@ -300,7 +371,9 @@ class Upgrade(RestartInPlace):
     def prepare(self):
         super().prepare()
         self.target.install(os.environ.get("HERO_OLD_BINARY") or BINARY)
+        pause = self.scene.pause(JOBS, RESTART_LIMIT)
         self.scene.node.cli("cluster", "restart", self.target.name)
+        pause.close()
         self.scene.settle()
         self.target.install(BINARY)
 
@@ -320,10 +393,16 @@ class LostDisk(Event):
             for node in self.lost:
                 scene.stop(node, signal.SIGKILL)
         scene.cluster.wipe(*self.lost)
-        scene.loses_jobs |= not scene.is_shared
-        # No node is left to see that the others have died, so the new ones wait for their leases.
-        # A firing that the kill interrupted cannot create its job until then.
-        scene.true_problems |= {"node_down", ("schedule_failing", "pipeline")} if scene.is_shared else set()
+        if scene.is_shared:
+            # No node is left to see that the others have died, so the new ones wait for their leases.
+            # A firing that the kill interrupted cannot create its job until then.
+            scene.pause(ALL, scene.node_lease + TAKEOVER)
+            scene.allow("node_down", "runner_unavailable", ("schedule_failing", "pipeline"))
+        else:
+            scene.loses_jobs = True
+            scene.history.losses.append(Span(start=0, end=time.time()))
+            # Only the lost disk knew of the latest firings.
+            scene.excuse(FIRINGS, start=0, splits=True)
 
     def recover(self):
         self.scene.start(*self.lost)
@@ -336,15 +415,17 @@ class Restore(Event):
         scene, self.backup = self.scene, str(self.scene.sandbox.path / f"backup-{time.time_ns()}")
         # Firings after a backup are rightly repeated by its restore.
         self.schedules = [each["name"] for each in scene.call("schedule.list") if not each["paused"]]
+        self.loss = scene.add(scene.history.losses, Span())
         for name in self.schedules:
             scene.call("schedule.pause", name=name)
-        scene.may_interrupt(EVERYWHERE)
-        scene.was_restored = True
+        # The new cluster knows nothing that follows the export, and does not wait for the workers of the former one.
+        scene.excuse(JOBS, splits=True)
         scene.node.cli("store", "export", *([] if scene.is_shared else ["--cluster"]), "-o", self.backup)
         self.nodes = [scene.take(node) for node in scene.available]
         with scene.work.killing():
             for node in self.nodes:
                 scene.stop(node, signal.SIGKILL)
+                node.excuse.names = SERVICES
         scene.cluster.wipe(*self.nodes)
 
     def recover(self):
@@ -358,9 +439,10 @@ class Restore(Event):
         scene.settle()
         for name in self.schedules:
             scene.call("schedule.resume", name=name)
+        self.loss.close()
 
 
 FAULTS = (
-    *(Kill, LongAbsence, SilentHost, DatabaseOutage, SickNode, FullDisk, LostDisk, Restore),
+    *(Kill, LongAbsence, SilentHost, DatabaseOutage, SickNode, FullDisk, FailingJobs, LostDisk, Restore),
     *(Restart, RollingRestart, FullRestart, RestartInPlace, Upgrade),
 )

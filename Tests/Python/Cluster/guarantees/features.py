@@ -120,6 +120,9 @@ class Features:
     def before_files_vanish(self):
         pass
 
+    def await_progress(self):
+        pass
+
     def outage_began(self):
         self.finished.end()
 
@@ -159,3 +162,4 @@ class Features:
             for_all(waiting, lambda feature: feature.check())
         kept = [feature for feature, cell in self.promised.items() if cell != "Lost"]
         for_all(kept, lambda feature: feature.check_starts())
+        return []

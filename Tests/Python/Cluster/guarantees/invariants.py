@@ -1,142 +1,133 @@
-"""What must hold after any sequence of events."""
+"""What must hold after any sequence of events. Each invariant is a pure function that yields a history's violations."""
 
 import itertools
-from collections import defaultdict
+import re
 from datetime import datetime
 
-import ledger
-from live_nodes import RPCError, wait_for
+from . import reports
+from .history import PINNED, SERVICE, Span, clock
 
-from .feature import for_all
-from .scene import EVERYWHERE
-
-NOT_FOUND = -32002
-# The problems that stay listed for minutes after their cause has ended.
-AFTERMATH = {"lease_too_short", "run_lost", "run_out_of_order"}
+FIRING_SECONDS = 10
 
 
-def check(scene, work, events):
-    drains_last(scene)
-    for_all(work.cases, lambda case: case.check())
-    work.end_running_jobs()
-    for event in events:
-        event.verify()
-    for node in filter(scene.is_drained, scene.cluster.nodes):
-        scene.call("node.drain", node=node.name, undo=True)
-    for_all(work.cases, lambda case: case.check_after_jobs())
-    jobs_end_with_whole_logs(scene, work)
-    every_firing_runs(scene, work)
-    attempts_are_excused(scene, work)
-    services_run(scene, work)
-    problems_are_true(scene, work)
+def no_job_is_lost(history):
+    for name, submitted in history.submissions.items():
+        if name not in history.outcomes and not any(loss.has(submitted) for loss in history.losses):
+            yield f"{name} was acknowledged at {clock(submitted)}, and is gone"
 
 
-def drains_last(scene):
-    for node in filter(scene.is_drained, scene.cluster.nodes):
-        assert scene.call("node.status", node=node.name)["draining"], f"the drain of {node.name} was forgotten"
-        wait_for(f"{node.name} to own no runner", lambda node=node: node.name not in scene.owners().values())
+def jobs_end_as_they_ran(history):
+    entries = history.entries_by_name()
+    for name in sorted(history.submissions.keys() & history.outcomes.keys()):
+        outcome, words = history.outcomes[name], [entry.word for entry in entries.get(name, [])]
+        if outcome.status == "completed":
+            count = outcome.log.count("\n") - 1
+            if "end" not in words:
+                yield f"{name} is completed, but never ran to its end"
+            elif outcome.log != "".join(f"{n}\n" for n in range(1, count + 1)) + f"end {count}\n":
+                yield f"{name} has the log {outcome.log!r}"
+        elif outcome.status != "failed" or not (words[-1:] == ["fail"] or was_made_to_fail(history, name, words)):
+            yield f"{name} has not completed: {outcome}"
 
 
-def ended(scene, name):
-    """Waits for a job's end. Returns None if it was on a lost disk."""
-
-    def get():
-        try:
-            return scene.call("job.get", job_id=name)
-        except RPCError as error:
-            assert error.code == NOT_FOUND and scene.loses_jobs, f"an acknowledged job is lost: {error}"
-
-    def describe():
-        return f"the end of {get()}: {scene.call('job.history', job_id=name)}"
-
-    wait_for(describe, lambda: (get() or {}).get("status") not in ("created", "queued", "running"), scene.patience)
-    return get()
+def was_made_to_fail(history, name, words):
+    outcome = history.outcomes[name]
+    if name in history.stops and history.stops[name] <= outcome.ended + 0.001:
+        return True
+    return not words and outcome.started and any(outcome.started < at < outcome.ended for at in history.lost_scripts)
 
 
-def jobs_end_with_whole_logs(scene, work):
-    for name in work.jobs:
-        job = ended(scene, name)
-        if not job or name in work.may_fail:
+def firing_times(names):
+    runs = [name for name in names if name.startswith("pipeline@") and name.endswith("Z")]
+    return {datetime.fromisoformat(run.partition("@")[2]).timestamp(): run for run in sorted(runs)}
+
+
+def every_firing_runs(history):
+    runs, entries = firing_times(history.outcomes), history.entries_by_name()
+    for start, end in itertools.pairwise(sorted([history.probed.start, *runs, history.probed.end])):
+        if any(part.end - part.start > FIRING_SECONDS for part in Span(start=start, end=end).without(history.losses)):
+            yield f"no firing between {clock(start)} and {clock(end)}"
+    for moment, run in runs.items():
+        if any(loss.has(moment) for loss in history.losses):
             continue
-        assert job["status"] == "completed", f"{job}: {scene.call('job.history', job_id=name)}"
-        log = scene.call("job.logs", job_id=name)["data"]
-        count = log.count("\n") - 1
-        assert log == "".join(f"{n}\n" for n in range(1, count + 1)) + f"end {count}\n", f"{name} has the log {log!r}"
+        work, clean = (entries.get(f"{run}.{step}", []) for step in ("work", "clean"))
+        if history.outcomes[run].status != "completed":
+            steps = {f"{run}.work": work, f"{run}.clean": clean}
+            if not any(was_made_to_fail(history, name, own) for name, own in steps.items() if name in history.outcomes):
+                yield f"{run} has not completed: {history.outcomes[run]}"
+        elif not work or not clean or clean[-1].time < work[0].time:
+            yield f"{run} has not run its steps in order"
 
 
-def every_firing_runs(scene, work):
-    def firings():
-        page = scene.call("jobs.query", runner="own", fields=["status"], limit=1000)
-        return sorted(job["id"] for job in page["jobs"] if job["id"].startswith("pipeline@") and job["id"][-1] == "Z")
-
-    def steps():
-        times = [datetime.fromisoformat(name.partition("@")[2]) for name in firings()]
-        return {(later - earlier).total_seconds() for earlier, later in itertools.pairwise(times)}
-
-    newest = max(firings(), default="")
-    wait_for("a firing", lambda: max(firings(), default="") > newest or is_recent(newest, work))
-    scene.call("schedule.pause", name="pipeline")
-    # A lost disk takes firings and steps with it, and a restore follows a pause of the schedule.
-    if scene.loses_jobs:
-        return
-    if not scene.was_restored:
-        wait_for(lambda: f"the missing firings among {firings()}", lambda: steps() <= {work.firing_seconds})
-    for run in firings():
-        assert ended(scene, run)["status"] == "completed", scene.call("job.get", job_id=run)
-        assert work.starts(f"{run}.work")[0].time < work.starts(f"{run}.clean")[-1].time, f"{run} was not cleaned up"
+def attempts_exclude_each_other(history):
+    """Each attempt and copy holds a lock for as long as any of its processes lives, and does not wait for it."""
+    for entry in history.entries:
+        splits = (excuse for excuse in history.excuses if excuse.splits and excuse.covers(entry.job))
+        if entry.word == "overlap" and not any(split.has(entry.time, history.margin) for split in splits):
+            yield f"{entry.job} started on {entry.node} at {clock(entry.time)} while it still ran"
 
 
-def is_recent(firing, work):
-    time = firing and datetime.fromisoformat(firing.partition("@")[2])
-    return time and (datetime.now().astimezone() - time).total_seconds() < work.firing_seconds
+def every_rerun_has_its_own_excuse(history):
+    for name, own in history.entries_by_name().items():
+        starts = [entry for entry in own if entry.word == "start"]
+        reruns = [(a, b) for a, b in itertools.pairwise(starts) if not a.time < history.retries.get(name, 0) < b.time]
+        choices = [
+            {number for number, excuse in enumerate(history.excuses) if excuses(history, excuse, own, *rerun)}
+            for rerun in reruns
+        ]
+        if not can_differ(choices):
+            yield f"{name} ran again: " + ", ".join(f"{each.word} on {each.node} at {clock(each.time)}" for each in own)
 
 
-def attempts_are_excused(scene, work):
-    entries = defaultdict(list)
-    for entry in ledger.entries(work.app):
-        entries[entry.job].append(entry)
-    for name, own in entries.items():
-        # Both sides of a SQLite cluster fire a schedule, and a node without its disk knows of no firing.
-        if "@" in name and (scene.was_split or scene.loses_jobs):
-            continue
-        overlaps = [entry for entry in own if entry.word == "overlap"]
-        # A restore does not wait for the workers of the former cluster.
-        assert not overlaps or scene.was_restored, f"attempts overlapped: {own}"
-        for earlier, later in itertools.pairwise(entry for entry in own if entry.word == "start"):
-            is_excused = any(
-                place in (earlier.node, EVERYWHERE) and earlier.time < end and start < later.time
-                for place, start, end in scene.interruptions
-            )
-            is_retried = earlier.time < work.retries.get(name, 0) < later.time
-            assert is_excused or is_retried, f"a job ran again: {own}: {scene.peek('job.history', job_id=name)}"
+def excuses(history, excuse, entries, earlier, later):
+    if not excuse.covers(earlier.job) or not re.fullmatch(excuse.place, earlier.node):
+        return False
+    if earlier.time > excuse.end or later.time < excuse.start or excuse.moves and earlier.node == later.node:
+        return False
+    known_until = excuse.start if excuse.splits else later.time
+    if any(earlier.time < moment < known_until for moment in history.acknowledgements.get(earlier.job, [])):
+        return False
+    # A healthy cluster stores an outcome immediately, whether or not a client asks for it.
+    trouble = next((episode.start for episode in history.episodes if episode.has(excuse.start)), excuse.start)
+    ends = [entry.time for entry in entries if entry.word in ("end", "fail")]
+    return not any(earlier.time < moment < trouble - history.margin for moment in ends)
 
 
-def has_copy(probe):
-    # A copy that has overlapped another holds no lock.
-    return probe.is_running() or "overlap" in probe.starts()
+def can_differ(choices, used=frozenset()):
+    """Whether each set can contribute another member."""
+    return not choices or any(can_differ(choices[1:], used | {choice}) for choice in choices[0] - used)
 
 
-def services_run(scene, work):
-    for name, probe in work.services.items():
-
-        def runs_or_is_reported(name=name, probe=probe):
-            if scene.call("service.get", name=name)["state"] == "running":
-                return has_copy(probe)
-            is_reported = name in [problem["subject"] for problem in scene.call("cluster.problems")["problems"]]
-            return is_reported and name == "pinned" and scene.first not in scene.cluster.nodes
-
-        wait_for(lambda name=name: f"{scene.call('service.get', name=name)} to run", runs_or_is_reported)
-        assert "overlap" not in probe.starts() or scene.was_split, f"copies of {name} overlapped"
-    assert set(work.services["pinned"].starts()) == {scene.first.name}, "the pinned service has moved"
+def the_pinned_service_stays(history):
+    for entry in history.entries:
+        if entry.job == PINNED and entry.node != "n1":
+            yield f"the pinned service ran on {entry.node} at {clock(entry.time)}"
 
 
-def problems_are_true(scene, work):
-    false = [each for key, each in work.seen_problems.items() if scene.true_problems.isdisjoint([key, key[0]])]
-    assert not false, f"false problems: {false}"
+def gaps_are_bounded(history):
+    for probe in history.progress:
+        pauses = [pause for pause in history.pauses if pause.covers(probe)]
+        for gap in history.gaps(probe):
+            excess = max((part.end - part.start for part in gap.without(pauses)), default=0)
+            if excess > history.margin:
+                what = f"{probe} was down" if probe.startswith(SERVICE) else f"no job of {probe} succeeded"
+                yield f"{what} from {clock(gap.start)} to {clock(gap.end)}, which is {excess:.0f} s too long"
 
-    def remaining():
-        problems = scene.call("cluster.problems")["problems"]
-        unplaced = [] if scene.first in scene.cluster.nodes else ["pinned"]
-        return [each for each in problems if each["kind"] not in AFTERMATH and each["subject"] not in unplaced]
 
-    wait_for(lambda: f"the end of {remaining()}", lambda: not remaining())
+INVARIANTS = (
+    no_job_is_lost,
+    jobs_end_as_they_ran,
+    every_firing_runs,
+    attempts_exclude_each_other,
+    every_rerun_has_its_own_excuse,
+    the_pinned_service_stays,
+    gaps_are_bounded,
+    reports.problems_are_true,
+    reports.faults_are_reported,
+    reports.standstills_are_reported,
+    reports.recovery_is_reported,
+)
+
+
+def violations(history):
+    return [f"{invariant.__name__}: {text}" for invariant in INVARIANTS for text in invariant(history)]

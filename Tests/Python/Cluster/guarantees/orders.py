@@ -7,6 +7,7 @@ import time
 from harness import members, wait_for_postgres
 
 from .event import Event
+from .history import ALL, SERVICES, UNPINNED
 from .scene import NODE_LEASE
 
 
@@ -21,6 +22,7 @@ class Move(Event):
 
     def move(self, besides):
         scene = self.scene
+        scene.excuse(UNPINNED, moves=True)
         for runner in scene.work.runners:
 
             def has_moved(runner=runner):
@@ -35,6 +37,46 @@ class Move(Event):
             self.wait_for(f"{runner} to move", has_moved)
 
 
+class Join(Event):
+    title, adds_node = "Join", True
+    # A node that starts later than this after another may be its replacement.
+    group_seconds = 20
+
+    @classmethod
+    def may_overlap(cls, earlier):
+        return super().may_overlap(earlier) and not earlier.store_afterwards
+
+    def prepare(self):
+        super().prepare()
+        time.sleep(max(self.scene.last_start + self.group_seconds - time.time(), 0))
+        self.token = self.scene.node.cli("cluster", "token", "create").stdout.strip()
+        self.newcomer = self.scene.cluster.new_node()
+
+    def begin(self):
+        scene = self.scene
+        scene.note(f"{self.newcomer.name} joins")
+        self.wait_for("the token to be accepted", self.set_up)
+        self.newcomer.configure(scene.cluster.config)
+        # It may take the place of a member that is down.
+        for problem in scene.history.required_problems:
+            if problem.kind == "node_down":
+                problem.close()
+        self.newcomer.launch()
+
+    def set_up(self):
+        try:
+            self.newcomer.set_up("join", self.token)
+            return True
+        except AssertionError:
+            if not self.other:
+                raise
+            time.sleep(1)
+
+    def recover(self):
+        self.wait_for(f"{self.newcomer.name} to be ready", self.newcomer.is_ready)
+        self.scene.cluster.nodes.append(self.newcomer)
+
+
 class Emptying(Event):
     """A command that moves a node's runners, and then waits for its jobs."""
 
@@ -43,6 +85,7 @@ class Emptying(Event):
     def choose(self):
         scene = self.scene
         self.target = scene.take(self.target, [node for node in scene.cluster.nodes if not scene.is_drained(node)])
+        scene.excuse(SERVICES, place=self.target.name)
 
     def launch(self, *arguments):
         scene, self.arguments, self.process = self.scene, arguments, None
@@ -95,6 +138,11 @@ class StoreMove(Event):
     title, stores, store_afterwards = "Move to PostgreSQL", ("sqlite",), "postgres"
     problems = ("service_unplaced", "node_alone", "node_down", "queue_unserved")
 
+    @classmethod
+    def may_overlap(cls, earlier):
+        # A node that is set up for SQLite during the move would be left behind.
+        return super().may_overlap(earlier) and not earlier.adds_node
+
     def prepare(self):
         super().prepare()
         self.scene.create_database()
@@ -113,6 +161,8 @@ class StoreMove(Event):
 
     def launch(self):
         self.scene.work.end_running_jobs()
+        self.pause = self.scene.pause(ALL, is_ordered=True)
+        self.scene.excuse(SERVICES)
         self.owners = self.scene.owners()
         self.process = self.scene.command(*self.arguments)
 
@@ -121,6 +171,7 @@ class StoreMove(Event):
         if not self.process:
             self.launch()
         self.finish(self.process, *self.arguments)
+        self.pause.close()
         scene.is_shared, scene.node_lease = True, NODE_LEASE
         if not self.other:
             wait_for_postgres(*scene.cluster.nodes)
@@ -192,7 +243,7 @@ class StopRunner(RunnerOrder):
 
     def prepare(self):
         super().prepare()
-        self.scene.call("service.create", name=self.runner, runner=self.runner, payload="exec sleep 9999")
+        self.scene.work.add_service(self.runner, self.runner, is_probed=False)
 
     def is_in_effect(self):
         return self.status().get("state") in ("stopping", "stopped")
@@ -234,7 +285,7 @@ class StopJob(RunnerOrder):
         return self.has_signalled() or status in ("failed", "completed")
 
     def begin(self):
-        self.scene.work.may_fail.add(self.running)
+        self.scene.work.note_stop(self.running)
         self.give("job", "stop", self.running)
 
     def verify(self):
@@ -249,7 +300,7 @@ class RemoveRunner(RunnerOrder):
         return self.has_signalled() or names is not None and self.runner not in names
 
     def begin(self):
-        self.scene.work.may_fail |= {self.running, self.queued}
+        self.scene.work.note_stop(self.running, self.queued)
         self.give("runner", "remove", self.runner, "--yes")
 
     def verify(self):
@@ -257,4 +308,4 @@ class RemoveRunner(RunnerOrder):
         assert self.count_starts() == self.starts or self.scene.was_split, "a removed runner has started a job"
 
 
-ORDERS = (Move, Drain, Decommission, StoreMove, StopRunner, PauseRunner, StopJob, RemoveRunner)
+ORDERS = (Move, Join, Drain, Decommission, StoreMove, StopRunner, PauseRunner, StopJob, RemoveRunner)

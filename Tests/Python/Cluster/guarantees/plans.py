@@ -5,19 +5,22 @@ import itertools
 import random
 import re
 
+from live_nodes import STORES
+
 from .events import FAULTS
 from .orders import ORDERS
 
 EVENTS = {event.name(): event for event in (*FAULTS, *ORDERS)}
-# The node lease, the gossip profile and the round trip to PostgreSQL. Job leases keep their default.
+SIZES, USUAL_SIZE = range(2, 7), 3
+# The node lease, the gossip profile, the round trip to PostgreSQL and `History.margin`. Job leases keep their default.
 SETTINGS = {
     "defaults": {},
     # docs/operations/postgresql-ha.md
     "recommended": {"node_lease": 120},
     # For a machine that runs other tests too.
-    "patient": {"node_lease": 60, "profile": "wan"},
+    "patient": {"node_lease": 60, "profile": "wan", "margin": 30},
     "distant": {"database_delay_ms": 10},
-    "patient-distant": {"node_lease": 60, "profile": "wan", "database_delay_ms": 10},
+    "patient-distant": {"node_lease": 60, "profile": "wan", "margin": 30, "database_delay_ms": 10},
 }
 
 
@@ -35,21 +38,33 @@ class Plan:
     store: str
     settings: str
     steps: tuple
+    # The number of nodes at first.
+    size: int = USUAL_SIZE
 
     def __str__(self):
-        """As in `postgres/defaults/drain+kill@owner,move`, where the kill overlaps the drain."""
+        """As in `postgres/defaults/5/drain+kill@owner,move`, where the kill overlaps the drain on five nodes."""
         texts = [f"{'+' if step.overlaps else ','}{step.event}@{step.target}" for step in self.steps]
-        return f"{self.store}/{self.settings}/{''.join(texts)[1:].replace('@n1', '')}"
+        size = "" if self.size == USUAL_SIZE else f"{self.size}/"
+        return f"{self.store}/{self.settings}/{size}{''.join(texts)[1:].replace('@n1', '')}"
 
     @classmethod
     def parse(cls, text):
-        store, settings, steps = text.split("/")
+        store, settings, *size, steps = text.split("/")
         found = re.findall(r"([,+])([\w-]+)(?:@(\w+))?", "," + steps)
-        plan = cls(store, settings, tuple(Step(event, target or "n1", mark == "+") for mark, event, target in found))
+        steps = tuple(Step(event, target or "n1", mark == "+") for mark, event, target in found)
+        plan = cls(store, settings, steps, *map(int, size[:1]))
         is_known = settings in SETTINGS and all(step.event in EVENTS for step in plan.steps)
         if not is_known or str(plan) != text or not plan.is_possible():
             raise ValueError(f"{text} is no possible sequence of {', '.join(EVENTS)}")
         return plan
+
+    @property
+    def most_nodes(self):
+        return self.size + sum(EVENTS[step.event].adds_node for step in self.steps)
+
+    @property
+    def needs_volumes(self):
+        return any(EVENTS[step.event].needs_volumes for step in self.steps)
 
     def groups(self):
         """Splits the steps into single events and pairs that overlap."""
@@ -59,13 +74,13 @@ class Plan:
         return groups
 
     def is_possible(self):
-        store, spare_nodes = self.store, 2
+        store, spare_nodes = self.store, self.size - 1
         for event in (EVENTS[step.event] for step in self.steps):
             spare_nodes -= event.takes_node
             if store not in event.stores or spare_nodes < 0:
                 return False
             store = event.store_afterwards or store
-        if not self.steps or self.steps[0].overlaps:
+        if not self.steps or self.steps[0].overlaps or self.size not in SIZES or self.most_nodes not in SIZES:
             return False
         groups = [[EVENTS[step.event] for step in group] for group in self.groups()]
         return all(len(group) == 1 or len(group) == 2 and group[1].may_overlap(group[0]) for group in groups)
@@ -79,31 +94,31 @@ class Plan:
         return [plan for steps in shorter + calmer if (plan := dataclasses.replace(self, steps=steps)).is_possible()]
 
 
-def choose(names, seed):
-    """Picks the store, settings, targets and overlaps of some events. Returns None if they are impossible."""
-    chance = random.Random(f"{seed} {names}")
+def choose(names, store, seed):
+    """Picks the size, settings, targets and overlaps of some events. Returns None if they are impossible."""
+    chance = random.Random(f"{seed} {store} {names}")
     targets = ["n1", *(chance.choice(["n1", "owner"]) for _ in names[1:])]
-    for store in chance.sample(["sqlite", "postgres"], 2):
-        has_database = store == "postgres" or any(EVENTS[name].store_afterwards for name in names)
-        settings = chance.choice(["defaults", "recommended", *(["distant"] if has_database else [])])
-        plan = Plan(store, settings, tuple(map(Step, names, targets)))
-        if not plan.is_possible():
-            continue
-        for n in range(1, len(names)):
-            steps = (*plan.steps[:n], Step(names[n], targets[n], overlaps=True), *plan.steps[n + 1 :])
-            if chance.random() < 2 / 3 and Plan(store, settings, steps).is_possible():
-                plan = Plan(store, settings, steps)
-        return plan
-    return None
+    has_database = store == "postgres" or any(EVENTS[name].store_afterwards for name in names)
+    settings = chance.choice(["defaults", "recommended", *(["distant"] if has_database else [])])
+    sized = [Plan(store, settings, tuple(map(Step, names, targets)), size) for size in SIZES]
+    if not (possible := list(filter(Plan.is_possible, sized))):
+        return None
+    plan = chance.choice(possible)
+    for n in range(1, len(names)):
+        steps = (*plan.steps[:n], Step(names[n], targets[n], overlaps=True), *plan.steps[n + 1 :])
+        if chance.random() < 2 / 3 and (overlapping := dataclasses.replace(plan, steps=steps)).is_possible():
+            plan = overlapping
+    return plan
 
 
 def pairs(seed):
-    return list(filter(None, (choose(names, seed) for names in itertools.product(EVENTS, repeat=2))))
+    chosen = (choose(names, store, seed) for names in itertools.product(EVENTS, repeat=2) for store in STORES)
+    return list(filter(None, chosen))
 
 
 def sequences(seed, count, length=5):
     chance = random.Random(seed)
-    drawn = (choose(tuple(chance.choices(list(EVENTS), k=length)), seed) for _ in itertools.count())
+    drawn = (choose(tuple(chance.choices(list(EVENTS), k=length)), store, seed) for store in itertools.cycle(STORES))
     return list(itertools.islice(filter(None, drawn), count))
 
 

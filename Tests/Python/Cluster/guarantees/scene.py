@@ -1,7 +1,6 @@
 """The cluster under test, and what the events have done to it so far. Two events may use it at a time."""
 
 import contextlib
-import math
 import signal
 import threading
 import time
@@ -13,17 +12,18 @@ from live_nodes import KEY, PATIENCE, RPCError, wait_for
 from volumes import Volume
 
 from .cluster import JoinedCluster
+from .history import ALL, ALL_BUT_PINNED, JOBS, PINNED, SERVICES, Excuse, History, Pause, Problem, Span, clock
 
 # The defaults, in seconds.
 JOB_LEASE, NODE_LEASE = 60, 15
-# Stands for every node and worker.
-EVERYWHERE = "*"
+# By gossip profile, the seconds until a silent member counts as failed.
+DETECTION = {"lan": 5, "wan": 45}
 
 
 class Scene:
-    def __init__(self, sandbox, new_store, kind, settings, work, needs_volumes=False):
+    def __init__(self, sandbox, new_store, plan, settings, work):
         """`work` is the class of the workload, which chooses the nodes' configuration."""
-        self.sandbox, self.new_store, self.is_shared = sandbox, new_store, kind == "postgres"
+        self.sandbox, self.new_store, self.is_shared = sandbox, new_store, plan.store == "postgres"
         self.database_delay_ms = settings.get("database_delay_ms")
         # The settings of the store, and the URL with which the nodes reach it.
         self.database = self.url = None
@@ -31,7 +31,9 @@ class Scene:
             self.create_database()
         self.job_lease = settings.get("job_lease", JOB_LEASE)
         self.node_lease = settings.get("node_lease", NODE_LEASE) if self.is_shared else NODE_LEASE
-        self.volumes = {name: Volume(sandbox, sandbox.path / name, 64) for name in ("n1", "n2", "n3") if needs_volumes}
+        self.detection = DETECTION[settings.get("profile", "lan")]
+        names = [f"n{number + 1}" for number in range(plan.most_nodes) if plan.needs_volumes]
+        self.volumes = {name: Volume(sandbox, sandbox.path / name, 64) for name in names}
         for volume in self.volumes.values():
             # Landlock would keep a deleted file that is right beside the data directory.
             volume.filler = volume.path / "other-program/filler"
@@ -42,11 +44,12 @@ class Scene:
         self.taken = set()
         # The process that was drained, by node. A full restart ends a drain.
         self.drains = {}
-        # Where and between which times the guarantees let running jobs be interrupted.
-        self.interruptions = []
-        # The problems that are true at some time, as kind or as kind and subject.
-        self.true_problems = set()
-        self.loses_jobs = self.was_split = self.was_restored = self.lacked_nodes = False
+        # The nodes that run, but cannot start anything. Two events may break the same one.
+        self.broken = []
+        self.history = History(margin=settings.get("margin", 10))
+        # The spans that end when the cluster has recovered, and those that last as long as a state of the nodes.
+        self.unsettled, self.lasting = [], {}
+        self.loses_jobs = self.was_split = self.lacked_nodes = False
 
         self.work = work(self)
         config = merged({"jobs": {"drain_seconds": 0}}, self.work.config)
@@ -54,8 +57,9 @@ class Scene:
             config = merged(config, {"cluster": {"profile": settings["profile"]}})
         if self.is_shared and "node_lease" in settings:
             config = merged(config, {"store": {"postgres": {"lease_seconds": self.node_lease}}})
-        self.cluster = JoinedCluster(sandbox, self.url, config, self.work.is_confined)
-        self.first = self.cluster.nodes[0]
+        self.cluster = JoinedCluster(sandbox, self.url, plan.size, config, self.work.is_confined)
+        self.first, self.last_start = self.cluster.nodes[0], time.time()
+        self.repeat(0.1, self.note_states)
 
     def create_database(self):
         self.database = self.new_store("postgres")
@@ -64,13 +68,38 @@ class Scene:
             self.url = self.sandbox.enter_context(DelayProxy.before(self.url, self.database_delay_ms)).url(self.url)
 
     def note(self, text):
-        print(time.strftime("%T", time.gmtime()), text, file=self.log)
+        print(clock(time.time()), text, file=self.log)
+
+    def repeat(self, seconds, function):
+        """Calls a function in the background until the plan ends. Returns a function that stops it sooner."""
+
+        def run():
+            while not done.wait(seconds):
+                function()
+
+        def stop():
+            done.set()
+            thread.join()
+
+        done, thread = threading.Event(), threading.Thread(target=run, daemon=True)
+        thread.start()
+        self.sandbox.callback(stop)
+        return stop
+
+    def linger(self, condition, bound):
+        """Waits for a condition, but only until its absence violates a bound. The invariants then report that."""
+        while not condition() and time.time() < bound + self.history.margin + 1:
+            time.sleep(0.5)
 
     # Nodes
 
     @property
     def available(self):
         return [node for node in self.cluster.running if node not in self.taken]
+
+    @property
+    def healthy(self):
+        return [node for node in self.available if node not in self.broken]
 
     @property
     def node(self):
@@ -99,11 +128,10 @@ class Scene:
     def stop(self, node, number=signal.SIGTERM):
         """Returns the exit status of a node that the caller has taken."""
         self.note(f"{node.name} gets {number.name}")
-        self.may_interrupt(node.name)
-        self.true_problems.add(("node_down", node.name))
-        if self.available and all(map(self.is_drained, self.available)):
-            # A drained node adopts no runner.
-            self.true_problems |= {"schedule_failing", "queue_unserved"}
+        node.excuse = self.excuse(place=node.name)
+        self.allow(("node_down", node.name))
+        if number == signal.SIGTERM:
+            self.pause(PINNED, is_ordered=True)
         node.down_since = time.time()
         node.process.send_signal(number)
         return node.process.wait(self.patience)
@@ -112,11 +140,13 @@ class Scene:
         """Starts and releases nodes that `stop` has stopped."""
         for node in nodes:
             self.note(f"{node.name} starts")
+            node.excuse.close()
             node.launch()
         for node in nodes:
             wait_for(f"{node.name} to be ready", node.is_ready, self.patience)
             self.note_absence(node, node.down_since)
             self.release(node)
+        self.last_start = time.time()
 
     # Guarantees
 
@@ -124,9 +154,51 @@ class Scene:
     def patience(self):
         return PATIENCE + max(self.node_lease, JOB_LEASE)
 
-    def may_interrupt(self, place, since=None):
-        """Excuses the attempts that ran at a place at any time since then, until the event's recovery is complete."""
-        self.interruptions.append([place, since or time.time(), math.inf])
+    def add(self, spans, span):
+        """The span ends when the cluster has recovered, at the latest."""
+        spans.append(span)
+        self.unsettled.append(span)
+        return span
+
+    def excuse(self, names=ALL, **fields):
+        return self.add(self.history.excuses, Excuse(names, **fields))
+
+    def pause(self, names, seconds=None, **fields):
+        pause = Pause(names, **fields)
+        if seconds is None:
+            return self.add(self.history.pauses, pause)
+        pause.end = pause.start + seconds
+        self.history.pauses.append(pause)
+        return pause
+
+    def allow(self, *problems, since=None):
+        """Each problem is a kind, or a kind and a subject."""
+        for problem in problems:
+            key = [problem] if isinstance(problem, str) else problem
+            self.add(self.history.allowed_problems, Problem(*key, start=since or time.time()))
+
+    def allow_until_closed(self, kind, subject):
+        self.history.allowed_problems.append(problem := Problem(kind, subject))
+        return problem
+
+    def note_states(self):
+        """Work needs a healthy node that is not drained, whichever events have led to the lack of one."""
+        history, serving = self.history, [node for node in self.healthy if not self.is_drained(node)]
+        is_pin_ordered = self.is_drained(self.first) or self.first not in self.cluster.nodes
+        unserved = ("schedule_failing", "queue_unserved", "runner_unavailable", "service_unplaced")
+        states = [
+            (not self.available, history.blackouts, Span()),
+            (not serving, history.pauses, Pause(ALL_BUT_PINNED)),
+            *((not serving, history.allowed_problems, Problem(kind)) for kind in unserved),
+            (self.first not in serving, history.pauses, Pause(PINNED)),
+            (is_pin_ordered, history.pauses, Pause(PINNED, is_ordered=True)),
+            (self.first not in serving, history.allowed_problems, Problem("service_unplaced", "pinned")),
+        ]
+        for number, (holds, spans, span) in enumerate(states):
+            if holds and number not in self.lasting:
+                spans.append(self.lasting.setdefault(number, span))
+            elif not holds and number in self.lasting:
+                self.lasting.pop(number).close()
 
     def outlasts_job_leases(self, since):
         """A lease is renewed after a third of its time, and its job is killed after nine tenths."""
@@ -135,15 +207,26 @@ class Scene:
     def note_absence(self, node, since):
         """With PostgreSQL, any node can renew the leases of an absent owner."""
         if (self.lacked_nodes or not self.is_shared) and self.outlasts_job_leases(since):
-            self.may_interrupt(EVERYWHERE, since)
+            self.excuse_leased_jobs(since, node.excuse)
+
+    def excuse_leased_jobs(self, since, instead):
+        """Extends an event's excuse to the jobs in all places, without excusing any of them twice."""
+        instead.names = f"(?={SERVICES}){instead.names}"
+        self.excuse(JOBS, start=since)
 
     def settle(self):
         """Waits until all members are back and see each other."""
         for node in self.cluster.nodes:
             wait_for(f"{node.name} to be ready", node.is_ready, self.patience)
         self.cluster.start()
+
+    @contextlib.contextmanager
+    def episode(self):
+        self.add(self.history.episodes, Span())
+        yield
         self.lacked_nodes = False
-        self.interruptions = [[place, start, min(end, time.time())] for place, start, end in self.interruptions]
+        while self.unsettled:
+            self.unsettled.pop().close()
 
     # Calls
 

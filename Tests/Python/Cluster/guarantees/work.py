@@ -1,19 +1,24 @@
-"""Work that spans the events: long jobs on the owner, its peers and a worker, a pipeline, services, and the cases."""
+"""Work that spans the events: long jobs on the owner, its peers and a worker, streams, services, and the cases."""
 
 import contextlib
 import fcntl
 import itertools
-import threading
+import math
+import pickle
 import time
+from collections import Counter
 from datetime import datetime
 
 import ledger
+from harness import is_locked
 from live_nodes import job, wait_for
-from service_probes import Probe, wait_for_state
 
-from . import invariants
+from . import ending, invariants, reports
 from .cases import CASES
 from .feature import for_all
+from .history import SERVICE, Span
+from .observer import Observer
+from .streams import Streams
 
 
 class Gate:
@@ -30,18 +35,16 @@ class Gate:
 class Work:
     # A small job takes two of a node's three GPUs, so each node runs one.
     config = {"jobs": {"slots": 16, "resources": {"cpus": 16, "gpus": 3, "licenses": 2, "devices": 2}}}
-    is_confined, firing_seconds = True, 10
+    is_confined = True
 
     def __init__(self, scene):
         self.scene, self.app = scene, scene.sandbox.path / "app"
         self.app.mkdir()
         ledger.install(self.app)
-        # The acknowledged jobs, each with whether it prints, and those that an order may have ended.
-        self.jobs, self.may_fail = {}, set()
-        self.rounds, self.gates, self.seen_problems = itertools.count(), [], {}
-        self.runners, self.services = ["own", "default", "remote"], {}
-        # When an operator has retried a job.
-        self.retries = {}
+        self.history, self.observer = scene.history, Observer(scene)
+        self.streams = Streams(scene, self.app, self.script())
+        self.numbers, self.gates = itertools.count(), []
+        self.runners = ["own", "default", "remote", "spread"]
         # It holds the long jobs of the cases, which are not replaced once they have ended.
         self.first_gate = self.gate("cases")
         self.cases = [case(self) for case in CASES]
@@ -50,68 +53,83 @@ class Work:
         scene, first = self.scene, self.scene.first
         scene.cluster.runner("own", first, concurrency=8)
         scene.cluster.runner("remote", first, concurrency=8, workers="remote")
+        scene.cluster.runner("spread", first, concurrency=8, workers="cluster")
         scene.cluster.runner("default", first, max_resources={"gpus": 3})
         scene.cluster.start_worker("worker", "remote", "--concurrency", "8")
+        self.observer.start()
         steps = {
             "work": {"payload": self.script(), "max_attempts": 9},
             "clean": {"payload": self.script(), "max_attempts": 9, "always": True, "after": ["work"]},
         }
         scene.call("template.set", name="pipeline", runner="own", steps=steps)
-        schedule = {"every_seconds": self.firing_seconds, "catch_up": "all", "overlap": "allow", "template": "pipeline"}
-        scene.call("schedule.create", name="pipeline", **schedule)
+        schedule = {"catch_up": "all", "overlap": "allow", "template": "pipeline"}
+        scene.call("schedule.create", name="pipeline", every_seconds=invariants.FIRING_SECONDS, **schedule)
         self.add_service("pinned", "own", node=first.name)
         self.add_service("movable", "own")
         for_all(self.cases, lambda case: case.arrange())
-        for name in ("pinned", "movable"):
-            wait_for_state(first, name)
-        done = threading.Event()
-        watcher = threading.Thread(target=self.watch_problems, args=[done], daemon=True)
-        watcher.start()
-        scene.sandbox.callback(done.set)
+        for probe in self.observer.services:
+            wait_for(f"{probe} to start", lambda probe=probe: self.starts(probe))
+        self.streams.start()
+        self.history.probed = Span()
 
-    def watch_problems(self, done):
-        while not done.wait(3):
-            for problem in (self.scene.peek("cluster.problems") or {}).get("problems", []):
-                self.seen_problems[problem["kind"], problem["subject"]] = problem
+    # Services
 
-    def add_service(self, name, runner, **fields):
-        probe = self.services[name] = Probe(self.scene.sandbox, f"app/{name}")
-        payload = probe.payload.replace("flock -n", "flock -w 2")
-        self.scene.call("service.create", name=name, runner=runner, payload=payload, **fields)
-        return probe
+    def add_service(self, name, runner, is_probed=True, **fields):
+        """The probe has a lock of its own, or it could be taken for another copy."""
+        (self.app / f"{name}.up").touch()
+        lines = [f"export HERO_JOB_ID={SERVICE}{name}", *self.prologue(), f"exec 8<{name}.up", "flock -s 8"]
+        lines += ["trap 'sleep 0.3; exit' TERM", "./record start", "sleep 9999 & wait"]
+        self.scene.call("service.create", name=name, runner=runner, payload="; ".join(lines), **fields)
+        if is_probed:
+            self.observer.services[SERVICE + name] = self.app / f"{name}.up"
+
+    def has_copy(self, name):
+        return is_locked(self.app / f"{name}.up")
 
     # Jobs
 
     def gate(self, name):
         return Gate(self.scene.sandbox, self.app / f"{name}.gate")
 
-    def script(self, gate=None, prints=False, ignores_signals=False):
-        # The next attempt may be quicker than the guard of a killed node.
-        lines = [f"cd {self.app}", 'exec 9>>"$HERO_JOB_ID.lock"', "flock -w 2 9 || ./record overlap", "n=0"]
+    def prologue(self):
+        return [f"cd {self.app}", 'exec 9>>"$HERO_JOB_ID.lock"', "flock -n 9 || ./record overlap"]
+
+    def script(self, gate=None, prints=False, ignores_signals=False, seconds=0):
+        lines = [*self.prologue(), "n=0"]
         lines += ["trap 'touch $HERO_JOB_ID.signalled' TERM"] if ignores_signals else []
-        lines += ["./record start"]
+        lines += ["./record start", "if [ -e $HERO_RUNNER.fails ]; then ./record fail; exit 1; fi"]
+        lines += [f"sleep {seconds:.1f}"] if seconds else []
         if gate:
             wait = f"flock -s {'-w 2' if prints else ''} {gate.path} true"
             lines += [f"until {wait}; do {'n=$((n + 1)); echo $n' if prints else ':'}; done"]
         return "; ".join([*lines, "echo end $n", "./record end"])
 
     def submit(self, name, runner, gate=None, prints=False, ignores_signals=False, **options):
-        payload = self.script(gate, prints, ignores_signals)
-        [outcome] = self.scene.call(
-            "jobs.submit", jobs=[job(name, runner, payload, timeout=3600, max_attempts=9, **options)]
-        )
-        assert "error" not in outcome, outcome
-        self.jobs[name] = prints
+        self.submit_scripts(runner, {name: self.script(gate, prints, ignores_signals)}, **options)
         return name
 
+    def submit_scripts(self, runner, scripts, **options):
+        """A long job may meet every event of a plan. The invariants, and not its attempts, limit its starts."""
+        jobs = [job(name, runner, script, timeout=3600, max_attempts=9, **options) for name, script in scripts.items()]
+        for outcome in self.scene.call("jobs.submit", jobs=jobs):
+            assert "error" not in outcome, outcome
+            self.history.submissions[outcome["id"]] = time.time()
+
     def note_retry(self, name):
-        self.retries[name] = time.time()
+        self.history.retries[name] = time.time()
+
+    def note_stop(self, *names):
+        for name in names:
+            self.history.stops.setdefault(name, time.time())
 
     def starts(self, name):
         return [entry for entry in ledger.entries(self.app) if (entry.word, entry.job) == ("start", name)]
 
     def signal_mark(self, name):
         return self.app / f"{name}.signalled"
+
+    def failure_mark(self, runner):
+        return self.app / f"{runner}.fails"
 
     # What events ask for
 
@@ -120,36 +138,35 @@ class Work:
         scene = self.scene
         if not self.gates or scene.loses_jobs:
             self.end_round()
-            number = next(self.rounds)
+            self.holders = len(scene.cluster.nodes)
+            number = next(self.numbers)
             self.gates.append(gate := self.gate(number))
             for runner, prints in itertools.product(("own", "remote"), (False, True)):
                 self.submit(f"{runner}-{number}-{int(prints)}", runner, gate, prints)
-            for index in range(3):
+            for index in range(self.holders):
                 self.submit(f"small-{number}-{index}", "default", gate, prints=index == 1, resources={"gpus": 2})
             self.submit(f"large-{number}", "default", resources={"gpus": 3})
             self.submit(f"small-{number}-behind", "default", resources={"gpus": 2})
-        name = f"brief-{len(self.jobs)}"
+        name = f"brief-{next(self.numbers)}"
         self.gates.append(self.gate(name))
         self.brief = self.gates[-1]
         self.submit(name, "remote", self.brief)
         nodes = sum(not scene.is_drained(node) for node in scene.cluster.nodes)
 
         def running():
-            return {each["name"]: each["running"] for each in scene.call("get_all_runner_status")}
+            jobs = scene.call("jobs.query", status="running", fields=["status"], limit=1000)["jobs"]
+            return Counter(job["id"].partition("-")[0] for job in jobs)
 
-        wanted = {"own": 2, "remote": 3, "default": nodes}
-        wait_for(
-            lambda: f"running jobs: {running()}",
-            lambda: all(running().get(name, 0) >= count for name, count in wanted.items()),
-            scene.patience,
-        )
+        wanted = Counter(own=2, remote=2, brief=1, small=min(nodes, self.holders))
+        wait_for(lambda: f"running jobs: {running()}", lambda: running() >= wanted, scene.patience)
 
     def before_files_vanish(self):
         """A shell that runs already, but has yet to open its script, would fail like any program without its files."""
 
         def has_script(job):
             since = datetime.fromisoformat(job["started_at"]).timestamp()
-            return job["id"] not in self.jobs or any(start.time >= since for start in self.starts(job["id"]))
+            is_short = job["id"].startswith(("steady-", "stream-")) or job["id"] not in self.history.submissions
+            return is_short or any(start.time >= since for start in self.starts(job["id"]))
 
         def have_scripts():
             return all(map(has_script, self.scene.call("jobs.query", status="running", limit=1000)["jobs"]))
@@ -172,7 +189,33 @@ class Work:
         return contextlib.nullcontext()
 
     def during(self, event):
-        pass
+        """A fault lasts until it is reported and the work goes on without a repair."""
+        self.await_reports()
+        if event.lasts or event.is_outage or self.scene.broken:
+            self.await_progress()
+
+    def await_reports(self):
+        for problem in self.history.required_problems:
+
+            def is_reported(problem=problem):
+                return not reports.silent_channels(self.history, problem.start, time.time(), problem.matches)
+
+            if problem.end == math.inf and self.scene.available:
+                self.scene.linger(is_reported, problem.start + problem.delay)
+
+    def await_progress(self):
+        """Waits for each probe, unless its pause lasts until a repair."""
+        since, pauses = time.time(), self.history.pauses
+
+        def has_progressed():
+            progress = self.history.progress | self.streams.successes()
+            waiting = [probe for probe, times in progress.items() if max(times, default=0) < since]
+            return all(any(pause.end == math.inf and pause.covers(probe) for pause in pauses) for probe in waiting)
+
+        self.scene.linger(has_progressed, max([since, *(pause.end for pause in pauses if pause.end < math.inf)]))
 
     def check(self, events):
-        invariants.check(self.scene, self, events)
+        """Returns the violations."""
+        ending.finish(self.scene, self, events)
+        (self.app / "history.pickle").write_bytes(pickle.dumps(self.history))
+        return invariants.violations(self.history)

@@ -1,0 +1,139 @@
+"""What users saw during a plan, and what the manual lets its events cause. All times are this machine's Unix time."""
+
+import math
+import re
+import time
+from collections import namedtuple
+from dataclasses import dataclass, field
+
+# Patterns for places: the nodes, and also the workers.
+NODES, EVERYWHERE = r"n\d+", ".*"
+# The ledger has a job under its id, and a service under this prefix and its name.
+SERVICE = "service:"
+# Patterns for the names in the ledger, and for those of the probes: the runners of the streams, and the services.
+ALL, SERVICES, JOBS, FIRINGS = ".*", f"{SERVICE}.*", f"(?!{SERVICE}).*", ".*@.*"
+PINNED = f"{SERVICE}pinned"
+UNPINNED, ALL_BUT_PINNED = f"(?!{PINNED}){SERVICES}", f"(?!{PINNED}).*"
+
+# A job as the cluster has it at the end. The times are those of its last attempt, or None.
+Outcome = namedtuple("Outcome", "status started ended log")
+# What `status` lists, as {(kind, subject): detail}.
+Status = namedtuple("Status", "time node items")
+# A message of the default webhook that opens or resolves a problem.
+Alert = namedtuple("Alert", "time is_open kind subject cause")
+
+
+@dataclass(kw_only=True)
+class Span:
+    start: float = field(default_factory=time.time)
+    end: float = math.inf
+
+    def close(self):
+        self.end = min(self.end, time.time())
+
+    def has(self, moment, longer=0):
+        return self.start <= moment <= self.end + longer
+
+    def without(self, spans):
+        """Returns the parts that none of the spans covers."""
+        parts, start = [], self.start
+        for span in sorted(spans, key=lambda span: span.start):
+            parts.append(Span(start=start, end=min(span.start, self.end)))
+            start = max(start, span.end)
+        return [part for part in [*parts, Span(start=start, end=self.end)] if part.start < part.end]
+
+
+@dataclass
+class Scope(Span):
+    names: str = ALL
+
+    def covers(self, name):
+        return bool(re.fullmatch(self.names, name))
+
+
+@dataclass
+class Excuse(Scope):
+    """Lets each job or service start once more, if it ran at the place meanwhile."""
+
+    place: str = EVERYWHERE
+    # Whether the next start must be on another node.
+    moves: bool = False
+    # Whether two clusters, or two sides of one, do not know of each other's attempts.
+    splits: bool = False
+
+
+@dataclass
+class Pause(Scope):
+    """Lets probes stand still."""
+
+    # Whether an operator has ordered it, so that nobody needs to be told.
+    is_ordered: bool = False
+
+
+@dataclass
+class Problem(Span):
+    kind: str
+    # None stands for any.
+    subject: str | None = None
+    # Within how many seconds a required one must be reported, and whether it must then stay so until its end.
+    delay: float = 0
+    must_stay: bool = False
+
+    def matches(self, kind, subject):
+        return kind == self.kind and self.subject in (None, subject)
+
+
+@dataclass
+class History:
+    # The seconds that every bound gets for the intervals of the probes, and for a busy machine.
+    margin: float
+
+    # What happened.
+
+    # The `ledger.Entry`s, with the words start, end, fail and overlap.
+    entries: list = field(default_factory=list)
+    # By job: when its submission was acknowledged, when an operator stopped or retried it, and its `Outcome`.
+    submissions: dict = field(default_factory=dict)
+    stops: dict = field(default_factory=dict)
+    retries: dict = field(default_factory=dict)
+    outcomes: dict = field(default_factory=dict)
+    # By job: the times at which a client was told that it had ended.
+    acknowledgements: dict = field(default_factory=dict)
+    # By probe: the times at which a job of the stream succeeded, or the service was found running.
+    progress: dict = field(default_factory=dict)
+    statuses: list = field(default_factory=list)
+    alerts: list = field(default_factory=list)
+    # While the probes and the schedule ran.
+    probed: Span = field(default_factory=Span)
+    # Each event, or pair that overlaps, until the cluster had recovered.
+    episodes: list = field(default_factory=list)
+    # From the last repair to the end.
+    well: Span = field(default_factory=Span)
+
+    # What the events may and must cause.
+
+    excuses: list = field(default_factory=list)
+    pauses: list = field(default_factory=list)
+    allowed_problems: list = field(default_factory=list)
+    required_problems: list = field(default_factory=list)
+    # While no node was there to report anything.
+    blackouts: list = field(default_factory=list)
+    # The jobs that were submitted meanwhile may be gone, and so may the alerts that were open at the end.
+    losses: list = field(default_factory=list)
+    # When a work directory was taken away, with the scripts that shells had yet to open.
+    lost_scripts: list = field(default_factory=list)
+
+    def entries_by_name(self):
+        found = {}
+        for entry in self.entries:
+            found.setdefault(entry.job, []).append(entry)
+        return found
+
+    def gaps(self, probe):
+        times = sorted([self.probed.start, *filter(self.probed.has, self.progress[probe]), self.probed.end])
+        return [Span(start=start, end=end) for start, end in zip(times, times[1:], strict=False)]
+
+
+def clock(moment):
+    """The format of scene.log."""
+    return time.strftime("%T", time.gmtime(moment))

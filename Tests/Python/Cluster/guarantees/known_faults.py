@@ -1,0 +1,18 @@
+"""The product's known faults. A plan passes with their violations, and prints them. Delete a row with its fault."""
+
+import re
+
+# What is wrong, a pattern for the plans in which it shows, and one for its violations.
+KNOWN_FAULTS = (
+    (
+        "A service that has left a full node is placed by hashing, so it moves again when another node arrives",
+        r"\bjoin\b",
+        # Each start is on another node than the one before.
+        r"every_rerun_has_its_own_excuse: service:licensed ran again: (?!.*start on (n\d) at \S+ start on \1)",
+    ),
+)
+
+
+def explanation(plan, violation):
+    found = (text for text, plans, words in KNOWN_FAULTS if re.search(plans, str(plan)) and re.match(words, violation))
+    return next(found, None)

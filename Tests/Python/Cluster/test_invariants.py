@@ -1,0 +1,198 @@
+"""Gives each invariant of the combination test histories that it must reject, and similar ones to accept."""
+
+import pytest
+from guarantees import driver, known_faults
+from guarantees.history import JOBS, PINNED, Alert, Excuse, History, Outcome, Pause, Problem, Span, Status, clock
+from guarantees.invariants import INVARIANTS, violations
+from ledger import Entry
+
+END, WEB = 4000, "service:web"
+RUN = "pipeline@1970-01-01T00:01:40Z"
+DOWN, FAILING = ("node_down", "n1"), ("jobs_failing", "own")
+
+
+def history_with(changes):
+    """A calm hour, in which `job` and the firings have completed, and then the changes."""
+    history = History(margin=10, probed=Span(start=0, end=END), well=Span(start=END - 100, end=END))
+    history.progress = {probe: list(range(0, END, 2)) for probe in ("own", WEB)}
+    history.statuses = [Status(moment, "n2", {}) for moment in range(0, END, 2)]
+    history.submissions["job"], history.outcomes["job"] = 1, Outcome("completed", 2, 3, "1\nend 1\n")
+    ran("job", "start n1 2, end n1 3")(history)
+    for moment in range(0, END, 10):
+        run = f"pipeline@1970-01-01T{clock(moment)}Z"
+        history.outcomes[run] = Outcome("completed", moment, moment + 1, None)
+        history.entries += [Entry("start", f"{run}.{step}", "n1", moment) for step in ("work", "clean")]
+    for change in changes:
+        change(history)
+    return history
+
+
+def add(field, *items):
+    return lambda history: getattr(history, field).extend(items)
+
+
+def put(field, name, value):
+    return lambda history: getattr(history, field).update({name: value})
+
+
+def gone(name):
+    return lambda history: history.outcomes.pop(name)
+
+
+def ran(name, text):
+    """Replaces a job's or service's entries in the ledger."""
+
+    def change(history):
+        own = [Entry(word, name, node, float(time)) for word, node, time in map(str.split, text.split(","))]
+        history.entries = [entry for entry in history.entries if entry.job != name] + own
+
+    return change
+
+
+def killed(node, moment, **fields):
+    return add("excuses", Excuse(place=node, start=moment, end=moment + 10, **fields))
+
+
+def still(probe, start, end):
+    return put("progress", probe, [moment for moment in range(0, END, 2) if not start < moment < end])
+
+
+def paused(start, end, **fields):
+    return add("pauses", Pause(start=start, end=end, **fields))
+
+
+def listed(key, start, end):
+    return lambda history: [each.items.update({key: ""}) for each in history.statuses if start <= each.time < end]
+
+
+def alerted(key, start, end=None):
+    return add("alerts", Alert(start, True, *key, ""), *([Alert(end, False, *key, "")] if end else []))
+
+
+def allowed(key, start=100, end=300):
+    return add("allowed_problems", Problem(*key, start=start, end=end))
+
+
+def reported(key, start):
+    return [allowed(key), listed(key, start, 300), alerted(key, start, 310)]
+
+
+FAILED = put("outcomes", "job", Outcome("failed", 2, 3, None))
+TWICE = ran("job", "start n1 2, start n2 101, end n2 102")
+THRICE = ran("job", "start n1 2, start n1 101, start n1 202, end n1 203")
+ENDED_TWICE = ran("job", "start n1 2, end n1 98, start n2 101, end n2 102")
+OVERLAP = ran("job", "start n1 2, overlap n2 101, start n2 101, end n2 102")
+CRASH = [allowed(DOWN), add("required_problems", Problem(*DOWN, 15, must_stay=True, start=100, end=300))]
+STANDSTILL = [still("own", 100, 300), paused(100, 300)]
+
+# By the one invariant that must reject them.
+BAD = {
+    "no_job_is_lost": {
+        "a job is deleted": [gone("job")],
+        "it was submitted after the loss of a disk": [gone("job"), add("losses", Span(start=0, end=0.5))],
+    },
+    "jobs_end_as_they_ran": {
+        "a job fails": [FAILED],
+        "it fails before its stop": [FAILED, put("stops", "job", 50)],
+        "it fails although it had its script": [FAILED, add("lost_scripts", 2.5)],
+        "it stays queued": [put("outcomes", "job", Outcome("queued", None, None, None)), put("stops", "job", 2)],
+        "it completes without its end": [ran("job", "start n1 2")],
+        "its log has a hole": [put("outcomes", "job", Outcome("completed", 2, 3, "1\n3\nend 3\n"))],
+    },
+    "every_firing_runs": {
+        "a firing is missing": [gone(RUN)],
+        "the last one is missing": [gone(f"pipeline@1970-01-01T{clock(END - 10)}Z")],
+        "a run fails": [put("outcomes", RUN, Outcome("failed", 100, 101, None))],
+        "its clean-up comes first": [ran(f"{RUN}.clean", "start n1 99")],
+    },
+    "attempts_exclude_each_other": {
+        "an excused attempt finds the lock taken": [OVERLAP, killed("n1", 100)],
+        "it does long after a split": [OVERLAP, killed("n1", 50, splits=True)],
+    },
+    "every_rerun_has_its_own_excuse": {
+        "no event": [TWICE],
+        "another node is killed": [TWICE, killed("n3", 100)],
+        "the kill comes later": [TWICE, killed("n1", 200)],
+        "the kill came earlier": [ran("job", "start n1 200, start n2 300, end n2 301"), killed("n1", 100)],
+        "two reruns for one kill": [THRICE, killed("n1", 100)],
+        "the outcome was acknowledged": [ENDED_TWICE, killed("n1", 100), put("acknowledgements", "job", [99])],
+        "it had ended an hour before": [ran("job", "start n1 2, end n1 3, start n2 3601"), killed("n1", 3600)],
+        "a service restarts": [ran(WEB, "start n1 2, start n1 101"), killed("n1", 100, names=JOBS)],
+        "it restarts instead of moving": [ran(WEB, "start n1 2, start n1 101"), killed("n1", 100, moves=True)],
+    },
+    "the_pinned_service_stays": {"it moves": [ran(PINNED, "start n1 2, start n2 101"), killed("n1", 100)]},
+    "gaps_are_bounded": {
+        "jobs stand still": [still("own", 100, 112)],
+        "they do beyond the bound": [still("own", 100, 134), paused(100, 121)],
+        "they never resume": [still("own", END - 20, END)],
+        "a service is down while only jobs may be": [still(WEB, 100, 120), paused(100, 121, names=JOBS)],
+    },
+    "problems_are_true": {
+        "a false item": [listed(DOWN, 100, 102)],
+        "a false alert": [alerted(DOWN, 100, 110)],
+        "the wrong node": [allowed(("node_down", "n3")), listed(DOWN, 100, 102)],
+        "long after the fault": [allowed(DOWN), listed(DOWN, 100, 400)],
+    },
+    "faults_are_reported": {
+        "only in status": [*CRASH, listed(DOWN, 102, 300)],
+        "only by the webhook": [*CRASH, alerted(DOWN, 102, 310)],
+        "too late": [*CRASH, *reported(DOWN, 130)],
+        "status drops it": [*CRASH, listed(DOWN, 102, 104), alerted(DOWN, 102, 310)],
+        "it is resolved too soon": [*CRASH, listed(DOWN, 102, 300), alerted(DOWN, 102, 120)],
+        "as another problem": [*CRASH, *reported(FAILING, 102)],
+    },
+    "standstills_are_reported": {
+        "only in status": [*STANDSTILL, allowed(FAILING), listed(FAILING, 160, 300)],
+        "only by the webhook": [*STANDSTILL, allowed(FAILING), alerted(FAILING, 160, 310)],
+        "too late": [*STANDSTILL, *reported(FAILING, 180)],
+        "about another runner": [*STANDSTILL, *reported(("jobs_failing", "other"), 160)],
+        "a service is down": [still(WEB, 100, 300), paused(100, 300)],
+    },
+    "recovery_is_reported": {
+        "an item stays": [listed(("runners_unavailable", ""), 100, END)],
+        "status does not respond": [lambda history: history.statuses.clear()],
+        "an alert stays open": [allowed(DOWN), alerted(DOWN, 100)],
+        "it is resolved too late": [allowed(DOWN), alerted(DOWN, 100, END - 10)],
+    },
+}
+GOOD = {
+    "nothing happens": [],
+    "a disk is lost": [gone("job"), gone(RUN), add("losses", Span(start=0, end=105))],
+    "a job is stopped": [FAILED, put("stops", "job", 2.5)],
+    "a job is made to fail": [FAILED, ran("job", "start n1 2, fail n1 3")],
+    "a job is retried": [ENDED_TWICE, put("acknowledgements", "job", [99]), put("retries", "job", 100)],
+    "a kill interrupts a job": [TWICE, killed("n1", 100), put("acknowledgements", "job", [103])],
+    "two kills do": [THRICE, killed("n1", 100), killed("n1", 200)],
+    "a kill precedes the acknowledgement": [ENDED_TWICE, killed("n1", 100)],
+    "both sides of a split run a job": [OVERLAP, killed("n1", 100, splits=True)],
+    "a service moves": [ran(WEB, "start n1 2, start n2 101"), killed("n1", 100, moves=True)],
+    "jobs wait for a lease": [still("own", 100, 126), paused(100, 121)],
+    "a crash is reported": [*CRASH, *reported(DOWN, 102)],
+    "no node is left to report it": [*CRASH, *STANDSTILL, add("blackouts", Span(start=100, end=290))],
+    "failing jobs are reported": [*STANDSTILL, *reported(FAILING, 160)],
+    "the cause of a standstill is reported": [*STANDSTILL, *reported(DOWN, 102)],
+    "a standstill is ordered": [still("own", 100, 300), paused(100, 300, is_ordered=True)],
+}
+
+
+def test_every_invariant_has_a_bad_history():
+    assert list(BAD) == [invariant.__name__ for invariant in INVARIANTS]
+
+
+@pytest.mark.parametrize("invariant, case", [(invariant, case) for invariant in BAD for case in BAD[invariant]])
+def test_a_bad_history_is_rejected(invariant, case):
+    found = violations(history_with(BAD[invariant][case]))
+    assert {violation.partition(":")[0] for violation in found} == {invariant}, found
+
+
+@pytest.mark.parametrize("case", GOOD)
+def test_a_good_history_is_accepted(case):
+    assert violations(history_with(GOOD[case])) == []
+
+
+def test_a_known_fault_covers_only_its_plans_and_violations(monkeypatch):
+    monkeypatch.setattr(known_faults, "KNOWN_FAULTS", [("A fault", "^sqlite/", "known")])
+    driver.judge("sqlite/defaults/kill", ["known"])
+    for plan, found in [("postgres/defaults/kill", ["known"]), ("sqlite/defaults/kill", ["known", "other"])]:
+        with pytest.raises(AssertionError):
+            driver.judge(plan, found)
