@@ -15,7 +15,7 @@ from pydantic_core import to_jsonable_python
 
 import hero_supervisor
 
-RELEASES = {"0.3.0": "52209536", "0.4.0": "cd1a2cfd"}
+RELEASES = {"0.3.0": "52209536", "0.4.0": "cd1a2cfd", "0.5.0": "d31e702b"}
 FAILED = object()
 
 

@@ -6,7 +6,7 @@ import sys
 
 from live_nodes import BINARY, STORES, Node, Sandbox, job, wait_for
 
-from . import alerts, calls, controls, in_place, rollback
+from . import alerts, calls, controls, in_place, orders, rollback, succession
 from .catalog import Catalog
 from .cluster import DIRECTIONS, OLD_BINARY, Cluster, present
 from .features import Features
@@ -25,6 +25,7 @@ def use_everything(nodes, node, step, features, catalog):
     features.page_through_all_nodes()
     catalog.use(node, step)
     controls.use(nodes, node, step)
+    orders.use(nodes, node, step)
 
 
 def roll(store):
@@ -116,6 +117,8 @@ def check(store):
     return_to_old_node(store)
     if store == "sqlite":
         move_store()
+    else:
+        succession.check()
 
 
 if __name__ == "__main__":

@@ -9,6 +9,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
+from xml.etree import ElementTree
 
 import tomllib
 from live_nodes import BINARY, ENVIRONMENT, ROOT, Sandbox
@@ -19,10 +20,12 @@ RELEASES = {
     "0.2.0": ("ac63b3cb", "clients/python/tests", "Tests/Docs/check"),
     "0.3.0": ("52209536", "Tests/Python/Client", "Tests/Python/Docs/check"),
     "0.4.0": ("cd1a2cfd", "Tests/Python/Client", "Tests/Python/Docs/check"),
+    "0.5.0": ("d31e702b", "Tests/Python/Client", "Tests/Python/Docs/test_pages.py"),
 }
+WITHOUT_PYTEST = ("0.2.0", "0.3.0", "0.4.0")
 PACKAGE = "clients/python/hero_supervisor"
-# It compares the package's source text with other files of its own commit, and starts no node.
-SOURCE_CHECK = "test_contract"
+# These compare the package with other files of their own commit or with git history, and start no node.
+SOURCE_CHECKS = {"test_contract", "test_releases_with_pydantic"}
 TIMEOUT_SECONDS = 900
 
 
@@ -66,6 +69,31 @@ class Program:
         return "manual: 1 pages" in output and "examples", [(f"{self.name}:{line}", text) for line, text in reports]
 
 
+class PytestProgram(Program):
+    """Reads pytest's JUnit report, and gives failures the same names as `Program`."""
+
+    def __init__(self, name, python, test, tree):
+        self.report = tree / f"{name.replace('/', '-')}.xml"
+        command = [python, "-m", "pytest", "--numprocesses=0", "--tb=short", f"--junit-xml={self.report}", test]
+        super().__init__(name, command, tree, "")
+
+    def read_tests(self, output):
+        cases = list(ElementTree.parse(self.report).iter("testcase")) if self.report.exists() else []
+        failures = [
+            (".".join([self.name, *case.get("classname").split(".")[1:], case.get("name")]), outcome.text)
+            for case in cases
+            for outcome in case
+            if outcome.tag in ("failure", "error")
+        ]
+        skipped = sum(case.find("skipped") is not None for case in cases)
+        return cases and f"{len(cases)} tests" + (f", skipped={skipped}" if skipped else ""), failures
+
+    def read_page(self, output):
+        has_run, failures = self.read_tests(output)
+        _, examples = super().read_page("\n".join(text for _, text in failures))
+        return has_run and "examples", examples
+
+
 def unpack(commit, tree):
     """Writes the release's files, with the current package in place of its own."""
     tree.mkdir()
@@ -76,19 +104,30 @@ def unpack(commit, tree):
     shutil.copy(ROOT / "clients/python/pyproject.toml", tree / "clients/python")
 
 
+def interpreter(environment):
+    return subprocess.check_output([ROOT / "scripts/pypi", environment, sys.executable], text=True).strip()
+
+
 def programs(directory):
-    with_libraries = subprocess.check_output([ROOT / "scripts/pypi", "integrations", sys.executable], text=True).strip()
+    with_libraries, with_pytest = interpreter("integrations"), interpreter("runner")
     for release, (commit, tests, checker) in RELEASES.items():
         tree = directory / release
         unpack(commit, tree)
         search_path = f"{tree}/clients/python:{tree}/Tests/Python"
-        for module in sorted({path.stem for path in (tree / tests).glob("test_*.py")} - {SOURCE_CHECK}):
-            python = with_libraries if "_with_" in module else sys.executable
-            yield Program(f"{release}/{module}", [python, "-m", "unittest", module], tree / tests, search_path)
+        for module in sorted({path.stem for path in (tree / tests).glob("test_*.py")} - SOURCE_CHECKS):
+            if release in WITHOUT_PYTEST:
+                python = with_libraries if "_with_" in module else sys.executable
+                yield Program(f"{release}/{module}", [python, "-m", "unittest", module], tree / tests, search_path)
+            else:
+                python = with_libraries if "_with_" in module else with_pytest
+                yield PytestProgram(f"{release}/{module}", python, f"{tests}/{module}.py", tree)
         for page in sorted([*tree.glob("*.md"), *tree.glob("docs/**/*.md"), *tree.glob("examples/**/README.md")]):
             if "```console" in page.read_text():
                 name = page.relative_to(tree)
-                yield Program(f"{release}/{name}", [sys.executable, checker, name], tree, "")
+                if release in WITHOUT_PYTEST:
+                    yield Program(f"{release}/{name}", [sys.executable, checker, name], tree, "")
+                else:
+                    yield PytestProgram(f"{release}/{name}", with_pytest, f"{checker}::test_page[{name}]", tree)
 
 
 def program_of(failure):
