@@ -62,7 +62,7 @@ def paused(start, end, **fields):
 
 
 def listed(key, start, end):
-    return lambda history: [each.items.update({key: ""}) for each in history.statuses if start <= each.time < end]
+    return lambda history: [each.items.update({key: ""}) for each in history.statuses if start <= each.time <= end]
 
 
 def alerted(key, start, end=None):
