@@ -19,12 +19,12 @@ package struct Replacement {
   /// For how long a node counts as new, and a member that left as awaiting a successor.
   package static let window = Duration.seconds(600)
   /// Nodes that start within this time of each other belong to one group, so none is meant to replace another. The
-  /// times come from two clocks; a wrong one can only open or close the problem `node_down`.
+  /// times come from two clocks; a wrong one only decides whether a member that left is listed.
   package static let groupMilliseconds: UInt64 = 20_000
 
   private let me: Member
   /// The members that were not alive when the node joined.
-  private let absentAtFirst: Set<MemberName>
+  private let absentAtFirst: [MemberName: Member]
   private let hasPredecessor: Bool
   private var chosen: MemberName?
 
@@ -32,7 +32,7 @@ package struct Replacement {
   /// - Parameter members: all that the node knows when it has joined.
   package init?(by me: Member, among members: [Member], predecessor: Vacancy?) {
     self.me = me
-    absentAtFirst = Set(members.filter { $0.state != .alive }.map(\.name))
+    absentAtFirst = Dictionary(members.filter { $0.state != .alive }.map { ($0.name, $0) }) { $1 }
     hasPredecessor = predecessor != nil
     if let predecessor, isOpen(predecessor) { return nil }
   }
@@ -45,8 +45,7 @@ package struct Replacement {
     // A node of 0.4.0 writes the record too. One that names a predecessor is not about this node.
     let isPlaced = vacancies.contains { $0.successor == me.name && ($0.member.name == chosen || !hasPredecessor) }
     if isPlaced { return nil }
-    let candidates = vacancies.filter { $0.isSuitable && isOpen($0) && isOlder($0.member) }.map(\.member)
-    // A member that left uses this node up too, or a later failure would go unreported although a node is missing.
+    let candidates = vacancies.filter { $0.isSuitable && isOpen($0) && isReplaceable($0.member) }.map(\.member)
     let first = candidates.min { (Self.rank($0), $0.since, $0.name) < (Self.rank($1), $1.since, $1.name) }
     chosen = first?.name
     return first
@@ -58,8 +57,14 @@ package struct Replacement {
     vacancy.successor == nil && (vacancy.member.state != .left || me.since - vacancy.member.since <= Self.window)
   }
 
-  private func isOlder(_ member: Member) -> Bool {
+  /// An autoscaler starts a node before it stops the old one. But nobody plans a failure, so a later one is reported.
+  private func isReplaceable(_ member: Member) -> Bool {
     let (own, other) = (me.profile.startedAt, member.profile.startedAt)
-    return absentAtFirst.contains(member.name) || (own > other && own - other >= Self.groupMilliseconds)
+    if let first = absentAtFirst[member.name],
+      (first.profile.startedAt, first.incarnation) == (other, member.incarnation)
+    {
+      return true
+    }
+    return member.state == .left && own > other && own - other >= Self.groupMilliseconds
   }
 }

@@ -83,7 +83,7 @@ def test_a_member_is_recognised_at_any_address_and_no_other_certificate_is(sandb
     )
 
 
-def test_a_node_that_came_first_replaces_one_member_and_ends_its_warnings(sandbox, new_store):
+def test_a_node_that_came_first_replaces_a_member_that_leaves_but_none_that_fails(sandbox, new_store):
     cluster = Cluster(sandbox, new_store("postgres"))
     n1, n2, n3 = cluster.nodes
     cluster.runner("r", n1)
@@ -91,8 +91,12 @@ def test_a_node_that_came_first_replaces_one_member_and_ends_its_warnings(sandbo
     # By its clock, it starts a minute and a half after the others.
     n4 = cluster.add().start(later(0.001))
     wait_for("all members", cluster.is_connected)
-    cluster.kill(n2)
-    wait_for("the replacement", lambda: n1.call("cluster.status")["replaced"] == ["n2"])
+    cluster.kill(n3)
+    wait_for("the report", lambda: problems(n4, "node_down"))
+    cluster.stop(n2)
+    assert wait_for("the replacement", lambda: n1.call("cluster.status")["replaced"]) == ["n2"]
+    assert "n3 is down" in n1.cli("status", check=False).stdout
+    cluster.start(n3)
     wait_for("no report", lambda: not problems(n1, "node_down") and not n1.call("cluster.status")["unreachable"])
     for command in (["service", "list"], ["service", "logs", "web"], ["webhook", "list"], ["cluster", "status"]):
         assert n1.cli(*command).stderr == "", command

@@ -22,8 +22,11 @@ import Testing
     // What the node sees when it joins, what becomes of that member, and whether it is replaced.
     (member("a", .failed, started: 995, since: 998), member("a", .failed, started: 995, since: 998), true),
     (member("a", .failed, since: 10), member("a", .failed, since: 10), true),
-    (member("a", .alive), member("a", .failed, since: 1200), true),
-    (member("a", .alive), member("a", .suspect, since: 1200), true),
+    (member("a", .alive), member("a", .failed, since: 1200), false),
+    (member("a", .alive), member("a", .suspect, since: 1200), false),
+    (member("a", .suspect), member("a", .failed, since: 1010), true),
+    (member("a", .failed, since: 10), member("a", .failed, started: 1100, since: 1200), false),
+    (member("a", .alive, started: 990), member("a", .left, started: 990, since: 1200), false),
     (member("a", .alive), member("a", .left, since: 1200), true),
     (member("a", .left, since: 900), member("a", .left, since: 900), true),
     (member("a", .left, since: 300), member("a", .left, since: 300), false),
@@ -37,18 +40,19 @@ import Testing
   }
 
   @Test func `it needs the member's labels, and prefers a failed member to one that left`() throws {
-    var replacement = try #require(Replacement(by: me, among: [], predecessor: nil))
     let vacancies = [
       Replacement.Vacancy(Self.member("gpu", .failed), successor: nil, isSuitable: false),
       Self.vacancy(Self.member("left", .left)), Self.vacancy(Self.member("lost", .failed, since: 1100)),
     ]
+    var replacement = try #require(Replacement(by: me, among: vacancies.map(\.member), predecessor: nil))
     #expect(replacement.choose(among: vacancies)?.name == MemberName("lost"))
   }
 
   @Test func `a reused name replaces its former holder, unless another node has`() throws {
     let former = Self.member("new", .failed)
     #expect(Replacement(by: me, among: [], predecessor: Self.vacancy(former)) == nil)
-    var free = try #require(Replacement(by: me, among: [], predecessor: Self.vacancy(former, successor: "other")))
+    let absent = ["a", "b", "c"].map { Self.member($0, .failed) }
+    var free = try #require(Replacement(by: me, among: absent, predecessor: Self.vacancy(former, successor: "other")))
     let (old, open) = (Self.vacancy(Self.member("a", .failed), successor: "new"), Self.member("b", .failed))
     #expect(free.choose(among: [old, Self.vacancy(open)]) == open)
     #expect(
