@@ -56,6 +56,7 @@ package actor MembershipKeeper {
         try? await node.loop.sleep(for: min((MonotonicClock.now - start) * 4, .seconds(1)))
         await changes.wait(after: seen, atMost: Self.refreshInterval)
       } catch {
+        node.loop.taskFailures.noteRetry(to: "save the members", "\(error)")
         node.logger.warning("cannot save the members, trying again", metadata: ["reason": "\(error)"])
         try? await node.loop.sleep(for: Self.retryInterval)
       }

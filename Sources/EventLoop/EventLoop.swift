@@ -60,6 +60,7 @@ public final class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable 
   /// Processes that `ChildProcess` started and has not reaped yet.
   var children: Set<Int32> = []
   package let listeners = ListeningSockets()
+  package let taskFailures = TaskFailures()
   /// True during a libuv callback or a job; work enqueued then needs no wake-up.
   private var isInCallback = false
   private var isIdleHandleActive = false

@@ -2,6 +2,7 @@ import Logging
 
 /// Something that lets time pass: the loop, or a virtual clock in a test.
 package protocol SleepClock: Sendable {
+  var taskFailures: TaskFailures { get }
   func sleep(for time: Duration) async throws(CancellationError)
 }
 
@@ -22,20 +23,29 @@ extension SleepClock {
     while (try? await sleep(for: interval())) != nil { await pass() }
   }
 
-  /// Likewise for a pass that can fail. A failure is logged unless the previous pass failed in the same way.
+  /// Likewise for a pass that can fail. A failure is noted in `taskFailures`, and logged unless the previous pass
+  /// failed in the same way.
   /// - Parameter purpose: completes "cannot …".
   package func repeating(
     _ purpose: String, every interval: @autoclosure () -> Duration, first: Duration? = nil, logger: Logger,
-    _ pass: () async throws -> Void
+    isRetention: Bool = false, _ pass: () async throws -> Void
   ) async {
     var lastFailure: String?
-    await repeating(every: interval(), first: first) {
+    var pause: Duration { lastFailure == nil ? interval() : min(interval(), TaskFailures.longestRetryDelay) }
+    await repeating(every: pause, first: first) {
       do {
         try await pass()
-        lastFailure = nil
+        if lastFailure.take() != nil { taskFailures.noteSuccess(to: purpose) }
       } catch {
         let reason = "\(error)"
-        guard !Task.isCancelled, reason != lastFailure else { return }
+        if Task.isCancelled { return }
+        // A pass of retention may be slow to fail. Other passes may wait for hours before they return.
+        if isRetention {
+          taskFailures.noteFailure(to: purpose, reason, isRetention: true)
+        } else {
+          taskFailures.noteRetry(to: purpose, reason)
+        }
+        guard reason != lastFailure else { return }
         lastFailure = reason
         logger.warning("cannot \(purpose), trying again later", metadata: ["reason": "\(reason)"])
       }

@@ -119,7 +119,7 @@ package struct LocalFiles: NodeComponent {
   package func sweepPeriodically() async {
     let time = local.execution.settings.uploadTime
     guard services.abilities.full != nil else { return }
-    await services.loop.repeating("delete unused files", every: time / 6, logger: services.logger) {
+    await services.loop.repeating("delete unused files", every: time / 6, logger: services.logger, isRetention: true) {
       try await using { try await $0.deleteUnusedFiles(olderThan: time) }
     }
   }

@@ -109,7 +109,11 @@ final class AuditFile: Sendable {
         guard state.descriptor === next.descriptor, count > 0 else { return }
         state.endsMidLine = writtenBytes > 0 && next.lines[writtenBytes - 1] != lineEnd
       }
-      if unwritten > 0 { recordLoss(unwritten, errorText(code)) }
+      if unwritten > 0 {
+        recordLoss(unwritten, errorText(code))
+      } else {
+        loop.taskFailures.noteSuccess(to: Self.purpose)
+      }
     }
   }
 
@@ -125,7 +129,10 @@ final class AuditFile: Sendable {
     }
   }
 
+  private static let purpose = "write the audit file"
+
   private func recordLoss(_ count: Int, _ reason: String) {
+    loop.taskFailures.noteFailure(to: Self.purpose, reason)
     let total: Int? = state.withLock { state in
       state.statistics.lostLines += count
       guard ContinuousClock.now >= state.nextErrorLog else { return nil }

@@ -14,6 +14,7 @@ final class RetentionSweeper {
   private let pool: ConnectionPool
   /// The number of jobs that this process has deleted.
   private(set) var expiredJobs = 0
+  private var hasFailed = false
 
   init(_ context: StoreContext, pool: ConnectionPool) {
     self.context = context
@@ -29,14 +30,16 @@ final class RetentionSweeper {
   func sweepPeriodically() async {
     // Add jitter, so that nodes that start together do not all scan at once.
     let interval = context.options.retention.interval
-    await context.loop.repeating(every: interval, first: interval * Double.random(in: 0.05...0.15)) { await sweep() }
+    var pause: Duration { hasFailed ? min(interval, TaskFailures.longestRetryDelay) : interval }
+    await context.loop.repeating(every: pause, first: interval * Double.random(in: 0.05...0.15)) { await sweep() }
   }
 
   /// Deletes finished jobs that are too old, by the database's clock, or too many.
   func sweep() async {
     guard pool.schema.isWritable, !pool.isClosed else { return }
     let before = expiredJobs
-    do {
+    hasFailed = false
+    await attempt("delete old jobs") {
       if context.options.retention.days > 0 {
         let seconds = context.options.retention.days * 86_400
         try await delete(before: "now() - $1 * INTERVAL '1 second'", .double(seconds))
@@ -51,20 +54,24 @@ final class RetentionSweeper {
       if let time = try await pool.read([last], within: .seconds(120))[0].first?.time(0) {
         try await delete(before: "$1::timestamptz", .time(time))
       }
-    } catch {
-      if !Task.isCancelled, !pool.isClosed {
-        context.logger.warning("cannot delete old jobs", metadata: ["reason": "\(error)"])
-      }
     }
-    do throws(JobStoreError) { try await truncateLogs() } catch {
-      if !Task.isCancelled, !pool.isClosed {
-        context.logger.warning("cannot delete old events", metadata: ["reason": "\(error)"])
-      }
-    }
+    await attempt("delete old events") { try await truncateLogs() }
     let count = expiredJobs - before
     if count > 0 {
       onDeletion()
       context.logger.info("deleted finished jobs under the retention policy", metadata: ["jobs": "\(count)"])
+    }
+  }
+
+  private func attempt(_ purpose: String, _ work: () async throws -> Void) async {
+    do {
+      try await work()
+      context.loop.taskFailures.noteSuccess(to: purpose)
+    } catch {
+      guard !Task.isCancelled, !pool.isClosed else { return }
+      hasFailed = true
+      context.loop.taskFailures.noteFailure(to: purpose, "\(error)", isRetention: true)
+      context.logger.warning("cannot \(purpose)", metadata: ["reason": "\(error)"])
     }
   }
 

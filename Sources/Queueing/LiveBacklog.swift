@@ -33,6 +33,7 @@ final class LiveBacklog: @unchecked Sendable {
       logger.warning(
         "cannot read the jobs of a queue, trying again", metadata: ["queue": "\(name)", "reason": "\(error)"])
     }
+    loop.taskFailures.noteRetry(to: "read the jobs of a queue", "\(error)")
     isUnreadable = true
     try? await loop.sleep(for: .milliseconds(200))
   }

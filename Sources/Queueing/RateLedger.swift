@@ -79,6 +79,7 @@ package actor RateLedger {
         if !isFailing {
           logger.warning("cannot store the windows of rate limits, trying again", metadata: ["reason": "\(error)"])
         }
+        loop.taskFailures.noteRetry(to: "store the windows of rate limits", "\(error)")
         isFailing = true
       }
       changes.answered = made

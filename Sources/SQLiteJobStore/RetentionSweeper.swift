@@ -23,6 +23,8 @@ final class RetentionSweeper {
   private let logger: Logger
 
   private(set) var isRunning = false
+  /// Whether a part of the latest pass has failed.
+  private(set) var hasFailed = false
   /// Whether another pass is needed. A request that arrives during a pass may be too late for that pass.
   private var isDue = false
   /// The number of jobs that have finished since the last pass began.
@@ -63,18 +65,27 @@ final class RetentionSweeper {
       finishedSincePass = 0
       await clock.save()
       let before = expiredJobs
-      do { try await deleteExpired(sparing: needed) } catch {
-        passInterval = Self.passIntervals.upperBound
-        if !(error is CancellationError), !connections.isClosed {
-          logger.warning("cannot delete old jobs", metadata: ["reason": "\(error.storeReason)"])
-        }
-      }
-      await truncateLog()
+      hasFailed = false
+      await attempt("delete old jobs") { try await deleteExpired(sparing: needed) }
+      if hasFailed { passInterval = Self.passIntervals.upperBound }
+      await attempt("delete old events") { try await truncateLog() }
       let count = expiredJobs - before
       if count > 0 { logger.info("deleted finished jobs under the retention policy", metadata: ["jobs": "\(count)"]) }
     }
     isRunning = false
     connections.progress.resumeAll()
+  }
+
+  private func attempt(_ purpose: String, _ work: () async throws -> Void) async {
+    do {
+      try await work()
+      connections.loop.taskFailures.noteSuccess(to: purpose)
+    } catch {
+      hasFailed = true
+      guard !(error is CancellationError), !connections.isClosed else { return }
+      connections.loop.taskFailures.noteFailure(to: purpose, error.storeReason, isRetention: true)
+      logger.warning("cannot \(purpose)", metadata: ["reason": "\(error.storeReason)"])
+    }
   }
 
   /// Spared jobs stay in addition to the count limit, so that they do not displace the newest results.
@@ -169,10 +180,10 @@ final class RetentionSweeper {
   }
 
   /// Deletes the oldest events beyond the count limit, a few thousand at a time.
-  private func truncateLog() async {
+  private func truncateLog() async throws {
     let limit = Int64(clamping: policy.events)
     while !connections.isClosed {
-      let hasMore = try? await connections.writing { database in
+      let hasMore = try await connections.writing { database in
         try database.transaction(for: .deletion) {
           try database.run(
             "DELETE FROM log WHERE seq <= (SELECT max(seq) FROM log) - ? AND seq < (SELECT min(seq) FROM log) + 5000",
@@ -180,7 +191,7 @@ final class RetentionSweeper {
           return database.changedRows == 5000
         }
       }
-      guard hasMore == true else { return }
+      guard hasMore else { return }
     }
   }
 }

@@ -114,12 +114,20 @@ public actor SQLiteJobStore: JobStore {
     for _ in 0..<Readers.count { connections.read({ _ in }, { _ in }) }
     if options.sweepsWhenOpened { requestSweep() }
     if let reserve { reserveTask = Task(executorPreference: loop) { await self.watch(reserve) } }
-    retentionTask = Task(executorPreference: loop) { [self] in
-      await loop.repeating(every: options.retention.interval) {
-        // Lets the WAL shrink while no job is written: after a checkpoint, the pass's first write restarts it.
-        try? await connections.writing { try $0.run("PRAGMA wal_checkpoint(PASSIVE)") }
-        await requestSweep()
-      }
+    retentionTask = Task(executorPreference: loop) { await self.sweepPeriodically() }
+  }
+
+  private func sweepPeriodically() async {
+    let interval = options.retention.interval
+    let tick = min(interval, TaskFailures.longestRetryDelay)
+    var waited = Duration.zero
+    await loop.repeating(every: tick) {
+      waited += tick
+      guard waited >= interval || sweeper.hasFailed else { return }
+      waited = .zero
+      // Lets the WAL shrink while no job is written: after a checkpoint, the pass's first write restarts it.
+      try? await connections.writing { try $0.run("PRAGMA wal_checkpoint(PASSIVE)") }
+      requestSweep()
     }
   }
 

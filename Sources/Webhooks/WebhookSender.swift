@@ -132,6 +132,7 @@ actor WebhookSender {
       let signalCountBeforeRead = store.logSignal.count
       let page: LogPage
       do throws(JobStoreError) { page = try await store.log(of: node, from: place, limit: Self.pageSize) } catch {
+        loop.taskFailures.noteRetry(to: "read the events for webhooks", "\(error)")
         try? await loop.sleep(for: .seconds(1))
         continue
       }

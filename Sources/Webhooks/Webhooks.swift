@@ -320,6 +320,7 @@ public actor Webhooks {
       }
       isSaveFailing = false
     } catch {
+      loop.taskFailures.noteRetry(to: "save the webhook checkpoints", "\(error)")
       if isSaveFailing { return }
       isSaveFailing = true
       logger.warning(

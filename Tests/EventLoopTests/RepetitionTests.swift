@@ -7,6 +7,7 @@ struct RepetitionTests {
   /// Notes each pause without waiting, and is cancelled at the one after the last.
   private final class CountedClock: SleepClock {
     let pauses = Mutex<[Duration]>([])
+    let taskFailures = TaskFailures()
     private let limit: Int
     init(pauses limit: Int) { self.limit = limit }
 

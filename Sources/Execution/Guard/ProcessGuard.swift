@@ -206,6 +206,7 @@ public actor ProcessGuard {
     guardProcess = nil
     while !isClosed {
       do { return try startGuardProcess() } catch {
+        loop.taskFailures.noteRetry(to: "start the guard process", "\(error)")
         logger.error("cannot start the guard process, trying again in a second", metadata: ["error": "\(error)"])
         try? await loop.sleep(for: .seconds(1))
       }

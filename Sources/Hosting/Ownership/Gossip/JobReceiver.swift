@@ -192,6 +192,7 @@ actor JobReceiver: NodeActor {
       do throws(SupervisorError) {
         return await runner.queue.countElsewhere(try await Backlog.Ticket.started(ids, in: store))
       } catch {
+        services.loop.taskFailures.noteRetry(to: "read the limits of running jobs", "\(error)")
         services.logger.warning(
           "cannot read the limits of running jobs, trying again",
           metadata: ["runner": "\(runner.name)", "reason": "\(error)"])

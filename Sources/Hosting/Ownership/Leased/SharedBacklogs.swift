@@ -26,6 +26,7 @@ actor SharedBacklogs: NodeActor {
     guard !found.isEmpty else { return }
     do throws(SupervisorError) { try await loadJobs(of: found, afterOutage: names == nil) } catch {
       // The store has become unavailable. Newly hosted runners take no jobs until their backlog is loaded.
+      services.loop.taskFailures.noteRetry(to: "read the jobs of runners", "\(error)")
       services.logger.warning("cannot read the jobs of runners yet", metadata: ["reason": "\(error)"])
     }
   }
@@ -197,6 +198,7 @@ actor SharedBacklogs: NodeActor {
       }
     } catch {
       // `catchUp` finds them again.
+      services.loop.taskFailures.noteRetry(to: "resume leased jobs", "\(error)")
       services.logger.warning("cannot resume leased jobs yet", metadata: ["reason": "\(error)"])
     }
   }
