@@ -35,7 +35,7 @@ package struct FileStatement: Sendable {
 
   init(_ sql: String, _ values: Value...) { (self.sql, self.values) = (sql, values) }
 
-  fileprivate var asSearch: FileStatement {
+  var asSearch: FileStatement {
     var search = self
     search.isSearch = true
     return search

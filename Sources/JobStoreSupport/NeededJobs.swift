@@ -5,7 +5,7 @@ import JobModel
 
 extension SizeQueries {
   package func dependencies(among ids: [JobID]) async throws(JobStoreError) -> [JobID] {
-    let rows = try await select(FileStatement(Self.needsQuery)) { (options: $0.text(0), run: $0.text(1)) }
+    let rows = try await select(FileStatement(Self.needsQuery).asSearch) { (options: $0.text(0), run: $0.text(1)) }
     if rows.isEmpty { return [] }
     return await SideThreads.requests.run {
       let runs = Set(rows.compactMap(\.run).map { JobID(trusted: $0) })

@@ -5,7 +5,8 @@ import JobStoreSupport
 extension SQLiteJobStore: SizeQueries {
   package static let sizeDialect = SizeDialect(
     length: "length", output: "(SELECT coalesce(length(stdout), 0) + length(stderr) FROM outputs WHERE seq = j.seq)",
-    finished: "status >= 3", order: "ended, completed_at, seq", unfinished: "status IN (0, 1, 2)",
+    finished: "status >= 3", end: "ended", tieBreak: "completed_at, seq", status: "status",
+    time: .init(unitsPerMillisecond: 1, toNumber: { $0 }, fromNumber: { $0 }),
     variable: {
       // The operator `->>` needs SQLite 3.38, which Ubuntu 22.04 lacks. A literal dollar sign would become a placeholder.
       let value = "json_extract(CAST(environment AS TEXT), char(36) || '.\($0)')"

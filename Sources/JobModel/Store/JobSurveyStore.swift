@@ -5,6 +5,9 @@ package protocol JobSurveyStore: JobStore {
 
   /// Returns the runners that have jobs in the store, including removed runners.
   func runnersWithJobs() async throws(JobStoreError) -> [RunnerName]
+  /// Returns the earliest time from which, until `end`, no state has more than about `count` jobs; `nil` if any will do.
+  func creationTime(skipping count: Int, in statuses: [JobStatus], before end: Timestamp?) async throws(JobStoreError)
+    -> Timestamp?
 
   /// Returns for each prefix the `limit` latest jobs whose id is that prefix and a time, as in `a@2026-11-24T02:00:00Z`.
   /// - Parameter times: the earliest and the latest time, in that format.

@@ -12,11 +12,24 @@ package struct StoreSpace: Sendable {
   }
 }
 
-/// One snapshot of a store's live data: jobs with their output and files.
+/// Neighbouring jobs, few enough for one statement to measure.
+package struct JobRange: Sendable {
+  /// `nil` for finished jobs, which are ordered by their end. The others are ordered by their creation.
+  package let status: JobStatus?
+  /// In the store's own unit.
+  package let times: ClosedRange<Int>
+  /// Whether no job precedes the range.
+  package let isOldest: Bool
+
+  package init(status: JobStatus?, times: ClosedRange<Int>, isOldest: Bool) {
+    (self.status, self.times, self.isOldest) = (status, times, isOldest)
+  }
+}
+
+/// One snapshot of a `JobRange`: jobs with their output and files. Files are divided among the jobs that use them.
 package struct LiveData: Sendable {
-  /// The size of all jobs; 0 if none has finished.
   package let bytes: Int
-  /// The finished jobs that ended first. Files that several jobs use are divided among them.
+  /// The first jobs of the range.
   package let oldest: [(id: JobID, bytes: Int)]
 
   package init(bytes: Int, oldest: [(id: JobID, bytes: Int)]) { (self.bytes, self.oldest) = (bytes, oldest) }
@@ -26,8 +39,10 @@ package struct LiveData: Sendable {
 package protocol SizedStore: Sendable {
   /// Returns a recent measurement, without waiting for I/O.
   func space() async -> StoreSpace
-  /// Reads the size of every job, and lists up to `count` of them.
-  func liveData(listing count: Int) async throws(JobStoreError) -> LiveData
+  /// Returns the range of the `count` jobs that precede `later`, or of the newest ones; `nil` if there are none.
+  func range(of count: Int, in status: JobStatus?, before later: JobRange?) async throws(JobStoreError) -> JobRange?
+  /// Reads the size of every job in a range, and lists up to `count` of them.
+  func liveData(in range: JobRange, listing count: Int) async throws(JobStoreError) -> LiveData
   /// Returns those of the jobs that an unfinished job in this store depends on, or shares a run with.
   func dependencies(among ids: [JobID]) async throws(JobStoreError) -> [JobID]
   /// Deletes those of the jobs that are still finished, and returns their number.

@@ -185,7 +185,10 @@ package actor LocalJobs: NodeActor {
   }
 
   package func query(_ query: JobQuery) async throws(SupervisorError) -> JobPage {
-    try await mappingStoreErrors(await services.store.query(query))
+    if query.minimumAttempts != nil, let store = services.abilities.full {
+      return try await mappingStoreErrors(await PagedScan(store: store).page(query))
+    }
+    return try await mappingStoreErrors(await services.store.query(query))
   }
 
   /// Returns a job's output so far. Long-polls if there is nothing new and the job may still write more.

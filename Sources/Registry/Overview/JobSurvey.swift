@@ -26,7 +26,7 @@ package actor JobSurvey: NodeActor {
 
   init(_ services: NodeServices) { self.services = services }
 
-  private func store() throws(JobStoreError) -> any JobSurveyStore {
+  private func store() throws(JobStoreError) -> any FullJobStore {
     guard let store = services.abilities.full else { throw .unavailable("this store cannot count jobs") }
     return store
   }
@@ -43,7 +43,7 @@ package actor JobSurvey: NodeActor {
       limit = max(limit, 10_000)
     }
     let rest = statuses.filter { found.counts[$0] == nil }
-    for (status, count) in try await store.count(query, statuses: rest, limit: limit + 1) {
+    for (status, count) in try await PagedScan(store: store).count(query, statuses: rest, limit: limit + 1) {
       found.counts[status] = min(count, limit)
       if count > limit { found.capped.insert(status) }
     }

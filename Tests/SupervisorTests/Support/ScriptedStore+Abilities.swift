@@ -34,7 +34,13 @@ extension ScriptedStore: ClusterStore {
   func count(_ query: JobQuery, statuses: [JobStatus], limit: Int) throws(JobStoreError) -> [JobStatus: Int] {
     throw unscripted()
   }
-  func liveData(listing count: Int) throws(JobStoreError) -> LiveData { throw unscripted() }
+  func range(of count: Int, in status: JobStatus?, before later: JobRange?) throws(JobStoreError) -> JobRange? {
+    throw unscripted()
+  }
+  func creationTime(skipping count: Int, in statuses: [JobStatus], before end: Timestamp?) throws(JobStoreError)
+    -> Timestamp?
+  { throw unscripted() }
+  func liveData(in range: JobRange, listing count: Int) throws(JobStoreError) -> LiveData { throw unscripted() }
   func dependencies(among ids: [JobID]) throws(JobStoreError) -> [JobID] { throw unscripted() }
   func expire(_ ids: [JobID]) throws(JobStoreError) -> Int { throw unscripted() }
   func runnersWithJobs() throws(JobStoreError) -> [RunnerName] { throw unscripted() }
