@@ -56,6 +56,11 @@ actor DatabaseRecords {
     mirror.forget(record.subject)
   }
 
+  /// Likewise for the rows before the cutoffs of their kinds.
+  func forget(before cutoffs: [RecordKind: UInt64]) {
+    if !cutoffs.isEmpty { expired += mirror.forget { $0.version < cutoffs[$0.kind] ?? 0 } }
+  }
+
   func refresh() async throws(RecordsUnwritable) { _ = try await exchange([]) }
 
   /// Returns once the database has each of these records, or one that overrides it.
@@ -85,7 +90,10 @@ actor DatabaseRecords {
   private func poll() async {
     await loop.repeating(every: Self.pollInterval) {
       // Read first: the author of a gossiped record has usually stored it.
-      if (try? await refresh()) != nil, !Task.isCancelled { await upload() }
+      do throws(RecordsUnwritable) { try await refresh() } catch {
+        return loop.taskFailures.noteRetry(to: "read the records in the database", error.reason)
+      }
+      if !Task.isCancelled { await upload() }
     }
   }
 
@@ -94,6 +102,7 @@ actor DatabaseRecords {
       try await save(Array(mirror.unsaved.values))
       hasReportedFailure = false
     } catch {
+      loop.taskFailures.noteRetry(to: "save records in the database", error.reason)
       if hasReportedFailure { return }
       hasReportedFailure = true
       logger.warning("some records are not in the database yet", metadata: ["reason": "\(error.reason)"])

@@ -19,7 +19,7 @@ public actor RecordKeeper {
   private let date: @Sendable () -> UInt64
   /// The date by which records expire; see `dropExpired`.
   private var trusted: TrustedDate
-  private var map: RecordMap
+  package private(set) var map: RecordMap
   /// The rollback candidates of each subject (a record's kind and name) that is being written: its previous record, and
   /// any that peers have sent since. If the write fails, the one that wins by the conflict rule is restored.
   private var fallbacks: [Record.Subject: [Record]] = [:]
@@ -49,7 +49,7 @@ public actor RecordKeeper {
   ///   - author: this node.
   ///   - rules: the conflict and expiry rules of each kind.
   ///   - date: returns the current time, in milliseconds since 1970.
-  ///   - onForget: called on the loop for each expired record that is dropped.
+  ///   - onForget: called on the loop for each record that is dropped without a removal.
   ///   - onChange: called synchronously for each loaded record, and later on the loop for each new winning record.
   public init(
     path: String, author: MemberName, rules: RecordRules, on loop: EventLoop, logger: Logger,
@@ -67,7 +67,9 @@ public actor RecordKeeper {
     trusted = TrustedDate(previousRun: file.date, date: date(), at: MonotonicClock.now)
     map = RecordMap(rules: rules)
     writeWaiters = Waiters(on: loop)
-    for record in try file.read() where map.merge(record, date: Self.noExpiryDate) { onChange(record) }
+    for record in Record.inMergeOrder(try file.read()) where map.merge(record, date: Self.noExpiryDate) {
+      onChange(record)
+    }
   }
 
   /// All records, including tombstones, sorted by kind and name.
@@ -219,8 +221,33 @@ public actor RecordKeeper {
 
   private func nextVersion(_ subject: Record.Subject, _ body: [UInt8], isRemoved: Bool) -> Record {
     Record(
-      kind: subject.kind, name: subject.name, version: max(date(), (map[subject]?.version ?? 0) + 1),
+      kind: subject.kind, name: subject.name,
+      version: max(date(), (map[subject]?.version ?? 0) + 1, map.cutoffs[subject.kind] ?? 0),
       author: author, isRemoved: isRemoved, body: body)
+  }
+
+  // MARK: Quotas
+
+  /// Replaces the older tombstones of a kind by a cutoff, once they take half of its quota.
+  package func compact(_ kind: RecordKind) async throws(RecordsUnwritable) {
+    let latest = date() - min(date(), UInt64(TestDelays.capped(60)) * 1000)
+    guard let cutoff = map.dueCutoff(of: kind, notAfter: latest) else { return }
+    // The live records need versions after the cutoff.
+    let live = map.all(of: kind).filter { !$0.isRemoved && $0.version < cutoff }.map(\.subject)
+    _ = try await change(each: live) { (_, known, _) throws(Never) in
+      known.flatMap { $0.isRemoved ? nil : .set(body: $0.body) }
+    }
+    let record = Record(cutting: kind, before: cutoff, by: author)
+    guard merge(record) else { return }
+    scheduleWrite()
+    await announce([record])
+  }
+
+  /// Records usually expire with a write, which a full quota prevents.
+  package func expireIfCrowded() { if !map.crowdedKinds.isEmpty { dropExpired() } }
+
+  private func deleteCutOffRows() {
+    if withoutDatabase == nil { database?.assumeIsolated { [cutoffs = map.cutoffs] in $0.forget(before: cutoffs) } }
   }
 
   // MARK: The database
@@ -245,12 +272,14 @@ public actor RecordKeeper {
     changeCount += 1
     nextSnapshot = .zero
     scheduleWrite()
+    deleteCutOffRows()
     await cluster?.spread(map.all)
     await database?.start()
   }
 
   private func read(_ records: [Record]) async {
-    let new = records.filter { apply($0) }
+    let new = Record.inMergeOrder(records).filter { apply($0) }
+    if records.contains(where: map.isCutOff) { deleteCutOffRows() }
     guard !new.isEmpty, withoutDatabase == nil else { return }
     scheduleWrite()
     await cluster?.spread(new)
@@ -348,7 +377,12 @@ public actor RecordKeeper {
   /// Merges a record into memory and, if it wins, calls `onChange` and returns true.
   private func apply(_ record: Record) -> Bool {
     let known = map[record.subject]
+    let atRisk = known == record ? nil : record.cutKind.map(map.all)
     guard map.merge(record, date: Self.noExpiryDate) else { return false }
+    if let atRisk {
+      atRisk.filter(map.isCutOff).forEach(onForget)
+      deleteCutOffRows()
+    }
     if let known, !known.isRemoved, map.isOldRemoval(record, at: date()) { setAside.append(known) }
     changeCount += 1
     unwritten.insert(record.subject)
@@ -370,6 +404,7 @@ public actor RecordKeeper {
       guard (try? await loop.sleep(for: pause)) != nil else { break }
       do throws(RecordsUnwritable) { try await write() } catch {
         logger.error("cannot write the records of the cluster, trying again", metadata: ["reason": "\(error.reason)"])
+        loop.taskFailures.noteRetry(to: "write the records of the cluster", error.reason)
         pause = .seconds(5)
       }
     }

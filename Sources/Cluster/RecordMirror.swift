@@ -27,6 +27,14 @@ struct RecordMirror: Sendable {
 
   mutating func forget(_ subject: Record.Subject) { (stored[subject], unsaved[subject]) = (nil, nil) }
 
+  /// Forgets the matching records, and returns those that the database has.
+  mutating func forget(where isObsolete: (Record) -> Bool) -> [Record] {
+    let rows = stored.values.filter(isObsolete)
+    for row in rows { stored[row.subject] = nil }
+    unsaved = unsaved.filter { !isObsolete($0.value) }
+    return rows
+  }
+
   /// Returns the records to send with `position`. The database rejects those whose subjects have changed after it, and
   /// this leaves out those whose subjects changed before.
   func writes(for proposals: [Proposal]) -> [Record] {

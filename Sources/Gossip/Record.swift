@@ -94,6 +94,8 @@ public struct RecordRule: Sendable {
   let droppedAt: @Sendable (Record) -> UInt64?
   /// Whether an expired tombstone still overrides older records; see `OldRemovals`.
   package var remembersRemovals = false
+  /// Whether cutoffs apply to the kind; see `RecordKind.cutoff`.
+  package var acceptsCutoff = false
 
   /// Creates a rule. Both closures must give the same results at all nodes.
   /// - Parameters:
@@ -118,7 +120,7 @@ public struct RecordRules: Sendable {
   public init(_ rules: [RecordKind: RecordRule] = [:]) {
     self.rules = rules
     for kind in [RecordKind.forgottenMember, .isolatedMember] { self.rules[kind] = .aboutMember }
-    self.rules[.protocolFloor] = RecordRule()
+    for kind in [RecordKind.protocolFloor, .cutoff] { self.rules[kind] = RecordRule() }
   }
 
   subscript(kind: RecordKind) -> RecordRule { rules[kind] ?? defaultRule }

@@ -12,6 +12,8 @@ public struct RecordMap: Sendable {
   private var counts: [RecordKind: Int] = [:]
   private var liveCounts: [RecordKind: Int] = [:]
   private var countOfUnknownKinds = 0
+  /// The lowest version that each kind with a cutoff accepts.
+  package private(set) var cutoffs: [RecordKind: UInt64] = [:]
   private let rules: RecordRules
   /// An order-independent hash of the records; 0 if there are none.
   var digest: UInt64 { entries.digest }
@@ -48,7 +50,7 @@ public struct RecordMap: Sendable {
   /// - Parameter date: the current time, in milliseconds since 1970. Records that have expired by then are ignored.
   /// - Returns: whether the record was stored.
   public mutating func merge(_ record: Record, date: UInt64) -> Bool {
-    guard !hasExpired(record, at: date) else { return false }
+    guard !hasExpired(record, at: date), !isCutOff(record) else { return false }
     let known = entries[record.subject]
     if known == nil {
       guard room(for: record.kind) > 0 else { return false }
@@ -57,8 +59,25 @@ public struct RecordMap: Sendable {
     guard entries.merge(record) else { return false }
     if known?.isRemoved == false { liveCounts[record.kind, default: 0] -= 1 }
     if !record.isRemoved { liveCounts[record.kind, default: 0] += 1 }
+    if let kind = record.cutKind, rules[kind].acceptsCutoff {
+      cutoffs[kind] = record.version
+      for old in entries.winners.values.filter(isCutOff) { remove(old.subject) }
+    }
     return true
   }
+
+  package func isCutOff(_ record: Record) -> Bool { record.version < cutoffs[record.kind] ?? 0 }
+
+  /// Returns the cutoff that drops the older half of a kind's tombstones; `nil` while they leave enough room.
+  /// - Parameter latest: bounds the cutoff, so that it spares the records that are still on their way.
+  package func dueCutoff(of kind: RecordKind, notAfter latest: UInt64) -> UInt64? {
+    guard count(of: kind) - liveCount(of: kind) > Self.maximumWithOldRemovals else { return nil }
+    let versions = entries.winners.values.filter { $0.kind == kind && $0.isRemoved }.map(\.version).sorted()
+    return versions[0] < latest ? min(versions[versions.count / 2] + 1, latest) : nil
+  }
+
+  /// The kinds that have used 90% of their quota, with their counts.
+  package var crowdedKinds: [RecordKind: Int] { counts.filter { $0.value * 10 >= Self.maximumOfKind * 9 } }
 
   /// Drops the records that have expired by `date`, in milliseconds since 1970.
   /// - Parameter keepingNewest: if all records of a kind have expired, keeps the newest of them, so that the map still

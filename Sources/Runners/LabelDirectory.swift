@@ -9,7 +9,8 @@ public final class LabelDirectory: Sendable {
   public static let rule = RecordRule.standard
 
   private let labels = RecordCache<NodeLabels>(of: [LabelDirectory.kind, .nodeResources]) { labels, record in
-    let text = record.isRemoved ? "" : String(decoding: record.body, as: UTF8.self)
+    // The tombstone of a former member keeps its labels, in case it returns.
+    let text = String(decoding: record.body, as: UTF8.self)
     let known = labels ?? NodeLabels()
     labels = record.kind == .nodeResources ? known : NodeLabels(text.fields(separatedBy: "\n"))
     labels?.resources = record.kind == .nodeResources ? ResourceAmounts(stored: text) : known.resources
@@ -33,6 +34,9 @@ public final class LabelDirectory: Sendable {
     guard labels.learn(record), let new = labels[record.name.rawValue] else { return }
     observer.withLock { $0 }?(MemberName(record.name.rawValue), new)
   }
+
+  /// Drops the labels of a former member, once their record has expired.
+  package func forget(_ record: Record) { labels.forget(record) }
 
   /// Calls `observer` now for every known node, and again after each change.
   package func observe(_ observer: @escaping @Sendable (MemberName, NodeLabels) -> Void) {

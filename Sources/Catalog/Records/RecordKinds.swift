@@ -1,6 +1,6 @@
 import Gossip
 
-// The kinds of replicated record. `Gossip` numbers its own: 1, 3 and 8. A number is never reused.
+// The kinds of replicated record. `Gossip` numbers its own: 1, 3, 8 and 9. A number is never reused.
 
 extension RecordKind {
   package static let key = RecordKind(rawValue: 2)
@@ -68,6 +68,7 @@ extension RecordKind {
     .lastMember: (.members, .standard),
     .departure: (.members, RecordRule(droppedAt: { $0.version + 30 * 86_400_000 })),
 
+    .cutoff: (.store, nil),
     .joinToken: (.store, nil),
     .tokenCreator: (.store, nil),
     .nameReservation: (.store, nil),
@@ -92,7 +93,7 @@ extension RecordKind {
     .scheduleTriggers: (.export, .standard),
     .scheduleRuns: (.export, .standard),
     .lastFiring: (.export, .standard),
-    .runNote: (.export, .standard),
+    .runNote: (.export, .withCutoff),
     .alert: (.export, .standard),
     // A node may return with a deleted secret after a long time.
     .secret: (.export, .keepingTombstones(days: 365)),
@@ -114,6 +115,13 @@ extension RecordKind {
 
 extension RecordRule {
   package static let standard = keepingTombstones(days: 30)
+
+  /// For a kind whose names are not reused, so that its tombstones could fill the quota before they expire.
+  fileprivate static var withCutoff: RecordRule {
+    var rule = standard
+    rule.acceptsCutoff = true
+    return rule
+  }
 
   /// The newest record wins. Its `version` serves as the time of the change, in milliseconds since 1970.
   fileprivate static func keepingTombstones(days: UInt64) -> RecordRule {

@@ -35,11 +35,17 @@ package final class RunNotes: Sendable {
 
   package func observe(_ observer: @escaping @Sendable () -> Void) { state.withLock { $0.observer = observer } }
 
-  func learn(_ record: Record) {
-    guard record.kind == .runNote else { return }
+  func learn(_ record: Record) { if record.kind == .runNote { store(Self.note(in: record), as: record.name) } }
+
+  /// Drops the note of a record that a cutoff has removed.
+  package func forget(_ record: Record) {
+    if record.kind == .runNote, !record.isRemoved { store(nil, as: record.name) }
+  }
+
+  private func store(_ note: RunNote?, as name: ExactText) {
     let observer = state.withLock { state in
-      if let former = state.runs.removeValue(forKey: record.name) { state.notes[former] = nil }
-      if let note = Self.note(in: record) { (state.runs[record.name], state.notes[note.run]) = (note.run, note) }
+      if let former = state.runs.removeValue(forKey: name) { state.notes[former] = nil }
+      if let note { (state.runs[name], state.notes[note.run]) = (note.run, note) }
       return state.observer
     }
     observer?()
