@@ -10,6 +10,7 @@ package enum MessageText {
   package static let refusedWithOthers = "was not created, because another job of this all-or-nothing call was refused"
   package static let callerLimit = "may wait per caller_id"
   package static let callerBytesSetting = "(jobs.max_waiting_bytes_per_caller)"
+  package static let keyRateSetting = "auth.max_calls_per_second"
   static let contended = "a concurrent call uses the same job id or unique key"
   static let incompleteOutput =
     "the job's output has not been copied completely; if an import or decommissioning was interrupted, repeat it"
@@ -21,6 +22,9 @@ package enum MessageText {
     ]
     return ends.first { text.hasSuffix($0.key) }?.value
   }
+
+  /// Whether the `data.reason` of an error says that the key's rate limit has refused the call.
+  package static func isKeyRateLimit(_ reason: String) -> Bool { reason.hasSuffix("(\(keyRateSetting))") }
 
   /// Returns what the message of an invalid parameter says after its `data.field`, including the separator.
   package static func after(field: String, in message: String) -> Substring? {
@@ -65,7 +69,9 @@ package enum MessageText {
 
   private static func remedy(forWaiting reason: String) -> String? {
     if reason.begins("no worker is connected") || reason.begins("no connected worker") { return "start a worker" }
-    if reason.begins("waiting for capacity: no node with slots") { return "start such a node" }
+    if reason.begins("waiting for capacity: no node with slots") {
+      return "start such a node, or end the job with `job stop`"
+    }
     if reason.begins("waiting for job ") && reason.contains("which does not exist") { return "submit that job" }
     if reason.begins("the runners of queue ") { return "give them the same resources" }
     guard reason.begins("runner ") else { return nil }

@@ -32,6 +32,8 @@ public actor SupervisorClient {
     public var recheck: Duration = .seconds(2)
     /// The timeout of a status check, after which the node counts as silent.
     public var checkTime: Duration = .milliseconds(1500)
+    /// Returns after how long to repeat a call that a node has refused unread; `nil` to fail. It is asked up to five times.
+    package var pauseAfterRefusal: @Sendable (ClientError) -> Duration? = { _ in nil }
 
     /// Creates the default limits.
     public init() {}
@@ -122,7 +124,18 @@ public actor SupervisorClient {
       request.idleTimeout = idleTimeout + request.wait
     }
     change(&request)
-    return try await transport.send(request) { (answer, endpoint) throws(ClientError) in
+    for _ in 0..<5 {
+      do throws(ClientError) { return try await send(request, id: id) } catch {
+        guard let pause = limits.pauseAfterRefusal(error), (try? await loop.sleep(for: pause)) != nil else {
+          throw error
+        }
+      }
+    }
+    return try await send(request, id: id)
+  }
+
+  private func send(_ request: NodeTransport.Request, id: Int64) async throws(ClientError) -> Answer {
+    try await transport.send(request) { (answer, endpoint) throws(ClientError) in
       let json = try RPCAnswer.json(answer, from: endpoint)
       let result = try RPCAnswer.outcome(json, id: id, status: answer.status, from: endpoint).get()
       let names = answer.unreachable.split(separator: ",").map { $0.trimming { $0 == " " || $0 == "\t" } }

@@ -1,6 +1,7 @@
 import ExactText
 import JSONRPC
 import Supervisor
+import SupervisorClient
 import Terminal
 
 // Lookups for notes and warnings. None may fail a command, or hold it up for long.
@@ -13,6 +14,14 @@ extension NodeConnection {
   }
 
   func lookUp(_ method: String, name: String) async -> JSON? { await lookUp(method, ["name": .string(name)]) }
+
+  /// Lookups use up a key's rate limit, also for the next command of a script. So a call waits for that limit.
+  static func pauseForRateLimit(after error: ClientError) -> Duration? {
+    guard case .rpc(ErrorCode.unavailable, _, let data?) = error, MessageText.isKeyRateLimit(data[cell: "reason"]),
+      let milliseconds = data["retry_after_ms"]?.integerValue, (0...1000).contains(milliseconds)
+    else { return nil }
+    return .milliseconds(milliseconds + 5)
+  }
 
   func settingWarnings(_ spelling: SettingWarnings.Spelling = .flags, _ search: (SettingWarnings) -> [String]) async
     -> [String]

@@ -23,7 +23,8 @@ struct NodeConnection: Sendable {
   private static let lastRetryWarning = Mutex<ContinuousClock.Instant?>(nil)
 
   /// Prepares the connection; nothing is sent before the first call.
-  static func open(_ options: ClientOptions) throws(CommandFailure) -> NodeConnection {
+  /// - Parameter waitsForRateLimit: whether a call waits briefly for the key's rate limit.
+  static func open(_ options: ClientOptions, waitsForRateLimit: Bool = true) throws(CommandFailure) -> NodeConnection {
     var environment = processEnvironment()
     let profile = try options.selectProfile(&environment)
     var options = options
@@ -44,10 +45,16 @@ struct NodeConnection: Sendable {
     }
     loop.start()
     let trace = environment["TRACEPARENT"]
+    var (limits, quietLimits) = (SupervisorClient.Limits(), SupervisorClient.Limits())
+    if waitsForRateLimit {
+      limits.pauseAfterRefusal = { pauseForRateLimit(after: $0) }
+      // The command's own call goes before concurrent auxiliary ones.
+      quietLimits.pauseAfterRefusal = { pauseForRateLimit(after: $0).map { $0 + .milliseconds(100) } }
+    }
     let quietClient = SupervisorClient(
-      endpoints: endpoints, secret: secret?.reveal(), tls: tls, loop: loop, traceparent: trace)
+      endpoints: endpoints, secret: secret?.reveal(), tls: tls, loop: loop, limits: quietLimits, traceparent: trace)
     let client = SupervisorClient(
-      endpoints: endpoints, secret: secret?.reveal(), tls: tls, loop: loop, traceparent: trace
+      endpoints: endpoints, secret: secret?.reveal(), tls: tls, loop: loop, limits: limits, traceparent: trace
     ) { notice in
       let start = StandardStreams.errorIsTerminal ? "\r\(ProgressLine.wipe)" : ""
       StandardStreams.error(Array("\(start)warning: \("\(notice)".printable())\n".utf8))

@@ -25,7 +25,7 @@ struct RPCCommand: AsyncParsableCommand {
   @Argument(help: "The parameters, a JSON array or object; - reads them from standard input.") var params: String = "[]"
 
   func run() async throws {
-    let (node, params) = (try NodeConnection.open(client), try parsedParams())
+    let (node, params) = (try NodeConnection.open(client, waitsForRateLimit: false), try parsedParams())
     do throws(ClientError) {
       StandardStreams.out(json: try await node.client.answer(to: method, params).warnIfIncomplete().result)
     } catch {

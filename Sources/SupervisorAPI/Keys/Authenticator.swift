@@ -62,7 +62,7 @@ public final class Authenticator: Sendable {
     opensCoreReads: Bool, callsPerSecond: Int?, callsPerSecondPerCaller: Int?, logger: Logger
   ) {
     self.opensCoreReads = opensCoreReads
-    rates = callsPerSecond.map { CallRates(perSecond: $0, of: "key", setting: "auth.max_calls_per_second") }
+    rates = callsPerSecond.map { CallRates(perSecond: $0, of: "key", setting: MessageText.keyRateSetting) }
     callerRates = callsPerSecondPerCaller.map {
       CallRates(perSecond: $0, of: "caller_id", setting: "auth.max_calls_per_second_per_caller")
     }

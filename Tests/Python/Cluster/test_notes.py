@@ -5,7 +5,7 @@ import shlex
 import subprocess
 
 import pytest
-from live_nodes import BINARY, ENVIRONMENT, KEY, PATIENCE, Node, Sandbox
+from live_nodes import BINARY, ENVIRONMENT, KEY, PATIENCE, Node, Sandbox, wait_for
 
 RUNNERS = [
     {"name": "default", "concurrency": 8},
@@ -226,3 +226,26 @@ def test_resume_says_that_it_starts_a_run(node, policy):
     shell(node, f"hero schedule create {name} --every 1s --catch-up {policy} true; hero schedule pause {name}; sleep 2")
     assert ("one run starts now" in node.cli("schedule", "resume", name).stderr) == (policy == "one")
     node.cli("schedule", "delete", name)
+
+
+@pytest.mark.parametrize("limit", [1, 2])
+def test_lookups_for_notes_do_not_fail_a_command_under_a_rate_limit(sandbox, limit):
+    config = {"runners": [{"name": "default"}], "auth": {"admin_secrets": [KEY], "max_calls_per_second": limit}}
+    node = Node(sandbox, BINARY, "alone", config).start()
+    key = sandbox.path / "key"
+    key.touch(0o600)
+    key.write_text(node.call("key.create", name="slow", scopes=["user", "register"])["key"])
+    for command in [
+        "job run -r default --id a true",
+        "job retry a",
+        "job submit --id b --max-attempts 2 true",
+        "schedule create s --every 1h true",
+        "schedule update s --every 2h",
+        "schedule delete s",
+        "runner update default --concurrency 2",
+        "job status a",
+    ]:
+        words = command.split()
+        node.cli(*words[:2], "--secret-file", key, *words[2:])
+    assert node.call("schedule.list") == [] and node.call("runner.get", name="default")["concurrency"] == 2
+    wait_for("a raw call's refusal", lambda: node.cli("rpc", "--secret-file", key, "jobs.list", check=False).returncode)
