@@ -96,6 +96,7 @@ extension PostgresError {
     let unreachable = "check the host and the port, that the server runs, and that no firewall blocks it"
     let remedies: [(words: [String], remedy: String)] = [
       (["authentication failed", "no password supplied", "no such user"], "correct the user name or the password"),
+      (["could not write", "No space left"], "the server's disk is probably full; free some space on it"),
       (["not permitted to log in"], "run ALTER ROLE … LOGIN"),
       (["permission denied for database"], "run GRANT CONNECT ON DATABASE … TO the role"),
       (["pg_hba.conf"], "allow this machine in the server's pg_hba.conf, or add sslmode=require"),

@@ -74,7 +74,8 @@ package enum MovableStore: Sendable {
     options.requiresWritableSchema = true
     do { return try await PostgresJobStore.open(options, loop: loop, logger: logger) } catch {
       throw CommandFailure(
-        message: "cannot open the store: \(error)", hints: ["check store.postgres.url and the database log"],
+        message: "cannot open the store: \(error)",
+        hints: [(error as? PostgresJobStoreError)?.remedy ?? "check store.postgres.url and the database log"],
         status: .failed)
     }
   }

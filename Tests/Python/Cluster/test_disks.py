@@ -211,8 +211,9 @@ def compact_beside_a_reader(node, url, volume):
         compaction.result()
 
 
-def test_a_full_postgres_volume_can_be_shrunk(sandbox, new_store):
-    url = new_store("postgres")["postgres"]["url"]
+def test_a_full_postgres_volume_can_be_shrunk(sandbox):
+    # A vacuum of the catalog removes a cache file, which the next connection must write. The test does that itself.
+    url = sandbox.store("postgres", "autovacuum=off")["postgres"]["url"]
     volume = Volume(sandbox, sandbox.path / "tablespace", 20)
     shutil.chown(volume.path, "postgres")
     sql(url, f"CREATE TABLESPACE small LOCATION '{volume.path}'")
@@ -248,6 +249,17 @@ def test_a_full_postgres_volume_can_be_shrunk(sandbox, new_store):
     refused = node.cli("store", "compact", check=False)
     assert refused.returncode == 1 and "of free space on the server" in refused.stderr, refused.stderr
     assert node.call("job.result", job_id="j0") == kept
+    [cache] = volume.path.glob("*/*/pg_internal.init")
+
+    def fails_to_connect():
+        # The node may free its reserve, or write the file again.
+        cache.unlink(missing_ok=True)
+        volume.fill()
+        error = node.cli("store", "compact", check=False).stderr
+        return "could not write init file" in error and error
+
+    error = wait_for("a refused connection", fails_to_connect)
+    assert "disk is probably full" in error and "store.postgres.url" not in error
 
     volume.filler.unlink()
     compact_beside_a_reader(node, store["postgres"]["url"], volume)
