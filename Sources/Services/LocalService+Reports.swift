@@ -56,7 +56,10 @@ extension LocalService {
   }
 
   private var waitingReason: String? {
-    guard let wait = oldestWait else { return pendingReplacement?.obstacle.map { "on \(node): \($0.reason)" } }
+    guard let wait = oldestWait else {
+      return pendingReplacement?.obstacle.map { "on \(node): \($0.reason)" }
+        ?? deferredSince.map { _ in "waiting on \(node) for resources that are kept for an older service" }
+    }
     guard wait.couldFit else { return reason(forWaiting: wait) }
     let size = wait.claim.size ?? ResourceAmounts()
     return wait === replacement?.extra
@@ -70,8 +73,13 @@ extension LocalService {
     if let hopeless = replicas.values.compactMap(\.resources).first(where: { $0.isWaiting && !$0.couldFit }) {
       return reason(forWaiting: hopeless)
     }
-    let time = oldestWait?.waitingTime ?? replacement?.obstacle?.since.duration(to: .now) ?? .zero
+    let time = oldestWait?.waitingTime ?? (replacement?.obstacle?.since ?? deferredSince)?.duration(to: .now) ?? .zero
     return (isAnnounced || time >= Self.longestWait) && obstructedRevision != service.current.id ? waitingReason : nil
+  }
+
+  /// Whether a copy has been about to start for a minute.
+  func hasStalledLaunch() async -> Bool {
+    await statuses().contains { $0.launchingSince?.duration(to: .now) ?? .zero >= Self.longestWait }
   }
 
   private func reason(forWaiting resources: CopyResources) -> String {

@@ -51,8 +51,8 @@ actor LocalService {
   var replacement: Replacement?
   /// The revision whose change has halted here before a launch, and continues once the obstacle is gone.
   var obstructedRevision: Int?
-  /// Whether new copies wait, because they could take what an older service is about to claim.
-  private var isDeferred = false
+  /// Since when new copies wait, because they could take what an older service is about to claim.
+  private(set) var deferredSince: ContinuousClock.Instant?
   /// Why the permit is overdue.
   private(set) var permitDelay: NodeCopies.Delay?
   /// For the log of the next copy that starts.
@@ -115,7 +115,8 @@ actor LocalService {
     if service.pin.id != self.service.pin.id { permit = .absent }
     (self.count, self.service) = (count, service)
     let free = slots.allocator.capacity.amounts.subtracting(slots.allocator.declared)
-    isDeferred = unclaimed.exceeding(free.subtracting(promised)).names.contains { promised[$0] > 0 }
+    let isDeferred = unclaimed.exceeding(free.subtracting(promised)).names.contains { promised[$0] > 0 }
+    deferredSince = isDeferred ? deferredSince ?? .now : nil
     if count == 0 || service.nodes == .all { permit = .absent }
     for replica in replicas.values { await replica.copy.setHealthyAfter(service.healthyAfter) }
     for (number, replica) in replicas where replica.isExclusive && service.pin.node == node {
@@ -153,7 +154,7 @@ actor LocalService {
       isSeekingPermit = true
       return
     }
-    if isDeferred { return }
+    if deferredSince != nil { return }
     for number in 0..<count { await start(number, Successor(revision: records.provenRevision(of: service))) }
     if needsRolling, !isRolling {
       isRolling = true

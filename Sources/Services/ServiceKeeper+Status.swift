@@ -98,6 +98,10 @@ extension ServiceKeeper {
       }
       if let bad = failing {
         var remedy = "see `service logs \(service.name)`"
+        if await kept[service.name]?.statuses().contains(where: \.restartsImmediately) == true {
+          remedy +=
+            "; it restarts without a delay unless you raise its healthy_after above the time that it takes to fail"
+        }
         if service.nodes == .one, !service.isMovable, view.ownership.members.count > 1 {
           remedy +=
             "; if \(node) is at fault, copy the service's files and run `service update \(service.name) --node NAME`"
@@ -127,6 +131,9 @@ extension ServiceKeeper {
       if let cause = sites(of: service).obstacle ?? delay {
         let remedy = holders.map { "stop or wait for \($0), or give the service fewer resources or another node" }
         found.append((.serviceUnplaced, cause, remedy ?? Problem.remedyForUnplacedService))
+      } else if await kept[service.name]?.hasStalledLaunch() == true {
+        let remedy = "look for a disk or mount that hangs on \(node), or drain that node"
+        found.append((.serviceUnplaced, "its program has not been launched on \(node) for a minute", remedy))
       }
       problems += found.map {
         Problem($0.kind, subject: service.name.rawValue, runner: service.runner, cause: $0.cause, remedy: $0.remedy)

@@ -28,6 +28,10 @@ package struct CopyStatus: Hashable, Sendable {
   package var newPaths: [String] = []
   /// How long the longest of its ended processes ran. A restart in place forgets it.
   var longestEndedRun = Duration.zero
+  /// Since when it has been trying to execute its program.
+  package var launchingSince: ContinuousClock.Instant?
+  /// Whether it was restarted without a delay after its latest failure.
+  package var restartsImmediately = false
   /// Whether any of its processes became healthy.
   package var wasHealthy = false
   /// How the last process ended, with its last error lines, masked.

@@ -109,7 +109,9 @@ package actor ServiceCopy {
   private func keepRunning() async {
     // A process that a restart in place has kept must be awaited in any case.
     while !isStopping || process != nil {
+      if facts.started == nil { facts.launchingSince = .now }
       let end = await runOnce()
+      facts.launchingSince = nil
       guard !isStopping else {
         note(end.reason)
         break
@@ -124,6 +126,7 @@ package actor ServiceCopy {
       let isFailure = !isFenced && !(end.isSuccess && policy.isHealthy)
       let delay = policy.noteEnd(isError: isFailure, hasLasted: lastRun >= program.healthyAfter, at: .now)
       if isFailure { facts.totalFailures += 1 }
+      if isFailure { facts.restartsImmediately = delay == .zero }
       if isFailure || isFenced { facts.healthySince = nil }
       facts.lastError = cause.explanation
       logger.log(
@@ -214,7 +217,7 @@ package actor ServiceCopy {
 
   private func noteExec() {
     guard awaitsExec else { return }
-    facts.started = .now
+    (facts.started, facts.launchingSince) = (.now, nil)
     changes.resumeAll()
   }
 

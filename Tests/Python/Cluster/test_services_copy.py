@@ -10,7 +10,7 @@ from datetime import datetime
 from pathlib import Path
 
 import pytest
-from harness import Cluster
+from harness import SHORT_DELAYS, Cluster, problems
 from live_nodes import Sandbox, wait_for
 from test_confinement import ABI
 
@@ -58,7 +58,11 @@ def test_a_copy_is_not_healthy_before_its_program_runs(sandbox):
     program.chmod(0o755)
     executors = {"shell": SHELL, "slow": {"command": [str(program)]}}
     config = {"executors": executors, "runners": [{"name": "r", "queue": "r"}]}
-    node = Cluster(sandbox, sandbox.store("sqlite"), 1, config).nodes[0]
+    node = Cluster(sandbox, sandbox.store("sqlite"), 1, config, SHORT_DELAYS).nodes[0]
+
+    def stalls():
+        return [each["cause"] for each in problems(node, "service_unplaced") if each["subject"] == "slow"]
+
     with program.open() as held:
         # A lease on the file blocks its execution until it is closed. SIGURG, unlike SIGIO, is ignored.
         fcntl.fcntl(held, fcntl.F_SETSIG, signal.SIGURG)
@@ -72,8 +76,10 @@ def test_a_copy_is_not_healthy_before_its_program_runs(sandbox):
         assert ended["last_error"] == "its program has not started in 6 s"
         (copy,) = node.call("service.get", name="slow")["copies"]
         assert (copy["state"], copy["restarts"]) == ("starting", 0) and copy["uptime_seconds"] < 6
+        assert wait_for("the problem", stalls) == ["its program has not been launched on n1 for a minute"]
     copy = copy_with(node, "slow", lambda copy: copy["state"] == "healthy")
     assert copy["pid"] and copy["restarts"] == 0
+    wait_for("the recovery", lambda: not stalls())
 
 
 @pytest.mark.parametrize("executor", ["shell", "wrapped", "confined", "sandboxed"])
