@@ -61,6 +61,7 @@ package protocol CatalogHost: Actor {
   func isStopped(runner name: RunnerName) async -> Bool
   func unfinishedJobs(of name: RunnerName) async throws(SupervisorError) -> String?
   func problem(of job: Job, queue: QueueName, overrides: RunnerOverrides) async -> String?
+  func missingExecutor(of job: Job, queue: QueueName, overrides: RunnerOverrides) async -> String?
   nonisolated func checkRefusal(of job: Job, queue: QueueName, overrides: RunnerOverrides) -> String?
   nonisolated func shedsExecutors(of name: RunnerName, queue: QueueName) -> Bool
   func exemptExecutors() async -> ExemptExecutors?

@@ -111,7 +111,7 @@ public actor JobQueue {
   /// What the jobs that are ready to start need.
   package var waitingNeeds: [Backlog.Needs] { backlog.waiting.readyNeeds }
   /// Returns the oldest ready job with one of `waitingNeeds`.
-  package func firstWaiting(with needs: Backlog.Needs) -> JobID? { backlog.waiting.firstReady(with: needs) }
+  package func firstWaiting(with needs: Backlog.Needs) -> Backlog.Ticket? { backlog.waiting.firstReady(with: needs) }
 
   package var hasRunners: Bool { !runners.isEmpty }
   package var runnersWithParkedJobs: Int { examiner.assumeIsolated { $0.runnerCount } }

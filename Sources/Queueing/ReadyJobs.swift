@@ -45,12 +45,12 @@ struct ReadyJobs: Sendable {
   /// When a key's rate limit next allows a start; `nil` if none holds a job back.
   var nextOpening: ContinuousClock.Instant? { limits.nextOpening }
   /// The waiting job with the lowest position.
-  var first: JobID? { first { _ in true } }
+  var first: JobID? { first { _ in true }?.id }
 
   /// Returns the waiting job with the lowest position among those with some needs.
-  func first(where isWanted: (Backlog.Needs) -> Bool) -> JobID? {
+  func first(where isWanted: (Backlog.Needs) -> Bool) -> Ticket? {
     lanes.all.compactMap { key, lane in isWanted(key.needs) ? lane.first { waiting[$0.id] == $0.position } : nil }
-      .min { $0.position < $1.position }?.id
+      .min { $0.position < $1.position }
   }
 
   /// What the jobs need, once for each lane.

@@ -37,7 +37,7 @@ struct WaitingJobs: Sendable {
   /// The ready job with the lowest position.
   var first: JobID? { ready.first }
   var readyNeeds: [Backlog.Needs] { ready.needs }
-  func firstReady(with needs: Backlog.Needs) -> JobID? { ready.first { $0 == needs } }
+  func firstReady(with needs: Backlog.Needs) -> Backlog.Ticket? { ready.first { $0 == needs } }
 
   /// Returns an upper bound on the jobs ahead of a job; `nil` unless it is ready and all of those are in memory.
   func count(before id: JobID) -> Int? { ready.count(before: id, in: window) }

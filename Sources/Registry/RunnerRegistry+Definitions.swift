@@ -82,6 +82,16 @@ extension RunnerRegistry: CatalogHost {
     return nil
   }
 
+  /// Warns of a job that a cluster runner would accept, although no node has its executor.
+  package func missingExecutor(of job: Job, queue: QueueName, overrides: RunnerOverrides) async -> String? {
+    guard local.execution.executors[job.executor] == nil,
+      settings(of: job.runner, queue: queue, overrides: overrides).workers == .cluster,
+      case let known = await survey.executors(), !known.contains(job.executor)
+    else { return nil }
+    let names = known.sorted().map(\.rawValue).joined(separator: ", ")
+    return "no available node has executor \"\(job.executor)\", so its jobs will wait (executors: \(names))"
+  }
+
   /// The names of the webhooks that any reachable member serves. Each first applies the changes that it knows of.
   package func webhookNames() async -> Set<String> { Set(await webhooks().webhooks.map(\.name)) }
 

@@ -104,7 +104,11 @@ actor LateRuns {
     let isLate = now - since > schedule.lateAfterSeconds
     guard isLate || (schedule.next(after: since) ?? .max) <= now else { return nil }
     let needs = Backlog.Needs(record.job)
-    if let obstacle = await jobs.obstacle(to: needs, at: runner) { return "a run cannot start: \(obstacle.cause)" }
+    if let obstacle = await jobs.obstacle(to: needs, at: runner) {
+      // A corrected schedule leaves that run as it is, and later ones wait behind it.
+      let mustStop = MessageText.isUnplaceable(obstacle.cause) && schedule.overlap != .replace
+      return "a run cannot start: \(obstacle.cause)" + (mustStop ? "; end it with `job stop \(record.job.id)`" : "")
+    }
     guard isLate else { return nil }
     if watch.lateness == nil { watch.lateness = await jobs.reasonForWaiting(record, besides: schedule.limitKey) }
     return watch.lateness.map { "a run has waited for over \(schedule.lateAfterSeconds) s: \($0)" }

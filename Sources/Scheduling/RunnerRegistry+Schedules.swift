@@ -47,8 +47,11 @@ extension RunnerRegistry {
   /// only later. That node may have other executors, so this is a warning.
   package func earlyWarning(about schedule: Schedule) async -> String? {
     let name = schedule.job.runner
-    guard schedule.template == nil, !isOwner(of: name), let queue = queue(of: name), await problem(of: schedule) == nil
-    else { return nil }
+    guard schedule.template == nil, let queue = queue(of: name) else { return nil }
+    if let warning = await missingExecutor(of: schedule.job, queue: queue, overrides: overrides[name]) {
+      return warning
+    }
+    guard !isOwner(of: name), await problem(of: schedule) == nil else { return nil }
     let reason = await problem(of: schedule.job, queue: queue, overrides: overrides[name])
     return reason.map { "could not run on this node: \($0)" }
   }

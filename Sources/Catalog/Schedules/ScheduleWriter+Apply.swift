@@ -48,6 +48,9 @@ extension ScheduleWriter: DefinitionWriter {
     if runner.overrides.executors?.contains(job.executor) == false {
       throw kind.conflict(schedule.key, "uses executor \"\(job.executor)\", which its runner excludes")
     }
+    if let warning = await host.missingExecutor(of: job, queue: runner.queue, overrides: runner.overrides) {
+      plan.warnings.append("schedule \(schedule.name): \(warning)")
+    }
     if let problem = await host.problem(of: job, queue: runner.queue, overrides: runner.overrides) {
       // Another node may have other executors.
       guard host.hasPeers else { throw kind.conflict(schedule.key, "cannot run: \(problem)") }

@@ -26,11 +26,11 @@ package struct TemplateWriter: Sendable {
   }
 
   /// Creates or replaces a template. Repeating the call changes nothing.
-  package func set(_ params: Params, _ access: any CatalogAccess) async throws -> Template {
+  package func set(_ params: Params, _ access: any CatalogAccess) async throws -> (Template, warning: String?) {
     let wanted = try await Template.checked(params)
     try authorize(wanted, access)
     try Self.requireAccess(to: directory[wanted.name], access)
-    _ = try await doubt(about: wanted) { name in
+    let warning = try await doubt(about: wanted) { name in
       host.queue(of: name).map { RunnerDefinition(runner: name, queue: $0, overrides: host.overrides[name]) }
     }
     try await host.require(.templates, for: nil)
@@ -46,7 +46,7 @@ package struct TemplateWriter: Sendable {
       try Self.requireRoom(for: [wanted.key: body.count], among: all.all(of: .template))
       return try Self.replacing(known, with: body, access)
     }
-    return wanted
+    return (wanted, warning)
   }
 
   /// - Returns: the names of the keys that have lost their right to it.
@@ -110,7 +110,7 @@ package struct TemplateWriter: Sendable {
       data: ["limit": .int(Int64(maximumTotalBytes))])
   }
 
-  /// Throws if no node can run some step. Returns why this one cannot, if another may have other executors.
+  /// Throws if no node can run some step. Returns a warning if that depends on the executors of other nodes.
   private func doubt(about value: Template, _ find: (RunnerName) -> RunnerDefinition?) async throws -> String? {
     let jobs = value.samples
     var doubt: String?
@@ -121,11 +121,14 @@ package struct TemplateWriter: Sendable {
           throw DefinitionKind.template.conflict(
             value.key, "uses executor \"\(job.executor)\", which runner \"\(name)\" excludes")
         }
+        if let warning = await host.missingExecutor(of: job, queue: runner.queue, overrides: runner.overrides) {
+          doubt = "template \(value.name): \(warning)"
+        }
         guard let problem = await host.problem(of: job, queue: runner.queue, overrides: runner.overrides) else {
           continue
         }
         guard host.hasPeers else { throw DefinitionKind.template.conflict(value.key, "cannot run: \(problem)") }
-        doubt = problem
+        doubt = "template \(value.name) could not run on this node: \(problem)"
       }
     }
     return doubt
@@ -141,8 +144,8 @@ extension TemplateWriter: DefinitionWriter {
   }
 
   func check(_ value: Template, over present: Template?, in plan: inout ApplyPlan) async throws -> Template {
-    let problem = try await doubt(about: value) { [plan] name in plan.outcome(.runner, ExactText(name.rawValue)) }
-    if let problem { plan.warnings.append("template \(value.name) could not run on this node: \(problem)") }
+    let warning = try await doubt(about: value) { [plan] name in plan.outcome(.runner, ExactText(name.rawValue)) }
+    if let warning { plan.warnings.append(warning) }
     // A template is stored as it was sent, and a file cannot spell all that the API can.
     if let present, present.definition.isSpelling(of: value.definition) { return present }
     return value

@@ -7,6 +7,7 @@ package actor ClusterSurvey: NodeActor {
   package nonisolated let services: NodeServices
   private nonisolated let router: Router
   private nonisolated let clusterWork: ClusterWork
+  private var knownExecutors: (names: Set<ExecutorName>, until: ContinuousClock.Instant)?
 
   init(_ services: NodeServices, _ router: Router, _ clusterWork: ClusterWork) {
     self.services = services
@@ -63,6 +64,14 @@ package actor ClusterSurvey: NodeActor {
     let nodes = view.ownership.present(with: .isolationReports)
     let answers = await router.askAll(nodes, within: .seconds(1)) { try await $0.call(Calls.jobIsolation) }
     return answers.values.sorted { $0.node < $1.node }
+  }
+
+  /// The executors of the members that respond. The result is kept briefly, since one file may have many jobs to check.
+  func executors() async -> Set<ExecutorName> {
+    if let knownExecutors, .now < knownExecutors.until { return knownExecutors.names }
+    let names = Set(await isolations().flatMap(\.executors.keys))
+    knownExecutors = (names, .now + .seconds(2))
+    return names
   }
 
   package var resourceLoad: ResourceLoad { clusterWork.resourceLoad }

@@ -27,7 +27,7 @@ extension LocalJobs {
         for runner in active {
           guard let (reason, remedy) = await obstacle(to: needs, at: runner) else { break }
           // The keys of the queue's other runners must not learn the job's id.
-          let job = needs.runner == runner.name ? await runner.queue.firstWaiting(with: needs) : nil
+          let job = await runner.queue.firstWaiting(with: needs).flatMap { $0.runner == runner.name ? $0.id : nil }
           let cause = job.map { MessageText.naming($0, in: reason) } ?? reason
           found.append(
             Problem(
@@ -54,7 +54,16 @@ extension LocalJobs {
     if runner.workers == .local, local.execution.slots.limit == 0 {
       return ("node \(node) has no slots", "raise jobs.slots, or move the runner")
     }
-    if let reason = await missingNode(for: needs, runner) { return (reason, "start, undrain or repair such a node") }
+    if let reason = await missingNode(for: needs, runner) {
+      // The runner's other jobs can run, so this one probably has a wrong executor.
+      guard !runner.executors.isEmpty, local.execution.executors[needs.executor] == nil else {
+        return (reason, "start, undrain or repair such a node")
+      }
+      return (
+        "a job needs executor \"\(needs.executor)\", which no available node of runner \(runner.name) has",
+        "end the job with `job stop`, or start or undrain a node that has the executor"
+      )
+    }
     // A busy worker may be able to take the job next.
     guard await !runner.running.values.contains(where: { $0.lease != nil }) else { return nil }
     return await missingWorker(for: needs, runner).map { ($0, "start a worker for this runner and executor") }

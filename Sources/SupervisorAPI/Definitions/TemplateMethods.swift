@@ -9,8 +9,9 @@ extension SupervisorAPI {
       "template.set": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(params, call, fields: ["secret", "name"] + Template.fields)
         try grant.refuseWorkerService()
-        let template = try await mapCatalogErrors { try await catalog.templates.set(params, grant) }
-        return await describe(template: template, warnings: SettingWarnings().about(template))
+        let (template, warning) = try await mapCatalogErrors { try await catalog.templates.set(params, grant) }
+        return await describe(
+          template: template, warnings: SettingWarnings().about(template) + (warning.map { [$0] } ?? []))
       },
       "template.delete": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(params, call, fields: ["secret", "name"])
