@@ -76,6 +76,7 @@ struct AlertPlanner {
     }
     let known = stored.mapValues { alert in
       var known = AlertDuty.Stored(alert)
+      if let notice = alert.notice, standings[MemberName(notice.subject)] == .removed { known.needsJobs = false }
       if let notice = alert.notice, hooks[alert.webhook]?.tellsPeopleOfProblems == true {
         known.quietRounds = flapping.quietRounds(of: alert.record.subject, notice.kind)
       }

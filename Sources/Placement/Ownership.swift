@@ -28,7 +28,7 @@ package struct Ownership: Sendable {
   /// The peers of this node's previous run, until it has joined.
   var expected: [MemberName] = []
   /// The absent members whose place a new node has taken.
-  var replaced: Set<MemberName> = []
+  package internal(set) var replaced: Set<MemberName> = []
   /// The cache of `names`; `nil` after a claim has changed.
   private var sortedNames: [RunnerName]?
   /// Node labels, and the runners' constraints on them.

@@ -46,6 +46,10 @@ actor HealthRouting: NodeActor, SiteDirectory {
 
   // MARK: Sites
 
+  nonisolated func isRemoved(_ node: NodeName) -> Bool {
+    !view.ownership.isMember(node) || view.ownership.replaced.contains(node.member)
+  }
+
   nonisolated func eligibleSites(for work: WorkKind, of runner: Runner) -> Set<WorkSite> {
     var sites = Set(workers(for: work, of: runner).map(WorkSite.worker))
     guard runner.workers != .remote else { return sites }
@@ -192,6 +196,7 @@ actor HealthRouting: NodeActor, SiteDirectory {
     do throws(SupervisorError) { try await hosting.move(queue, to: target) } catch {
       services.logger.warning(
         "cannot move a queue, trying again", metadata: ["queue": "\(queue)", "reason": "\(error)"])
+      services.loop.taskFailures.noteRetry(to: "move a queue whose jobs cannot start", "\(error)")
       try? await services.loop.sleep(for: .seconds(2))
     }
   }

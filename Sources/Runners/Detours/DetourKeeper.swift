@@ -6,6 +6,8 @@ package protocol SiteDirectory: AnyObject, Sendable {
   func eligibleSites(for work: WorkKind, of runner: Runner) -> Set<WorkSite>
   /// Whether a site reports that it cannot start such a job.
   func isBroken(_ place: Detours.Place) -> Bool
+  /// Whether a node was forgotten or replaced.
+  func isRemoved(_ node: NodeName) -> Bool
 }
 
 /// Feeds the outcomes of attempts to the `Detours` and `FailurePatterns` of this node's queues, and applies the bars.
@@ -97,6 +99,7 @@ package actor DetourKeeper {
   package func review() {
     patterns.expire(now: .now)
     guard let directory else { return }
+    patterns.forget { if case .peer(let name) = $0 { directory.isRemoved(name) } else { false } }
     for (key, entry) in entries {
       var (detours, declined) = (entry.detours, entry.declined)
       let eligible = { (work: WorkKind) -> Set<WorkSite> in

@@ -62,6 +62,10 @@ struct FailurePatterns {
     tallies = tallies.mapValues { $0.filter { now < $1.failedAt + .seconds(3600) } }.filter { !$1.isEmpty }
   }
 
+  mutating func forget(where isGone: (WorkSite) -> Bool) {
+    tallies = tallies.mapValues { $0.filter { !isGone($0.key) } }
+  }
+
   /// Each suspect, with the evidence.
   var suspects: [(site: WorkSite, cause: String)] {
     var found: [(site: WorkSite, cause: String)] = []
