@@ -84,6 +84,9 @@ static const unsigned char jobs_js[] = {
 static const unsigned char keys_js[] = {
 #embed "../../Dashboard/Page/keys.js"
 };
+static const unsigned char lastoutput_js[] = {
+#embed "../../Dashboard/Page/lastoutput.js"
+};
 static const unsigned char login_js[] = {
 #embed "../../Dashboard/Page/login.js"
 };
@@ -207,6 +210,7 @@ const struct hero_embedded_file *hero_dashboard_files(void) {
     FILE("jobpage.js", jobpage_js),
     FILE("jobs.js", jobs_js),
     FILE("keys.js", keys_js),
+    FILE("lastoutput.js", lastoutput_js),
     FILE("login.js", login_js),
     FILE("needs.js", needs_js),
     FILE("nodes.js", nodes_js),

@@ -1,6 +1,7 @@
 import ArgumentParser
 import JSONRPC
 import Supervisor
+import TLS
 import Terminal
 
 /// `hero-supervisor job show`: a human-readable report on one job.
@@ -21,7 +22,7 @@ struct JobShow: AsyncParsableCommand {
     let job = try await node.expectingJob(id) { try await node.details(ofJob: id) }
     if client.json { return StandardStreams.out(json: job) }
     let timeout = job["timeout"] == nil ? "-" : await node.timeoutText(of: job)
-    StandardStreams.out(table: Self.text(job, timeout: timeout))
+    StandardStreams.out(table: Self.text(job, timeout: timeout, output: await Self.lastOutput(of: job, on: node)))
     if Self.endedByItself(job), let fields = job.objectValue {
       for reason in await node.settingWarnings(.flags, { [$0.retries(of: fields)].compactMap(\.self) }) {
         StandardStreams.out("\nnot retried: \(reason.printable())\n")
@@ -34,6 +35,17 @@ struct JobShow: AsyncParsableCommand {
     if let hint = await OtherNodeHint.text(for: failed, on: node) {
       StandardStreams.error("note: \(hint.printable())\n")
     }
+  }
+
+  /// The end of the standard output of a failed job, or of the step at fault. Many programs report their errors there.
+  private static func lastOutput(of job: JSON, on node: NodeConnection) async -> [String] {
+    let hasFailed = job["result"]?["error"] != nil && site(of: job) != nil
+    guard let id = (job["failed_step"] ?? (hasFailed ? job : JSON.null))["id"],
+      let log = await node.lookUp("job.logs", ["job_id": id, "tail": 10]), log["eof"] == true,
+      let data = log["data"]?.stringValue
+    else { return [] }
+    let text = log["encoding"] == "base64" ? String(decoding: Base64.decode(data) ?? [], as: UTF8.self) : data
+    return ErrorSummary.lastLines(5, of: text, maximumBytes: maximumWidth)
   }
 
   /// Whether the job failed in a way that `retry_on` could match.
@@ -71,8 +83,9 @@ struct JobShow: AsyncParsableCommand {
     return rows("error", [summary(error)] + Array(end.dropLast())) + rows("error ends", Array(end.suffix(1)))
   }
 
-  private static func text(_ job: JSON, timeout: String) -> String {
+  private static func text(_ job: JSON, timeout: String, output: [String]) -> String {
     var rows: [(String, String)] = [("job", job[cell: "id"]), ("status", status(of: job))] + failure(of: job)
+    rows += output.enumerated().map { ($0.offset == 0 ? "stdout ends" : "", $0.element) }
     if let reason = job["waiting"]?.stringValue { rows.append(("waiting", reason)) }
     let dependents = job["dependents"]?.elements.map(\.cell) ?? []
     if !dependents.isEmpty { rows.append(("needed by", dependents.joined(separator: ", "))) }

@@ -1,7 +1,8 @@
-// The cause of a failure: the job that failed by itself, where it ran, and the end of its error.
+// The cause of a failure: the job that failed by itself, where it ran, and the end of its error and output.
 
 import {h, showList} from "./dom.js";
 import {executedBy, jobLink, stateOf} from "./format.js";
+import {lastOutput} from "./lastoutput.js";
 import {plainText} from "./terminal.js";
 
 export const hasFailed = job => ["failed", "timeout"].includes(stateOf(job));
@@ -22,7 +23,10 @@ function describe(failure) {
   const {id, status, cause, error_lines: lines} = failure;
   const outcome = status === "timeout" ? "timed out" : cause === "stopped" ? "was stopped" : "failed";
   const place = executedBy(failure);
-  return h("section", {class: "cause", "aria-label": "Cause"},
+  const section = h("section", {class: "cause", "aria-label": "Cause"},
     h("p", {}, jobLink(id), ` ${outcome}`, place && ` on ${place}`),
     lines.length > 0 && h("pre", {class: "reason", role: "group", tabindex: "0", "aria-label": "Error"}, plainText(lines.join("\n"))));
+  lastOutput(id, 5).then(output => output.length && section.append(h("small", {}, "Standard output ends:"),
+    h("pre", {class: "reason", role: "group", tabindex: "0", "aria-label": "End of standard output"}, output.join("\n"))));
+  return section;
 }
