@@ -50,9 +50,7 @@ package struct JobSearch: Sendable {
     return page.keeping(limit) { record in
       let job = record.job
       guard scope.includes(job), isMatch(record) else { return false }
-      guard collapses, !job.contextID.isEmpty, job.id.rawValue.utf8.starts(with: "\(job.contextID).".utf8) else {
-        return true
-      }
+      guard collapses, job.isNamedAfterContext else { return true }
       return groups.insert(ExactText(job.contextID)).inserted
     }
   }

@@ -29,7 +29,7 @@ struct RunOutcomes: Sendable {
       guard ContinuousClock.now < deadline, let end = try? await self.end(of: id) else { return (.unknown, false) }
       return end
     }
-    let prefix = Self.runPrefix(of: job)
+    let prefix = job.runPrefix
     var names = ""
     for (id, end) in zip(ids, ends) where end.isAtFault {
       guard names.utf8.count < Self.maximumNameBytes else {
@@ -50,15 +50,5 @@ struct RunOutcomes: Sendable {
     guard summary.status.isFinal else { return (.unknown, false) }
     let cause = try? await routing.details(id, of: .all).history.lastTransition?.cause
     return cause == .stopped ? (.stopped, summary.startedAt != nil) : (.failed, cause != .dependency)
-  }
-
-  /// What precedes the step's name in a job's id; empty unless it is a step.
-  private static func runPrefix(of job: Job) -> [UInt8] {
-    guard let step = job.environment[VariableName(trusted: "HERO_STEP")] else { return [] }
-    let (id, index) = (job.id.rawValue.utf8, job.environment[VariableName(trusted: "HERO_INDEX")] ?? "")
-    for name in ["\(step).\(index)", step] where id.reversed().starts(with: ".\(name)".utf8.reversed()) {
-      return Array(id.dropLast(name.utf8.count))
-    }
-    return []
   }
 }
