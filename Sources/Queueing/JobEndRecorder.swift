@@ -9,10 +9,14 @@ package final class JobEndRecorder: Sendable {
   private let dependencies: JobDependencies
   private let measurements: JobMeasurements
   private let logger: Logger
+  private let onEnd: @Sendable (JobRecord, EndCause?) -> Void
 
+  /// - Parameter onEnd: called on the loop for each committed end.
   package init(
-    node: NodeName, store: StoreAbilities, dependencies: JobDependencies, measurements: JobMeasurements, logger: Logger
+    node: NodeName, store: StoreAbilities, dependencies: JobDependencies, measurements: JobMeasurements, logger: Logger,
+    onEnd: @escaping @Sendable (JobRecord, EndCause?) -> Void
   ) {
+    self.onEnd = onEnd
     self.node = node
     self.store = store
     self.dependencies = dependencies
@@ -45,7 +49,7 @@ package final class JobEndRecorder: Sendable {
   private func end(_ id: JobID, by step: JobTransition, _ reason: String?, _ cause: EndCause?) async -> JobStoreError? {
     let record: JobRecord
     do { record = try await store.transition(id, step, ending: EndDetails(cause)) } catch { return error }
-    logEnd(of: record, reason: reason)
+    logEnd(of: record, cause, reason: reason)
     await dependencies.noteEnded(record)
     return nil
   }
@@ -65,8 +69,9 @@ package final class JobEndRecorder: Sendable {
   ///   - record: the committed record.
   ///   - exitStatus: what its process passed to exit(3); `nil` when there was none or a signal ended it.
   ///   - reason: why it did not complete, in the node's words: never what the job wrote.
-  package func logEnd(of record: JobRecord, exitStatus: Int64? = nil, reason: String? = nil) {
+  package func logEnd(of record: JobRecord, _ cause: EndCause?, exitStatus: Int64? = nil, reason: String? = nil) {
     measurements.ended(record)
+    onEnd(record, cause)
     let isRoutine = record.status == .completed && exitStatus == nil
     logger.log(level: isRoutine ? .debug : .info, "job ended", metadata: fields(of: record, exitStatus, reason))
   }

@@ -19,6 +19,7 @@ package actor LocalNode {
   package nonisolated let runNotes: RunNotes
   package nonisolated let measurements: JobMeasurements
   package nonisolated let problemList = Mutex(ProblemList())
+  package nonisolated let failingJobs: FailingJobs
   package nonisolated let leaseLosses = Mutex(LeaseLosses())
   package nonisolated let loop: EventLoop
   private nonisolated let node: NodeName
@@ -53,6 +54,7 @@ package actor LocalNode {
     gate = context.gate
     dependencies = context.dependencies
     ends = context.ends
+    failingJobs = context.failingJobs
     rates = context.rates
     uniqueKeys = context.uniqueKeys
     callers = context.callers

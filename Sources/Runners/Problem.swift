@@ -6,11 +6,15 @@ package struct Problem: Hashable, Sendable {
     package init(rawValue: String) { self.rawValue = rawValue }
 
     package static let certificateExpiring = Kind(rawValue: "certificate_expiring")
+    package static let joinTokenExpiring = Kind(rawValue: "join_token_expiring")
 
     package static let connectionsLow = Kind(rawValue: "connections_low")
     package static let databaseUnavailable = Kind(rawValue: "database_unavailable")
     package static let leaseTooShort = Kind(rawValue: "lease_too_short")
     package static let diskLow = Kind(rawValue: "disk_low")
+    package static let retentionFailing = Kind(rawValue: "retention_failing")
+    package static let housekeepingFailing = Kind(rawValue: "housekeeping_failing")
+    package static let recordQuota = Kind(rawValue: "record_quota")
 
     package static let nodeDown = Kind(rawValue: "node_down")
     package static let nodeFailsJobs = Kind(rawValue: "node_fails_jobs")
@@ -22,6 +26,9 @@ package struct Problem: Hashable, Sendable {
     package static let stateUnreadable = Kind(rawValue: "state_unreadable")
 
     package static let queueUnserved = Kind(rawValue: "queue_unserved")
+    package static let runnerStopped = Kind(rawValue: "runner_stopped")
+    package static let runnerUnavailable = Kind(rawValue: "runner_unavailable")
+    package static let jobsFailing = Kind(rawValue: "jobs_failing")
     package static let jobStuck = Kind(rawValue: "job_stuck")
     package static let jobStarving = Kind(rawValue: "job_starving")
     package static let resultsHeld = Kind(rawValue: "results_held")
@@ -45,7 +52,7 @@ package struct Problem: Hashable, Sendable {
       if self == .diskLow { return 2 }
       let brief: [Kind] = [
         .databaseUnavailable, .nodeAlone, .queueUnserved, .scheduleFailing, .webhookFailing, .serviceUnplaced,
-        .resultsHeld,
+        .resultsHeld, .recordQuota,
       ]
       return brief.contains(self) ? 5 : 1
     }
@@ -70,4 +77,10 @@ package struct Problem: Hashable, Sendable {
 
   /// Stays the same while the cause changes.
   var id: [UInt8] { Array("\(kind.rawValue)\n\(subject)".utf8) }
+}
+
+extension [Problem] {
+  package var subjectsByKind: [Problem.Kind: Set<String>] {
+    Dictionary(grouping: self, by: \.kind).mapValues { Set($0.map(\.subject)) }
+  }
 }

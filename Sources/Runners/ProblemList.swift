@@ -27,12 +27,27 @@ package struct OpenProblem: Hashable, Sendable {
 package struct ProblemList {
   /// A problem that returns within this many checks has not ended.
   private static let checksToResolve = 3
+  private static let longestPause = Duration.seconds(30)
+  private var timeSinceUpdate = Duration.zero
   private var entries: [[UInt8]: (open: OpenProblem, seen: Int, missed: Int)] = [:]
 
   package var open: [OpenProblem] { entries.values.filter { $0.seen >= $0.open.problem.kind.patience }.map(\.open) }
 
+  /// Counts time in which the node was running. A check that hangs would otherwise freeze the list, perhaps as empty.
+  package mutating func age(by time: Duration, of node: NodeName, at now: Timestamp) {
+    timeSinceUpdate += time
+    guard timeSinceUpdate >= Self.longestPause else { return }
+    let problem = Problem(
+      .nodeUnhealthy, subject: node.rawValue,
+      cause: "its checks have not finished for 30 s, so its list of problems may be outdated",
+      remedy: "look for a disk or mount that hangs on that node, and restart it")
+    guard entries[problem.id] == nil else { return }
+    entries[problem.id] = (OpenProblem(problem: problem, since: now, reporters: [node]), problem.kind.patience, 0)
+  }
+
   /// Takes the result of one check. Findings of one kind and subject become one problem.
   package mutating func update(_ findings: [Problem], of node: NodeName, at now: Timestamp) {
+    timeSinceUpdate = .zero
     let current = Dictionary(findings.map { ($0.id, $0) }) { first, other in
       var both = first
       if other.cause != first.cause { both.cause += "; \(other.cause)" }

@@ -14,6 +14,16 @@ struct ProblemListTests {
     #expect(shown.joined() == ".........555555..")
   }
 
+  @Test func `a list that is not updated for 30 s reports that, until the checks resume`() {
+    var list = ProblemList()
+    let shown = ".....x.......xxx".map { mark in
+      let node = NodeName(trusted: "a")
+      if mark == "x" { list.update([], of: node, at: .now) } else { list.age(by: .seconds(5), of: node, at: .now) }
+      return list.open.map(\.problem.kind) == [.nodeUnhealthy] ? "!" : "."
+    }
+    #expect(shown.joined() == "...........!!!!.")
+  }
+
   @Test func `the reports of several nodes become one problem with the earliest start`() {
     let problem = Problem(.nodeDown, subject: "c", cause: "c", remedy: "r")
     let (a, b) = (NodeName(trusted: "a"), NodeName(trusted: "b"))

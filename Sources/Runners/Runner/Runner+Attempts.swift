@@ -68,7 +68,9 @@ extension Runner {
     guard let written else { return false }
     isLost = false
     if step.isEnd {
-      noteEnd(of: written, exitStatus: report.end.exitStatus, reason: written.status == .completed ? nil : reason)
+      noteEnd(
+        of: written, verdict.cause, exitStatus: report.end.exitStatus,
+        reason: written.status == .completed ? nil : reason)
     } else if returns, let ticket = Backlog.Ticket(written) {
       // Its dependencies were met before the first attempt, and may have been deleted since.
       running[id]?.phase = .requeued(ticket.withoutDependencies)

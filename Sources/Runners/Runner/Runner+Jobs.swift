@@ -109,7 +109,7 @@ extension Runner {
       return nil
     }
     measurements.started(record)
-    noteEnd(of: record, exitStatus: nil, reason: nil)
+    noteEnd(of: record, nil, exitStatus: nil, reason: nil)
     return record
   }
 
@@ -163,7 +163,7 @@ extension Runner {
     let ending = EndDetails(stopCause)
     do throws(SupervisorError) {
       let record = try await mappingStoreErrors(await abilities.transition(id, step, ending: ending))
-      ends.logEnd(of: record, reason: reason)
+      ends.logEnd(of: record, stopCause, reason: reason)
       await queue.withdrawBlocked(record)
       await execution.detours.forget(id, in: queue)
       await dependencies.noteEnded(record)

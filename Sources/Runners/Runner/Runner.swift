@@ -208,10 +208,10 @@ public actor Runner: QueueConsumer {
   }
 
   /// Counts and logs a job's end after it is committed.
-  func noteEnd(of record: JobRecord, exitStatus: Int64?, reason: String?) {
+  func noteEnd(of record: JobRecord, _ cause: EndCause?, exitStatus: Int64?, reason: String?) {
     running[record.job.id]?.outcome?.resolve(true)
     ended.add(record.status)
-    ends.logEnd(of: record, exitStatus: exitStatus, reason: reason)
+    ends.logEnd(of: record, cause, exitStatus: exitStatus, reason: reason)
     dependencies.assumeIsolated { $0.noteEnded(record) }
   }
 }

@@ -31,6 +31,7 @@ public final class RunnerContext: Sendable {
   package let dependencies: JobDependencies
   let uniqueKeys: UniqueKeys
   let ends: JobEndRecorder
+  let failingJobs = FailingJobs()
   package let rates: RateLedger?
   /// Decides which queues may start jobs and which are on hold.
   package let gate: StartGate
@@ -86,7 +87,8 @@ public final class RunnerContext: Sendable {
       engine, executors: executors, processes: processes, settings: settings, tasks: tasks, on: loop, logger: logger)
     dependencies = JobDependencies(loop: loop)
     ends = JobEndRecorder(
-      node: settings.node, store: abilities, dependencies: dependencies, measurements: measurements, logger: logger)
+      node: settings.node, store: abilities, dependencies: dependencies, measurements: measurements, logger: logger
+    ) { [failingJobs] in failingJobs.noteEnd(of: $0, $1, at: .now) }
     rates = abilities.full.map { RateLedger(store: $0, tasks: tasks, loop: loop, logger: logger) }
     gate = StartGate(loop: loop, logger: logger)
   }

@@ -122,6 +122,6 @@ struct CrashRecovery {
     }
     let record = try await mappingStoreErrors(
       await local.abilities.transition(started.job.id, verdict.step, ending: EndDetails(verdict.cause)))
-    if case .error(let reason)? = record.result { local.ends.logEnd(of: record, reason: reason) }
+    if case .error(let reason)? = record.result { local.ends.logEnd(of: record, .lost, reason: reason) }
   }
 }
