@@ -1,6 +1,7 @@
 import Cluster
 import EventLoop
 import Gossip
+import Synchronization
 
 /// Sends calls to a node, to the owner of a runner or to many nodes. This node is called like any other.
 package actor Router: NodeActor {
@@ -12,6 +13,7 @@ package actor Router: NodeActor {
   nonisolated let own: Peer
   /// Whether other nodes may exist.
   package nonisolated let isClustered: Bool
+  nonisolated let failures = Mutex(RoutingFailures())
 
   init(_ services: NodeServices, _ placement: PlacementLoop, _ calls: CallTable, isClustered: Bool) {
     self.services = services
@@ -51,25 +53,37 @@ package actor Router: NodeActor {
   ) async throws(SupervisorError) -> Value {
     var (isKnown, isWaiting) = (false, false)
     defer { if isWaiting { placement.stopPrioritizingAdoption(of: name) } }
-    return try await retrying { () async throws(SupervisorError) -> Value in
-      isKnown = false
-      let owner = try self.owner(of: name)
-      isKnown = true
-      do throws(SupervisorError) {
-        guard view.isPresent(owner.member) else {
-          throw .nodeNotReached(owner, "runner \(name) has no owner at present")
+    do throws(SupervisorError) {
+      return try await retrying { () async throws(SupervisorError) -> Value in
+        isKnown = false
+        let owner = try self.owner(of: name)
+        isKnown = true
+        do throws(SupervisorError) {
+          try requirePresent(owner, of: name)
+          return try await ask(owner, within: limit, "runner \(name)", body)
+        } catch {
+          if case .nodeNotReached = error, waits, isClustered {
+            await placement.prioritizeAdoption(of: name)
+            isWaiting = true
+          }
+          throw error
         }
-        return try await ask(owner, within: limit, "runner \(name)", body)
-      } catch {
-        if case .nodeNotReached = error, waits, isClustered {
-          await placement.prioritizeAdoption(of: name)
-          isWaiting = true
-        }
-        throw error
+      } when: {
+        isClustered && isKnown && $0.awaitsOwner(of: name) && (waits || !$0.isUnreachable)
       }
-    } when: {
-      isClustered && isKnown && $0.awaitsOwner(of: name) && (waits || !$0.isUnreachable)
+    } catch {
+      noteFailure(error, calling: name)
+      throw error
     }
+  }
+
+  nonisolated func requirePresent(_ owner: NodeName, of name: RunnerName) throws(SupervisorError) {
+    guard view.isPresent(owner.member) else { throw .nodeNotReached(owner, "runner \(name) has no owner at present") }
+  }
+
+  /// Notes a call about a runner that has failed for good.
+  nonisolated func noteFailure(_ error: SupervisorError, calling name: RunnerName) {
+    if view.claim(of: name) != nil { failures.withLock { $0.noteCall(to: name, failedWith: error, at: .now) } }
   }
 
   /// Between nodes, `runnerNotFound` also means "not hosted here". A client must get a transient error for that.

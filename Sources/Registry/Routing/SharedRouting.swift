@@ -207,7 +207,10 @@ actor SharedRouting: NodeActor, JobRouting {
       guard view.isPresent(target.member) else {
         throw .nodeNotReached(target, "job \(id): runner \(place.runner) has no owner at present")
       }
-      return try await router.ask(target, within: limit, "job \(id)", body)
+      do throws(SupervisorError) { return try await router.ask(target, within: limit, "job \(id)", body) } catch {
+        if target == owner { router.noteFailure(error, calling: place.runner) }
+        throw error
+      }
     } when: {
       mayMove && $0.awaitsHolder && (waits || !$0.isUnreachable)
     }

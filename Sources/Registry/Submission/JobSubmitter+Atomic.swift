@@ -29,6 +29,7 @@ extension JobSubmitter {
     } when: {
       router.isClustered && $0.awaitsOwner()
     }
+    for case (let job, let error?) in zip(jobs, errors) { router.noteFailure(error, calling: job.runner) }
     return errors.allSatisfy { $0 == nil }
       ? errors : errors.map { $0.map(router.forClient) ?? SupervisorError.refusedWithOthers }
   }

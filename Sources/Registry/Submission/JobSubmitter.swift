@@ -66,7 +66,9 @@ package actor JobSubmitter: NodeActor {
       case let error? where error.awaitsHolder: rest.append(index)
       // An earlier call created the job on another node.
       case .store(.notFound)? where operation == .start: rest.append(index)
-      default: errors[index] = error
+      default:
+        errors[index] = error
+        if let error { router.noteFailure(error, calling: jobs[index].runner) }
       }
     }
     let retries = rest.sorted()
