@@ -17,10 +17,9 @@ package final class AlertDirectory: Sendable {
   /// Events come first.
   var all: [StoredAlert] { Array(events.all.values) + notices.all.values }
 
-  /// The subjects of the problems that webhooks know as open.
-  package var openSubjects: [Problem.Kind: Set<String>] {
-    let open = notices.all.values.compactMap(\.notice).filter { !$0.isResolved }
-    return Dictionary(grouping: open, by: \.kind).mapValues { Set($0.map(\.subject)) }
+  /// The problems that webhooks know as open.
+  package var openProblems: [Problem] {
+    notices.all.values.compactMap(\.notice).filter { !$0.isResolved }.map(\.problem)
   }
 
   /// Returns, once, the open notices that another opening of the same problem has overwritten.

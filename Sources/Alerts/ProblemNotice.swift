@@ -19,6 +19,12 @@ struct ProblemNotice: Sendable {
 
   var reporter: MemberName { MemberName(data["reported_by"]?.stringValue ?? "") }
 
+  var problem: Problem {
+    Problem(
+      kind, subject: subject, runner: data["runner"]?.stringValue.map { RunnerName(trusted: $0) },
+      cause: data["cause"]?.stringValue ?? "", remedy: data["remedy"]?.stringValue ?? "")
+  }
+
   var alert: Alert { Alert(id: "problem_\(isResolved ? "resolved" : "opened"):\(id)", data: .object(data)) }
 
   init(witness: MemberName, isPending: Bool, data: JSONObject) {

@@ -262,15 +262,20 @@ package actor Node {
       let renewing = Task(executorPreference: loop) { await self.keepRenewing(renewal) }
       let absences = Task(executorPreference: loop) { await registry.membership.watchAbsences() }
       let runnerStops = Task(executorPreference: loop) { await api.completeRunnerStops() }
+      let upkeep = Task(executorPreference: loop) { [loop, logger] in
+        var upkeep = RecordUpkeep(keeper: records.keeper)
+        await upkeep.run(in: registry.view.cluster, on: loop, logger: logger)
+      }
+      let watchdog = Task(executorPreference: loop) { await registry.problemChecks.watchChecks() }
       let checking = Task(executorPreference: loop) {
         await self.loop.repeating(every: .seconds(1)) {
           await registry.problemChecks.checkProblems(
             besides: await self.findProblems(store, registry, records),
-            announced: records.alerts.openSubjects)
+            announced: records.alerts.openProblems)
         }
       }
       await stopWaiters.wait(while: { stopRequests == 0 && failure == nil && !restartsForMove && !restartsInPlace })
-      for task in [renewing, absences, runnerStops, checking] {
+      for task in [renewing, absences, runnerStops, upkeep, watchdog, checking] {
         task.cancel()
         await task.value
       }
@@ -317,6 +322,7 @@ package actor Node {
         launcher: parts.launcher, groups: parts.groups, workspaces: parts.workspaces, logger: logger,
         overrides: records.runnerOverrides, schedules: records.schedules, labels: records.labels),
       configured: configuration.runners, preferences: configuration.preferredNodes, system: system)
+    registry.local.failingJobs.inherit(records.alerts.openProblems, at: .now) { _ in false }
     do { if let work = handover?.work { try await registry.recover(work) } else { try await registry.recover() } } catch
     {
       throw CommandFailure.failed("cannot recover the jobs of this node: \(error)")

@@ -19,6 +19,7 @@ struct NodeRecords {
   let schedules = ScheduleDirectory()
   let labels = LabelDirectory()
   let alerts = AlertDirectory()
+  let joinTokens = RecordCache(.joinToken) { IssuedToken($0) }
   let setAside: SetAsideFile
   let unreadable: UnreadableRecords
   private let logger: Logger
@@ -36,14 +37,20 @@ struct NodeRecords {
       keeper = try RecordKeeper(
         path: "\(configuration.dataDirectory)/records", author: configuration.nodeName.member,
         rules: SupervisorAPI.recordRules, on: loop, logger: logger,
-        onForget: { createdKeys.forget($0) },
-        onChange: { [runnerOverrides, schedules, labels, alerts, unreadable] in
+        onForget: { [schedules, labels, joinTokens] in
+          createdKeys.forget($0)
+          schedules.runNotes.forget($0)
+          labels.forget($0)
+          joinTokens.forget($0)
+        },
+        onChange: { [runnerOverrides, schedules, labels, alerts, joinTokens, unreadable] in
           createdKeys.learn($0)
           secrets.learn($0)
           runnerOverrides.learn($0)
           schedules.learn($0, templates: runnerOverrides.templates)
           labels.learn($0)
           alerts.learn($0)
+          joinTokens.learn($0)
           unreadable.check($0)
         })
     } catch {

@@ -10,7 +10,8 @@ struct StatusCommand: AsyncParsableCommand {
     discussion: """
       Lists what the dashboard shows under Problems, the worst first: nodes that are
       down, failing services, schedules whose last run failed, jobs that cannot run.
-      Each item names the command that tells more.
+      Each item names the command that tells more. Notes, such as a runner that was
+      just stopped, follow the list and do not change the exit status.
 
       EXAMPLES
         hero-supervisor status
@@ -70,22 +71,23 @@ struct StatusCommand: AsyncParsableCommand {
   }
 
   private static func text(_ result: JSON) -> String {
-    var blocks = (result["items"]?.elements ?? []).map { item in
-      describe(item) + nextCommands(for: item).map { "  see: \($0.printable())\n" }.joined()
+    func block(_ item: JSON, as label: String? = nil) -> String {
+      describe(item, as: label) + nextCommands(for: item).map { "  see: \($0.printable())\n" }.joined()
     }
+    var blocks = (result["items"]?.elements ?? []).map { block($0) }
     if blocks.isEmpty {
-      return result["restricted"] == true
-        ? "Nothing that this key can see needs attention.\n" : "Nothing needs attention.\n"
+      blocks = ["Nothing \(result["restricted"] == true ? "that this key can see " : "")needs attention.\n"]
     }
     if let omitted = result["omitted"]?.intValue, omitted > 0 { blocks.append("and \(omitted) more\n") }
+    blocks += (result["notes"]?.elements ?? []).map { block($0, as: "note") }
     return blocks.joined(separator: "\n")
   }
 
   /// Returns an item's headline and detail as lines.
-  static func describe(_ item: JSON) -> String {
+  static func describe(_ item: JSON, as label: String? = nil) -> String {
     let age = item["since"]?.stringValue == nil ? "" : " (\(ShortTime.since(item["since"])) ago)"
     let detail = item["detail"]?.stringValue ?? ""
-    return "\(item[cell: "severity"]): \(item[cell: "text"])\(age)".printable() + "\n"
+    return "\(label ?? item[cell: "severity"]): \(item[cell: "text"])\(age)".printable() + "\n"
       + (detail.isEmpty ? "" : "  \(detail.printableBelow)\n")
   }
 
@@ -97,6 +99,7 @@ struct StatusCommand: AsyncParsableCommand {
     case "schedule": [command("schedule status", name)]
     case "service": [command("service show", name)]
     case "runner": [command("runner status", name)]
+    case "failures": [command("job overview --runner=\(shellWord(name ?? ""))")]
     case "webhook": [command("webhook list")]
     case "node": [command("cluster members")]
     default: [command("cluster status")]

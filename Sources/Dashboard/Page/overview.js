@@ -23,7 +23,9 @@ export function show(main, {query}, signal, report) {
   const failover = h("p", {class: "failover", hidden: true});
   const problems = shortList("problems", SHOWN_PROBLEMS, ({text, href, detail}) => `${text} ${href ?? detail}`, problemItem);
   const open = h("section", {"aria-label": "Problems", hidden: true}, h("h2", {}, "Problems"), problems.element);
-  const trouble = h("div", {class: "trouble"}, open);
+  const notes = shortList("problems notes", SHOWN_PROBLEMS, ({text}) => text, problemItem);
+  const noted = h("section", {"aria-label": "Notes", hidden: true}, h("h2", {}, "Notes"), notes.element);
+  const trouble = h("div", {class: "trouble"}, open, noted);
   const [nodes, hooks, news, totals] = [new Nodes(), new Webhooks(), new News(), new Totals()];
   main.append(h("div", {class: "headline"}, h("h1", {}, "Overview"), summary), failover, totals.element, nodes.slots,
     trouble, nodes.element, hooks.element);
@@ -37,7 +39,10 @@ export function show(main, {query}, signal, report) {
   let members, status, found;
   const refreshProblems = keepFresh(async () => {
     if (!session.may("cluster.attention")) return "final";
-    found = await loadProblems();
+    const all = await loadProblems();
+    found = all.filter(item => !item.isNote);
+    notes.show(all.filter(item => item.isNote));
+    noted.hidden = all.length === found.length;
     problems.show(found);
     open.hidden = !found.length;
     draw();

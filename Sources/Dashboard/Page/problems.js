@@ -3,16 +3,21 @@
 import {connection, METHOD_NOT_FOUND} from "./connection.js";
 import {h} from "./dom.js";
 import {ago, jobAddress, scheduleAddress, serviceAddress} from "./format.js";
+import {address} from "./route.js";
 
 /** The overview itself shows nodes and webhooks. */
-const ADDRESSES = {job: jobAddress, schedule: scheduleAddress, service: serviceAddress, runner: () => "#/runners"};
+const ADDRESSES = {
+  job: jobAddress, schedule: scheduleAddress, service: serviceAddress, runner: () => "#/runners",
+  failures: runner => address("jobs", {runner}),
+};
 
-/** Returns the items, the worst first, each with the `href` to look at if there is one. */
+/** Returns the items, the worst first, and then the notes, each with the `href` to look at if there is one. */
 export async function loadProblems(params = {}) {
   try {
-    const {items, omitted} = await connection.call("cluster.attention", params);
-    const linked = items.map(item => ({...item, href: ADDRESSES[item.see.type]?.(item.see.name)}));
-    return omitted ? [...linked, {kind: "omitted", text: `${omitted} more are not listed`}] : linked;
+    const {items, omitted, notes = []} = await connection.call("cluster.attention", params);
+    const link = item => ({...item, href: ADDRESSES[item.see.type]?.(item.see.name)});
+    const rest = omitted ? [{kind: "omitted", text: `${omitted} more are not listed`}] : [];
+    return [...items.map(link), ...rest, ...notes.map(note => ({...link(note), isNote: true}))];
   } catch (error) {
     if (error.code !== METHOD_NOT_FOUND) throw error;
     // During an upgrade, the page may fail over to an older member.

@@ -1,7 +1,9 @@
 import Cluster
 import Glibc
+import Gossip
 import NodeSettings
 import Supervisor
+import SupervisorAPI
 import Webhooks
 
 extension Node {
@@ -18,6 +20,8 @@ extension Node {
     if await !registry.membership.isLastMember() { problems += await cluster?.node?.addressProblems() ?? [] }
     problems += await records.setAside.update(from: records.keeper)
     problems += records.unreadable.problems
+    problems += Self.quotaProblems(in: await records.keeper.map)
+    if let token = IssuedToken.problem(among: records.joinTokens.all.values, at: .now) { problems.append(token) }
     if let path = await webhooks?.damagedFile() {
       problems.append(
         Problem(
@@ -26,7 +30,28 @@ extension Node {
           remedy: "check the disk of that node, then delete \(path)"))
     }
 
-    return problems
+    return problems + Self.simulatedProblems
+  }
+
+  /// Lets a test follow each kind to its readers. Optimised builds ignore the variable.
+  private static let simulatedProblems: [Problem] = {
+    #if DEBUG
+      (getenv("HERO_TEST_PROBLEMS").map { String(cString: $0) } ?? "").split(separator: " ").map {
+        Problem(Problem.Kind(rawValue: String($0)), subject: "test", cause: "simulated \($0)", remedy: "none")
+      }
+    #else
+      []
+    #endif
+  }()
+
+  private static func quotaProblems(in map: RecordMap) -> [Problem] {
+    map.crowdedKinds.map { kind, count in
+      Problem(
+        .recordQuota, subject: "records of kind \(kind.rawValue)",
+        cause: "\(count) of \(RecordMap.maximumOfKind) are in use, \(count - map.liveCount(of: kind)) of them by "
+          + "deleted names; at the limit, new names are refused",
+        remedy: "reuse names until the deleted ones expire; docs/reference/record-kinds.md lists the kinds")
+    }
   }
 
   /// A Landlock rule keeps its file's blocks until the confined process ends, even after the file is deleted.

@@ -1,4 +1,5 @@
 import Cluster
+import EventLoop
 import Gossip
 import Synchronization
 
@@ -12,6 +13,8 @@ package actor ProblemChecks: NodeActor {
   private nonisolated let schedules: ScheduleDirectory
   private nonisolated let worker: ClusterWorker
   private nonisolated let stuckJobs: StuckJobs
+  private nonisolated let unavailableRunners: UnavailableRunners
+  package nonisolated let stoppedRunners: StoppedRunners
   /// The runners that had ready jobs at the latest search.
   private var busyRunners: [RunnerName] = []
   private var checksUntilSearch = 0
@@ -25,6 +28,8 @@ package actor ProblemChecks: NodeActor {
   ) {
     self.worker = worker
     stuckJobs = StuckJobs(services)
+    unavailableRunners = UnavailableRunners(services, router)
+    stoppedRunners = StoppedRunners(services)
     self.services = services
     self.router = router
     self.hosting = hosting
@@ -57,16 +62,49 @@ package actor ProblemChecks: NodeActor {
 
   /// Checks members, queues and schedules, and updates this node's problems. Call it every second.
   /// - Parameter others: the current findings of the node's other parts.
-  /// - Parameter announced: the subjects of the problems that webhooks know as open.
-  package func checkProblems(besides others: [Problem], announced: [Problem.Kind: Set<String>] = [:]) async {
+  /// - Parameter announced: the problems that webhooks know as open.
+  package func checkProblems(besides others: [Problem], announced: [Problem]) async {
+    let subjects = announced.subjectsByKind
+    let database = await databaseProblems()
     let common = await commonProblems(among: Array(view.ownership.members.values))
     var findings = await others + unservedQueues() + common
-    findings += await services.serviceKeeper.problems(announced: announced)
-    findings += await databaseProblems() + local.leaseLosses.withLock { $0.problems(at: .now) }
+    findings += await services.serviceKeeper.problems(announced: subjects)
+    findings += database + local.leaseLosses.withLock { $0.problems(at: .now) }
     findings += await localJobs.missingDependencies() + runProblems + schedules.problemsOfRuns
     findings += await stuckJobs.problems() + localJobs.starvingJobs(among: busyRunners)
+    findings += await unavailableRunners.problems(isDatabaseDown: !database.isEmpty)
+    findings += await stoppedRunners.problems(announced: subjects[.runnerStopped] ?? [])
+    if !database.isEmpty { services.loop.taskFailures.excuseRecent() }
+    findings += failingJobs(announced: announced) + failingTasks
     if let held = await worker.heldResults() { findings.append(held) }
     local.problemList.withLock { $0.update(findings, of: node, at: .now) }
+  }
+
+  /// Reports it if `checkProblems` hangs. Runs until it is cancelled.
+  package func watchChecks() async {
+    let interval = Duration.seconds(5)
+    await services.loop.repeating(every: interval) {
+      local.problemList.withLock { $0.age(by: interval, of: node, at: .now) }
+    }
+  }
+
+  private func failingJobs(announced: [Problem]) -> [Problem] {
+    func isOwned(_ name: RunnerName) -> Bool { view.claim(of: name)?.owner == node.member }
+    local.failingJobs.inherit(announced, at: .now, except: isOwned)
+    return local.failingJobs.problems(at: .now, of: isOwned)
+  }
+
+  private var failingTasks: [Problem] {
+    services.loop.taskFailures.lasting().map { failure in
+      let cause = "cannot \(failure.purpose): \(failure.reason)"
+      let remedy = "correct that cause; the node keeps trying"
+      guard failure.isRetention else {
+        return Problem(.housekeepingFailing, subject: node.rawValue, cause: cause, remedy: remedy)
+      }
+      return Problem(
+        .retentionFailing, subject: local.abilities.shared == nil ? node.rawValue : "database", cause: cause,
+        remedy: "\(remedy), and the store grows meanwhile")
+    }
   }
 
   private func unservedQueues() async -> [Problem] {
@@ -100,9 +138,13 @@ package actor ProblemChecks: NodeActor {
 
   private var failingSchedules: [Problem] {
     schedules.problems.map { name, cause in
-      Problem(
-        .scheduleFailing, subject: name.rawValue, runner: schedules[name]?.schedule.job.runner, cause: cause,
-        remedy: "correct the schedule or its runner, or pause the schedule")
+      let runner = schedules[name]?.schedule.job.runner
+      let lacksOwner = runner.flatMap(view.claim).map { !view.isPresent($0.owner) } ?? false
+      return Problem(
+        .scheduleFailing, subject: name.rawValue, runner: runner, cause: cause,
+        remedy: lacksOwner
+          ? "start a node that may own its runner, or wait for a peer to take over"
+          : "correct the schedule or its runner, or pause the schedule")
     }
   }
 

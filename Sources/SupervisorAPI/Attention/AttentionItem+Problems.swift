@@ -15,7 +15,7 @@ extension AttentionItem {
 
   private static let criticalKinds: Set<Problem.Kind> = [
     .addressShared, .databaseUnavailable, .nodeUnhealthy, .queueUnserved, .scheduleBlocked, .scheduleFailing,
-    .scheduleRunsFailing, .serviceFailing, .serviceUnplaced, .stateUnreadable,
+    .scheduleRunsFailing, .serviceFailing, .serviceUnplaced, .stateUnreadable, .runnerUnavailable,
   ]
 
   private static func headline(of open: OpenProblem) -> (String, Reference) {
@@ -27,18 +27,25 @@ extension AttentionItem {
     case .databaseUnavailable: ("The database is unavailable to \(some(of: open.reporters))", .cluster)
     case .dependencyMissing: ("Jobs of \(name) wait for a job that does not exist", .runner(name))
     case .diskLow: ("Disk space is low on \(name)", .cluster)
+    case .housekeepingFailing: ("A background task of \(name) keeps failing", .cluster)
     case .jobStarving: ("A job in queue \(name) has long waited for resources", .runner(nil))
     case .jobStuck: ("Job \(name) is still running long after its timeout", .job(name))
+    case .jobsFailing: ("The jobs of \(name) keep failing", .failures(open.problem.runner?.rawValue ?? name))
+    case .joinTokenExpiring: ("Join token \(name) needs a successor", .cluster)
     case .leaseTooShort: ("Running work was killed when a node lost the database", .cluster)
     case .nodeAlone: ("\(name) has no peers", .cluster)
     case .nodeFailsJobs: ("\(name) fails jobs that succeed elsewhere", .cluster)
     case .nodeUnhealthy: ("\(name) is unhealthy", .cluster)
     case .queueUnserved where open.problem.concernsOneJob: ("A job in the queue of \(name) cannot run", .runner(name))
     case .queueUnserved: ("Nothing can run the jobs of \(name)", .runner(name))
+    case .recordQuota: ("The cluster is running out of room for \(name)", .cluster)
     case .recordsSetAside: ("\(name) has set outdated definitions aside", .cluster)
     case .resultsHeld: ("\(name) holds results for a node that is down", .node(name))
+    case .retentionFailing: ("Retention is failing on \(some(of: open.reporters))", .cluster)
     case .runLost: ("Run \(name) is on a lost node", schedule(ofRun: name))
     case .runOutOfOrder: ("Run \(name) follows a later run", .job(name))
+    case .runnerStopped: ("Runner \(name) is stopped", .runner(name))
+    case .runnerUnavailable: ("Runner \(name) is unavailable to \(some(of: open.reporters))", .cluster)
     case .scheduleBlocked: ("Schedule \(name) is blocked by an earlier run", .schedule(name))
     case .scheduleFailing: ("Schedule \(name) is failing", .schedule(name))
     case .scheduleRunsFailing: ("The runs of \(name) keep failing", .schedule(name))
@@ -60,7 +67,7 @@ extension AttentionItem {
 }
 
 extension Problem {
-  /// Whether a job's own resources or labels keep it from running, while the rest of its queue can run.
+  /// Whether a job's own executor, resources or labels keep it from running, while the rest of its queue can run.
   var concernsOneJob: Bool { kind == .queueUnserved && (namesJob || MessageText.isUnplaceable(cause)) }
 
   var namesJob: Bool { kind == .queueUnserved && MessageText.unplaceableJob(in: cause) != nil }

@@ -11,6 +11,8 @@ struct AttentionItem {
     case service(String)
     /// `nil` for several runners.
     case runner(String?)
+    /// The failed jobs of a runner.
+    case failures(String)
     case webhook(String)
     case node(String)
     case cluster
@@ -51,6 +53,7 @@ extension AttentionItem.Reference {
       case .schedule(let name): ("schedule", name)
       case .service(let name): ("service", name)
       case .runner(let name): ("runner", name)
+      case .failures(let name): ("failures", name)
       case .webhook(let name): ("webhook", name)
       case .node(let name): ("node", name)
       case .cluster: ("cluster", nil)

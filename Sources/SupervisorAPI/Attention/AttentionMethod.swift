@@ -23,8 +23,10 @@ extension SupervisorAPI {
       // Concurrently, so that the timeouts for an unresponsive node do not add up.
       async let reports = seesProblems ? registry.problemChecks.problems() : (problems: [], unreachable: [])
       async let lastRuns = seesSchedules ? failedLastRuns(of: only, grant) : (items: [], unreachable: [])
-      async let paused = only == nil ? pausedRunnersWithJobs(grant) : (names: [], unreachable: [])
-      let (reported, runs, backlogs) = await (reports, lastRuns, paused)
+      let stopped = only == nil ? registry.problemChecks.stoppedRunners.names.filter(grant.allows) : []
+      let paused = only == nil ? registry.view.names.filter { grant.allows($0) && registry.overrides[$0].isPaused } : []
+      async let waiting = runnersWithJobs(among: Set(stopped + paused))
+      let (reported, runs, backlogs) = await (reports, lastRuns, waiting)
 
       let problems = withoutRepeats(reported.problems.filter { grant.allows($0.problem) })
       // These say more than that the last run has failed.
@@ -36,7 +38,7 @@ extension SupervisorAPI {
         items.removeAll { if case .schedule(let name) = $0.see { !name.isExactly(only.rawValue) } else { true } }
       } else {
         let members = seesCluster ? await membersInUse() : []
-        items = runnerItems(grant, paused: backlogs.names, members) + items
+        items = runnerItems(grant, paused: paused.filter(backlogs.names.contains), members) + items
         if seesCluster {
           let status = await registry.clusterStatus()
           items = AttentionItem.items(of: members, status, silent: reported.unreachable) + items
@@ -46,11 +48,14 @@ extension SupervisorAPI {
       items += runs.items.filter { !failing.contains(ExactText($0.subject)) }
 
       let shown = (items.filter(\.isCritical) + items.filter { !$0.isCritical }).prefix(Self.maximumAttentionItems)
-      let result: JSON = [
+      var result: JSONObject = [
         "items": .array(shown.map(\.json)), "omitted": .int(Int64(items.count - shown.count)),
         "restricted": .bool(!(seesCluster && seesProblems && seesSchedules)),
       ]
-      return call.marking(result, lacking: reported.unreachable + runs.unreachable + backlogs.unreachable)
+      var notes = notes(onStopped: stopped, withJobs: backlogs.names, besides: problems, grant)
+      if only == nil, seesCluster, let note = await noteOnKeyNames() { notes.insert(note, at: 0) }
+      if !notes.isEmpty { result["notes"] = .array(notes.map(\.json)) }
+      return call.marking(.object(result), lacking: reported.unreachable + runs.unreachable + backlogs.unreachable)
     }
   }
 
@@ -74,12 +79,14 @@ extension SupervisorAPI {
 
   // MARK: Runners
 
-  /// Asks the owners only if a runner is paused, because that costs time for each runner of the cluster.
-  private func pausedRunnersWithJobs(_ grant: Grant) async -> (names: [RunnerName], unreachable: [NodeName]) {
-    let paused = Set(registry.view.names.filter { grant.allows($0) && registry.overrides[$0].isPaused })
-    if paused.isEmpty { return ([], []) }
-    let statuses = await registry.statuses().runners.filter { paused.contains($0.name) }
-    return (statuses.filter { $0.queued > 0 }.map(\.name), statuses.filter { $0.state == .unavailable }.map(\.node))
+  /// Asks the owners only if there are such runners, because that costs time for each runner of the cluster.
+  private func runnersWithJobs(among names: Set<RunnerName>) async -> (names: Set<RunnerName>, unreachable: [NodeName])
+  {
+    if names.isEmpty { return ([], []) }
+    let statuses = await registry.statuses().runners.filter { names.contains($0.name) }
+    return (
+      Set(statuses.filter { $0.queued > 0 }.map(\.name)), statuses.filter { $0.state == .unavailable }.map(\.node)
+    )
   }
 
   private func runnerItems(_ grant: Grant, paused: [RunnerName], _ members: [ClusterMember]) -> [AttentionItem] {

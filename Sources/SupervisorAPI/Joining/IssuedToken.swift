@@ -26,7 +26,7 @@ package struct IssuedToken: Sendable {
   }
 
   /// Returns `nil` for a record of another kind or format.
-  init?(_ record: Record) {
+  package init?(_ record: Record) {
     guard record.kind == Self.kind, record.body.count == SHA256.digestBytes + 16 else { return nil }
     func time(_ bytes: ArraySlice<UInt8>) -> Timestamp {
       Timestamp(milliseconds: bytes.reduce(0) { $0 << 8 | Int64($1) })

@@ -611,3 +611,17 @@ def test_a_webhook_has_one_row(page):
     entries = [entry | {"node": "n1"}, entry | {"node": "n2", "problem": "refused"}]
     rows = page.browser.execute_script(script, entries)
     assert rows == [["crm", "n1, n2", "config", "crm.example", "4", "2", "n2: refused"]]
+
+
+def test_the_overview_has_notes_and_failures_show_their_standard_output(page, node):
+    run(node, "talkative", "printf '<b>no %s</b>\\n' tape; exit 77")
+    run(node, "after-talkative", after=["talkative"])
+    page.go("#/job/after-talkative")
+    page.sees("Standard output ends:", "<b>no tape</b>")
+    settled(node, "register_runner", name="resting", queue="resting")
+    node.call("stop_runner", actor_id="resting")
+    submit(node, "held-back", runner="resting")
+    page.go("#/")
+    assert "Runner resting is stopped" in page.find("//section[@aria-label='Notes']//li").text
+    page.sees("stdout: <b>no tape</b>")
+    node.call("remove_runner", actor_id="resting")
