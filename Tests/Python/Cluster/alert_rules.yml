@@ -324,3 +324,42 @@ tests:
             exp_annotations:
               summary: PostgreSQL is running out of connections
               runbook: docs/operations/troubleshooting.md#the-database-has-too-many-clients
+  - interval: 1m
+    input_series:
+      - series: hero_problem{job="hero-supervisor",instance="n1",kind="jobs_failing",subject="x"}
+        values: _x11 1x30
+    alert_rule_test:
+      - {alertname: HeroJobsFailing, eval_time: 10m, exp_alerts: []}
+      - alertname: HeroJobsFailing
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: hero-supervisor, kind: jobs_failing, subject: x, severity: warning}
+            exp_annotations:
+              summary: The jobs of a runner or task keep failing
+              runbook: docs/operations/troubleshooting.md#a-job-fails-or-does-not-end
+  - interval: 1m
+    input_series:
+      - series: hero_problem{job="hero-supervisor",instance="n1",kind="state_unreadable",subject="x"}
+        values: _x11 1x30
+    alert_rule_test:
+      - {alertname: HeroCriticalProblem, eval_time: 10m, exp_alerts: []}
+      - alertname: HeroCriticalProblem
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: hero-supervisor, kind: state_unreadable, subject: x, severity: critical}
+            exp_annotations:
+              summary: A runner is unavailable, stored state is unreadable, or two nodes share an address
+              runbook: docs/operations/troubleshooting.md#other-problems
+  - interval: 1m
+    input_series:
+      - series: hero_problem{job="hero-supervisor",instance="n1",kind="records_set_aside",subject="x"}
+        values: _x11 1x30
+    alert_rule_test:
+      - {alertname: HeroOtherProblem, eval_time: 10m, exp_alerts: []}
+      - alertname: HeroOtherProblem
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: hero-supervisor, kind: records_set_aside, subject: x, severity: warning}
+            exp_annotations:
+              summary: The cluster needs attention
+              runbook: docs/operations/troubleshooting.md#other-problems
