@@ -74,14 +74,14 @@ package actor AlertMonitor {
     for task in tasks { await task.value }
     leaseQuery?.cancel()
     await leaseQuery?.value
-    await delivery.deliver(members: members)
+    await delivery.deliver(members: members, problems: survey?.problems.map(\.open.problem))
   }
 
   private func runRound() async {
     let hooks = await webhooks.hooks
     await tidyRecords(for: hooks)
     await updateRecords(for: hooks)
-    await delivery.deliver(members: members)
+    await delivery.deliver(members: members, problems: survey?.problems.map(\.open.problem))
   }
 
   // MARK: Findings
@@ -95,7 +95,9 @@ package actor AlertMonitor {
     let members = await members
     // A survey calls every member, so those whose turn comes later do it less often.
     guard roundsSinceSurvey > members.count(where: { $0.isPresent && $0.name < node.member }) else { return }
-    let witnesses = records.alerts.all.compactMap(\.notice).flatMap { [$0.witness, $0.reporter] }
+    let witnesses = records.alerts.all.compactMap(\.notice).flatMap {
+      [$0.witness, $0.reporter] + ($0.kind == .nodeFailsJobs ? [MemberName($0.subject)] : [])
+    }
     survey = await ProblemSurvey(by: node.member, of: members, witnesses: witnesses, registry)
     (isSurveyNew, roundsSinceSurvey) = (true, 0)
   }

@@ -8,8 +8,9 @@ import Registry
 /// which is true either way.
 struct Isolation {
   /// What a node finds because it is cut off.
-  private static let consequences: Set<Problem.Kind> = [
-    .databaseUnavailable, .queueUnserved, .runLost, .scheduleFailing, .serviceUnplaced, .webhookFailing,
+  static let consequences: Set<Problem.Kind> = [
+    .databaseUnavailable, .queueUnserved, .runLost, .runnerUnavailable, .scheduleFailing, .serviceUnplaced,
+    .webhookFailing,
   ]
   /// A node that stays alone may be the last survivor, whose problems matter.
   private static let roundsToSurvive = 300

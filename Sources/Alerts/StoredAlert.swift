@@ -76,6 +76,15 @@ struct StoredAlert: Sendable {
     return pending?.data["node"]?.stringValue.map { MemberName($0) }
   }
 
+  /// The problem that a notice, or a pending event about a schedule, announces.
+  var problem: (kind: Problem.Kind, subject: String)? {
+    if let notice { return (notice.kind, notice.subject) }
+    guard let data = pending?.data, data["event"]?.stringValue == Alert.Kind.scheduleFailing.rawValue else {
+      return nil
+    }
+    return (.scheduleFailing, data["schedule"]?.stringValue ?? "")
+  }
+
   /// For a notice, the record of the event that can announce its problem.
   var eventKey: Record.Subject? {
     guard let notice, let kind = AlertEvent.kinds[notice.kind] else { return nil }

@@ -103,6 +103,22 @@ def unplugged(scene):
             scene.false_alarms.append(event)
 
 
+def network_outage(scene):
+    """No machine reaches anything for 15 s. Requests that began meanwhile arrive afterwards."""
+    earlier = len(scene.receiver.events("problem.opened"))
+    for machine in scene.site.machines:
+        isolate(machine, also=[OFFICE])
+    time.sleep(15)
+    for machine in scene.site.machines:
+        machine.reconnect()
+    yield []
+    # Alerts that were held back would have left by then.
+    time.sleep(60)
+    scene.expect_recovery()
+    outdated = {"node_down", "database_unavailable", "schedule_failing"}
+    scene.false_alarms += [e for e in scene.receiver.events("problem.opened")[earlier:] if e["kind"] in outdated]
+
+
 def sick_node(scene):
     machine = scene.choose()
     machine.tool.unlink()
@@ -179,6 +195,6 @@ def database_crash(scene):
 
 COMMON = [
     kill, crash, restart, restart_in_place, partition, unplugged, sick_node, full_disk, restart_on_full_disk,
-    absent_worker, absent_worker_in_partition, silent_host, receiver_unreachable,
+    absent_worker, absent_worker_in_partition, silent_host, receiver_unreachable, network_outage,
 ]
 FAULTS = {"sqlite": COMMON, "postgres": [*COMMON, database_crash, database_outage]}
