@@ -43,7 +43,8 @@ extension AttentionItem {
 
   /// What the responding node knows about itself.
   /// - Parameter reported: the problems that are listed anyway.
-  static func items(of status: ClusterStatus, besides reported: [OpenProblem]) -> [AttentionItem] {
+  /// - Parameter isLast: whether all its peers were stopped or removed on purpose.
+  static func items(of status: ClusterStatus, besides reported: [OpenProblem], isLast: Bool) -> [AttentionItem] {
     let node = status.node.rawValue
     var found: [AttentionItem] = []
     if let reason = status.unreadiness {
@@ -51,7 +52,7 @@ extension AttentionItem {
         AttentionItem(
           kind: "node_not_ready", subject: node, text: "\(node) is not ready", detail: reason, isCritical: true))
     }
-    if let reason = status.joinFailure, !reported.contains(where: { $0.problem.kind == .nodeAlone }) {
+    if let reason = status.joinFailure, !isLast, !reported.contains(where: { $0.problem.kind == .nodeAlone }) {
       found.append(
         AttentionItem(
           kind: Problem.Kind.nodeAlone.rawValue, subject: node, text: "\(node) has no peers", detail: reason))

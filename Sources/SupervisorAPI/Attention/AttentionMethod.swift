@@ -42,7 +42,7 @@ extension SupervisorAPI {
         if seesCluster {
           let status = await registry.clusterStatus()
           items = AttentionItem.items(of: members, status, silent: reported.unreachable) + items
-          items += AttentionItem.items(of: status, besides: problems)
+          items += AttentionItem.items(of: status, besides: problems, isLast: await registry.membership.isLastMember())
         }
       }
       items += runs.items.filter { !failing.contains(ExactText($0.subject)) }

@@ -163,6 +163,7 @@ def test_messages_name_the_cause_and_the_machine_and_scaling_down_is_quiet(sandb
     cluster.stop(n1)
     wait_for("a failed search for peers", lambda: n2.call("cluster.status")["alone"])
     wait_for("quiet", lambda: gauge(n2, "hero_cluster_alone") == 0 and not problems(n2))
+    assert "has no peers" not in n2.cli("status", check=False).stdout
     assert gauge(n2, "hero_jobs_oldest_queued_seconds") == 0
     assert n2.call("job.get", job_id="held")["waiting"] == "runner r is paused"
 
