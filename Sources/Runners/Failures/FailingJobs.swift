@@ -115,6 +115,8 @@ package final class FailingJobs: Sendable {
 
   /// Schedules have problems of their own, and a closing job only repeats the outcome of its steps.
   private static func counts(_ job: Job) -> Bool {
-    job.steps == nil && !job.id.possibleRuns.contains { Schedule.firing(of: $0) != nil }
+    guard job.steps == nil else { return false }
+    return !job.id.rawValue.utf8.contains(UInt8(ascii: "@"))
+      || job.id.possibleRuns.allSatisfy { Schedule.firing(of: $0) == nil }
   }
 }
