@@ -107,9 +107,6 @@ class JoinedCluster(Cluster):
         """Deletes all but the configuration and the credentials."""
         for path in [path for node in nodes for path in node.data.iterdir() if path.name not in CREDENTIALS]:
             shutil.rmtree(path) if path.is_dir() else path.unlink()
-        if len(self.nodes) == 1:
-            # Only its disk knew that its seeds were decommissioned, so it would rightly report that it finds none.
-            self.nodes[0].configure({"cluster": {"seeds": [self.nodes[0].peers]}})
 
     def start_worker(self, name, runner, *flags):
         """It calls the last node first."""

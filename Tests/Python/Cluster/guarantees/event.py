@@ -18,6 +18,8 @@ class Event:
     # Whether one node less accepts runners afterwards.
     takes_node = False
     adds_node = False
+    # The stores with which the cluster survives it only if another node is left.
+    needs_peer_with = ()
     # Whether it replaces all stores, or some node's, so that nothing can be in progress meanwhile.
     is_exclusive = False
     # Whether a node or the database does not respond while it lasts.

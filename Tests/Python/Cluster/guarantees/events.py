@@ -12,12 +12,12 @@ from volumes import disk, low_disks
 from .event import Event
 from .history import ALL, ALL_BUT_PINNED, EVERYWHERE, FIRINGS, JOBS, NODES, SERVICES, UNPINNED, Span
 from .reports import FAULT_DELAY, STANDSTILL_DELAY
+from .scene import RESTART_LIMIT
 
 # What SQLite nodes report about the work of a member that is down, or has returned.
 OF_ABSENCE = ("run_lost", "run_out_of_order", "results_held", "service_unplaced", "node_alone")
-# In seconds: how long after a node's lease its runners move (docs/failures.md), and the time limit of a restart in
-# place (docs/operations/restart.md).
-TAKEOVER, RESTART_LIMIT = 6, 30
+# For how many seconds after a node's lease its runners may stay with it, according to docs/failures.md.
+TAKEOVER = 6
 
 
 class NodeFault(Event):
@@ -43,6 +43,8 @@ class Kill(NodeFault):
         with self.scene.work.killing():
             self.scene.stop(self.target, signal.SIGKILL)
         self.report = self.require("node_down", self.target.name)
+        # A schedule cannot fire in the moment in which its runner has no owner.
+        self.scene.allow_until_closed("schedule_failing", None).close()
         self.scene.work.outage_began()
         self.expect_failure()
 
@@ -371,10 +373,7 @@ class Upgrade(RestartInPlace):
     def prepare(self):
         super().prepare()
         self.target.install(os.environ.get("HERO_OLD_BINARY") or BINARY)
-        pause = self.scene.pause(JOBS, RESTART_LIMIT)
-        self.scene.node.cli("cluster", "restart", self.target.name)
-        pause.close()
-        self.scene.settle()
+        self.scene.restart_in_place(self.target)
         self.target.install(BINARY)
 
     @classmethod
@@ -385,6 +384,7 @@ class Upgrade(RestartInPlace):
 
 class LostDisk(Event):
     title, is_exclusive, problems = "Lost disk", True, (*OF_ABSENCE, "dependency_missing", "queue_unserved")
+    needs_peer_with = ("sqlite",)
 
     def begin(self):
         scene = self.scene

@@ -5,10 +5,9 @@ import re
 # What is wrong, a pattern for the plans in which it shows, and one for its violations.
 KNOWN_FAULTS = (
     (
-        "A service that has left a full node is placed by hashing, so it moves again when another node arrives",
-        r"\bjoin\b",
-        # Each start is on another node than the one before.
-        r"every_rerun_has_its_own_excuse: service:licensed ran again: (?!.*start on (n\d) at \S+ start on \1)",
+        "A service that has left a full node is placed again, and may restart, whenever a node arrives",
+        r"[/,+](join|store-move|full-restart|rolling-restart|lost-disk|restore)\b",
+        r"every_rerun_has_its_own_excuse: service:licensed ",
     ),
 )
 

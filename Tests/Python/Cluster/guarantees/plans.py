@@ -77,7 +77,7 @@ class Plan:
         store, spare_nodes = self.store, self.size - 1
         for event in (EVENTS[step.event] for step in self.steps):
             spare_nodes -= event.takes_node
-            if store not in event.stores or spare_nodes < 0:
+            if store not in event.stores or spare_nodes < (1 if store in event.needs_peer_with else 0):
                 return False
             store = event.store_afterwards or store
         if not self.steps or self.steps[0].overlaps or self.size not in SIZES or self.most_nodes not in SIZES:

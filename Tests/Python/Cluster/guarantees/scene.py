@@ -15,7 +15,7 @@ from .cluster import JoinedCluster
 from .history import ALL, ALL_BUT_PINNED, JOBS, PINNED, SERVICES, Excuse, History, Pause, Problem, Span, clock
 
 # The defaults, in seconds.
-JOB_LEASE, NODE_LEASE = 60, 15
+JOB_LEASE, NODE_LEASE, RESTART_LIMIT = 60, 15, 30
 # By gossip profile, the seconds until a silent member counts as failed.
 DETECTION = {"lan": 5, "wan": 45}
 
@@ -147,6 +147,12 @@ class Scene:
             self.note_absence(node, node.down_since)
             self.release(node)
         self.last_start = time.time()
+
+    def restart_in_place(self, node):
+        pause = self.pause(JOBS, RESTART_LIMIT)
+        self.node.cli("cluster", "restart", node.name)
+        pause.close()
+        self.settle()
 
     # Guarantees
 
