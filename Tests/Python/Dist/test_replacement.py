@@ -26,8 +26,6 @@ from steady_load import Load
 SEED = int(os.environ.get("HERO_SEED") or 1)
 JOIN_FAILED = "init: hero-join.service exited with status"
 DRAINED = "init: the stop command of hero-leave.service exited with status"
-# Nodes that start within this time do not replace each other.
-SIBLING_SECONDS = 20
 # When the new machine boots, and whose name and address it gets: the old machine's, an earlier one's, or nobody's.
 SUCCESSIONS = [
     ("after", "same", "same"), ("after", "new", "same"), ("after", "same", "new"), ("after", "earlier", "earlier"),
@@ -109,7 +107,7 @@ class Group:
 
     def __init__(self, cloud, load):
         self.cloud, self.load, self.choices = cloud, load, random.Random(SEED)
-        self.running, self.power_cuts, self.unclean_stops, self._ready_at = [cloud.first], [], {}, {}
+        self.running, self.power_cuts, self.unclean_stops = [cloud.first], [], {}
         self._unused = {"name": (f"n{number}" for number in itertools.count(2)), "address": iter(POOL[1:])}
 
     def _choose(self, field, origin, old):
@@ -121,7 +119,6 @@ class Group:
 
     def _settle(self):
         wait_for_members(self.running)
-        self._ready_at = dict.fromkeys(self.running, time.monotonic()) | self._ready_at
         self.load.expect_progress()
         wait_for_silence(self.choices.choice(self.running))
 
@@ -150,12 +147,14 @@ class Group:
         print(time.strftime("%T"), f"{how} of {old.label} at {old.address}; {name} at {address} boots {when} it")
         if when == "after":
             self._remove(old, how)
-        elif how == "power cut":
-            wait_for("the old node to come of age", lambda: time.monotonic() - self._ready_at[old] > SIBLING_SECONDS)
         new = self.cloud.launch(name, address)
         if when == "before":
             new.wait_for_log(f"{JOIN_FAILED} 4") if name == old.name else wait_for_members([*self.running, new])
             self._remove(old, how)
+            if how == "power cut" and name != old.name:
+                # A failure after the new node has joined is no replacement, and needs an operator.
+                wait_for("the report", lambda: f"{old.name} is down" in new.run("hero-supervisor status || true"))
+                new.run(f"hero-supervisor cluster forget {old.name}")
         self.running.append(new)
         self._settle()
 
