@@ -54,6 +54,7 @@ extension LocalJobs {
     }
     let needs = Backlog.Needs(record.job)
     if let found = await unmetShape(of: needs, at: runner) { return "\(found.cause); \(found.remedy)" }
+    if let found = await forbiddenExecutor(of: needs, at: runner) { return "\(found.cause); \(found.remedy)" }
     if let reason = await missingWorker(for: needs, runner) { return reason }
     if let reason = await missingNode(for: needs, runner) { return reason }
     switch await runner.queue.blockingKey(of: record) {

@@ -26,9 +26,7 @@ extension LocalJobs {
         var found: [Problem] = []
         for runner in active {
           guard let (reason, remedy) = await obstacle(to: needs, at: runner) else { break }
-          // The keys of the queue's other runners must not learn the job's id.
-          let job = await runner.queue.firstWaiting(with: needs).flatMap { $0.runner == runner.name ? $0.id : nil }
-          let cause = job.map { MessageText.naming($0, in: reason) } ?? reason
+          let cause = await ownJob(of: runner, with: needs).map { MessageText.naming($0, in: reason) } ?? reason
           found.append(
             Problem(
               .queueUnserved, subject: runner.name.rawValue, runner: runner.name, cause: cause + unseen, remedy: remedy)
@@ -51,6 +49,7 @@ extension LocalJobs {
       return (reason, "start a node with these labels, or change the runner's requirement")
     }
     if let found = await unmetShape(of: needs, at: runner) { return found }
+    if let found = await forbiddenExecutor(of: needs, at: runner) { return found }
     if runner.workers == .local, local.execution.slots.limit == 0 {
       return ("node \(node) has no slots", "raise jobs.slots, or move the runner")
     }
@@ -66,6 +65,30 @@ extension LocalJobs {
     }
     // A busy worker may be able to take the job next.
     guard await !runner.running.values.contains(where: { $0.lease != nil }) else { return nil }
-    return await missingWorker(for: needs, runner).map { ($0, "start a worker for this runner and executor") }
+    guard let reason = await missingWorker(for: needs, runner) else { return nil }
+    var remedy = "start a worker for this runner and executor"
+    // Workers serve the runner's other jobs, so this one may be at fault.
+    if await runner.queue.hasFetcher(of: runner.name), let job = await ownJob(of: runner, with: needs) {
+      remedy += ", or run `job stop \(job)`"
+    }
+    return (reason, remedy)
+  }
+
+  /// Explains a job whose executor the runners of its queue have excluded since it was submitted.
+  func forbiddenExecutor(of needs: Backlog.Needs, at runner: Runner) async -> (cause: String, remedy: String)? {
+    func allows(_ runner: Runner) -> Bool {
+      (runner.workers == .local ? runner.allowedExecutors : runner.settings.executors)?.contains(needs.executor) ?? true
+    }
+    guard !allows(runner), await !local.runners.values.contains(where: { $0.queue === runner.queue && allows($0) })
+    else { return nil }
+    return (
+      "a job needs executor \"\(needs.executor)\", which runner \(runner.name) does not allow",
+      "end the job with `job stop`, or add the executor to the runner's executors"
+    )
+  }
+
+  /// Returns the oldest ready job with these needs, unless it is another runner's, whose ids this one's keys must not learn.
+  private func ownJob(of runner: Runner, with needs: Backlog.Needs) async -> JobID? {
+    await runner.queue.firstWaiting(with: needs).flatMap { $0.runner == runner.name ? $0.id : nil }
   }
 }

@@ -7,7 +7,7 @@ import pytest
 import test_alerts
 from harness import SHORT_DELAYS, SHORTEST_DELAYS, WITH_CLIENT, Cluster, paused, problems, settled, submit
 from live_nodes import BINARY, KEY, Node, job, wait_for
-from test_attention import RARELY, follow
+from test_attention import RARELY, follow, texts
 from test_join import DAY, Machine
 
 inbox = test_alerts.inbox
@@ -150,6 +150,26 @@ def test_a_job_with_an_unknown_executor_is_named(sandbox):
     assert f"warning: Job {run} cannot run" in text and f"`job stop {run}`" in text and "Nothing can run" not in text
     n1.cli("job", "stop", run)
     wait_for("the recovery", lambda: n1.cli("status", check=False).returncode == 0)
+
+
+def test_a_job_whose_executor_is_excluded_or_unknown_to_the_workers_is_named(sandbox):
+    cluster = Cluster(sandbox, SQLITE, 1)
+    [node], kinds = cluster.nodes, ["cluster", "local", "remote"]
+    for name in kinds:
+        cluster.runner(name, node, workers=name)
+        node.call("runner.pause", name=name)
+        submit(node, job(name, name, executor="python"))
+        node.call("runner.update", name=name, executors=["shell"])
+        node.call("runner.resume", name=name)
+        assert "does not allow" in node.call("job.get", job_id=name)["waiting"]
+    wait_for("the problems", lambda: sorted(texts(node)) == [f"Job {name} cannot run" for name in kinds])
+
+    sandbox.spawn("worker", [BINARY, "worker", "--runner=remote"], HERO_ENDPOINTS=node.address, HERO_SECRET=KEY)
+    for name in kinds:
+        node.call("runner.update", name=name, executors=["python", "bash"])
+    wait_for("the recovery", lambda: not texts(node))
+    submit(node, job("odd", "remote", executor="bash"))
+    wait_for("the remedy", lambda: "`job stop odd`" in str(problems(node, "queue_unserved")))
 
 
 def test_a_forgotten_node_no_longer_fails_jobs(sandbox):
