@@ -97,7 +97,7 @@ class History:
     stops: dict = field(default_factory=dict)
     retries: dict = field(default_factory=dict)
     outcomes: dict = field(default_factory=dict)
-    # By job: the times at which a client was told that it had ended.
+    # By job: for each outcome that a client was told, when the cluster had recorded it and when the client knew.
     acknowledgements: dict = field(default_factory=dict)
     # By probe: the times at which a job of the stream succeeded, or the service was found running.
     progress: dict = field(default_factory=dict)

@@ -85,7 +85,8 @@ def excuses(history, excuse, entries, earlier, later):
     if earlier.time > excuse.end or later.time < excuse.start or excuse.moves and earlier.node == later.node:
         return False
     known_until = excuse.start if excuse.splits else later.time
-    if any(earlier.time < moment < known_until for moment in history.acknowledgements.get(earlier.job, [])):
+    told = history.acknowledgements.get(earlier.job, [])
+    if any(earlier.time < recorded and known < known_until for recorded, known in told):
         return False
     # A healthy cluster stores an outcome immediately, whether or not a client asks for it.
     trouble = next((episode.start for episode in history.episodes if episode.has(excuse.start)), excuse.start)

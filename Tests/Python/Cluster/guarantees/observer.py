@@ -4,6 +4,7 @@ import http.server
 import json
 import threading
 import time
+from datetime import datetime
 
 from harness import is_locked
 
@@ -63,7 +64,8 @@ class Observer:
         for event in page["events"] if page else []:
             if (key := (event["job"], event["at"])) not in self.seen_events:
                 self.seen_events.add(key)
-                self.history.acknowledgements.setdefault(event["job"], []).append(time.time())
+                recorded = datetime.fromisoformat(event["at"]).timestamp()
+                self.history.acknowledgements.setdefault(event["job"], []).append((recorded, time.time()))
 
     def probe_services(self):
         for probe, path in list(self.services.items()):
