@@ -124,10 +124,6 @@ class Decommission(Emptying):
 
     def begin(self):
         self.choose()
-        # The last node misses its seeds until they are removed, as docs/operations/maintenance.md asks.
-        staying = [node for node in self.scene.cluster.nodes if node is not self.target]
-        leaves_one = len(staying) - isinstance(self.other, Decommission) <= 1
-        self.alone = leaves_one and self.scene.allow_until_closed("node_alone", None)
         self.launch("cluster", "decommission", self.target.name)
 
     def recover(self):
@@ -137,13 +133,6 @@ class Decommission(Emptying):
         assert self.target.process.wait(scene.patience) == 0
         scene.cluster.nodes.remove(self.target)
         self.wait_for("the others to forget it", lambda: self.other or self.target.name not in members(scene.node))
-
-    def verify(self):
-        scene = self.scene
-        if self.alone:
-            scene.node.configure({"cluster": {"seeds": [node.peers for node in scene.cluster.nodes]}})
-            scene.restart_in_place(scene.node)
-            self.alone.close()
 
 
 class StoreMove(Event):
