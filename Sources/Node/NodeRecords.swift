@@ -48,7 +48,7 @@ struct NodeRecords {
           secrets.learn($0)
           runnerOverrides.learn($0)
           schedules.learn($0, templates: runnerOverrides.templates)
-          labels.learn($0)
+          labels.remember($0)
           alerts.learn($0)
           joinTokens.learn($0)
           unreadable.check($0)

@@ -9,8 +9,7 @@ public final class LabelDirectory: Sendable {
   public static let rule = RecordRule.standard
 
   private let labels = RecordCache<NodeLabels>(of: [LabelDirectory.kind, .nodeResources]) { labels, record in
-    // The tombstone of a former member keeps its labels, in case it returns.
-    let text = String(decoding: record.body, as: UTF8.self)
+    let text = record.isRemoved ? "" : String(decoding: record.body, as: UTF8.self)
     let known = labels ?? NodeLabels()
     labels = record.kind == .nodeResources ? known : NodeLabels(text.fields(separatedBy: "\n"))
     labels?.resources = record.kind == .nodeResources ? ResourceAmounts(stored: text) : known.resources
@@ -33,6 +32,13 @@ public final class LabelDirectory: Sendable {
   public func learn(_ record: Record) {
     guard labels.learn(record), let new = labels[record.name.rawValue] else { return }
     observer.withLock { $0 }?(MemberName(record.name.rawValue), new)
+  }
+
+  /// Like `learn`, but keeps the labels in a former member's tombstone, so that they apply as soon as it returns.
+  package func remember(_ record: Record) {
+    guard record.isRemoved else { return learn(record) }
+    learn(
+      Record(kind: record.kind, name: record.name, version: record.version, author: record.author, body: record.body))
   }
 
   /// Drops the labels of a former member, once their record has expired.
