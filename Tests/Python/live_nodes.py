@@ -18,7 +18,7 @@ BINARY = Path(os.environ.get("HERO_BINARY") or ROOT / ".build/debug/hero-supervi
 STORES = ("sqlite", "postgres")
 KEY = "admin-key-for-tests-only"
 # Only a failing test waits this long.
-PATIENCE = float(os.environ.get("HERO_PATIENCE", 120))
+PATIENCE = float(os.environ.get("HERO_TEST_PATIENCE", 120))
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith(("HERO_", "PG"))}
 # Below the ports of the Swift tests, which stay unreserved while a server of theirs is down.
 PORTS = range(8200, 10000)
