@@ -75,11 +75,12 @@ class JobWait:
                 return self._ask_by_id(_PAUSE)
         if isinstance(error, NotFound) and self.method == "job.result" and self._creates and not self._was_seen:
             # The job exists nowhere, not even on an unreachable node.
-            if self._refusal:
+            refusal = self._refusal
+            self._may_have_begun, self._refusal, self.method = False, None, "job.run"
+            if refusal:
                 self._refusals += 1
                 if self._refusals >= self._endpoints:
-                    raise self._refusal
-            self._may_have_begun, self._refusal, self.method = False, None, "job.run"
+                    raise refusal
             return 0
         raise error
 
@@ -91,9 +92,9 @@ class JobWait:
         elif self.method == "job.run" and outcome != "not_done":
             # Unless the outcome is `not_done`, the job may have started. Limit the retries in case this repeats.
             self._unsure_runs += 1
+            self._may_have_begun, self._refusal, self.method = True, None, "job.result"
             if self._unsure_runs > _MAX_ROUNDS:
                 raise error
-            self._may_have_begun, self._refusal = True, None
         elif self.method == "job.result" and self._may_have_begun:
             self._rounds = 0
         else:

@@ -9,7 +9,7 @@ import weakref
 from collections.abc import Iterator, Sequence
 from typing import Callable, TypeVar
 
-from . import _rpc, _task_reused_ids
+from . import _patience, _rpc, _task_reused_ids
 from ._sync.client import Client
 from ._sync.transport import _more_informative
 from .errors import HeroError, RequestTooBig, RPCError, rpc_error
@@ -71,7 +71,8 @@ def patiently(client: Client, action: Callable[[], T], *, is_slow: bool = False)
                 start = time.monotonic()
             failure = _more_informative(failure, error)
         is_known_outage = start - _outages.get(client, -patience) < patience
-        if is_known_outage or time.monotonic() + pause > start + patience:
+        is_over = is_known_outage or time.monotonic() + pause > start + patience
+        if is_over and not _patience.keeps_trying(patience, failure, True):
             if not isinstance(failure, RPCError):  # A node that responds may still accept the jobs of other runners.
                 _outages[client] = time.monotonic()
             raise failure

@@ -9,6 +9,7 @@ from collections.abc import Awaitable
 from typing import Any, Optional
 
 from ._isolation import STOP_SIGNALS
+from ._patience import RUNNING, RunningTask
 from .task_context import TaskInterrupted
 
 #: The worker's request to end the task. Applications rarely use real-time signals.
@@ -38,6 +39,7 @@ class Interruption:
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
         self._is_armed = False
+        self._running = RunningTask()
         self._future: Optional[asyncio.Future[Any]] = None
         #: Set once the signal has arrived. The process runs no further task.
         self.error: Optional[TaskInterrupted] = None
@@ -51,9 +53,11 @@ class Interruption:
         self._is_armed = True
         if self.error:
             raise self.error
+        self._running = RunningTask.alone = RunningTask()
+        RUNNING.set(self._running)
 
     def __exit__(self, *exception: object) -> None:
-        self._is_armed = False
+        self._is_armed, self._running.has_ended = False, True
 
     def resolve(self, awaitable: Awaitable[Any]) -> Any:
         self._future = asyncio.ensure_future(awaitable, loop=self._loop)
@@ -69,6 +73,7 @@ class Interruption:
     def _on_signal(self, number: int, frame: object) -> None:
         signal.signal(WAKE, signal.SIG_IGN)  # The cleanup is left undisturbed.
         self.error = TaskInterrupted("the task timed out or was stopped")
+        self._running.has_ended = True
         if not self._is_armed:
             return
         if self._future and (running := asyncio.current_task(self._loop)) is not self._future:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import contextvars
 import json
-import operator
 import time
 from collections.abc import AsyncIterator, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -137,7 +137,11 @@ class TaskGroup(Generic[R]):
     def stop(self) -> None:
         """Stops the calls that have not ended."""
         calls = self.calls[::-1]  # Queued calls first, so that none starts in a freed slot.
-        stop = operator.methodcaller("stop")
+        context = contextvars.copy_context()
+
+        def stop(call: TaskResult[R]) -> None:
+            context.copy().run(call.stop)
+
         with ThreadPoolExecutor(_STOPS) as threads:
             try:
                 stops = threads.map(stop, calls)

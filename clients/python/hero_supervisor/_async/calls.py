@@ -10,7 +10,7 @@ import time
 from collections.abc import Mapping
 from typing import Any, Optional
 
-from .. import _methods, _rpc
+from .. import _methods, _patience, _rpc
 from .._job_wait import JobWait
 from ..endpoints import Endpoint
 from ..errors import HeroError, JobFailed
@@ -48,7 +48,9 @@ class AsyncCalls:
             except HeroError as error:
                 pause = _rpc.pause_before_retry(error, repeatable)
                 if pause is None or time.monotonic() + pause > (deadline or start + self._transport.timeout):
-                    raise
+                    if deadline or not _patience.keeps_trying(self._transport.timeout, error, repeatable):
+                        raise
+                    pause = max(pause or 0, _patience.PAUSE)
             await sleep(pause)
         if method in _methods.CHECKING_IDS:
             # Once for an outage, not once for each job.
@@ -125,7 +127,12 @@ class AsyncCalls:
                         raise
                     alternatives -= 1  # The job may have ended in time.
                     continue
-                pause = wait.after(error, time.monotonic() - start)
+                try:
+                    pause = wait.after(error, time.monotonic() - start)
+                except HeroError as final:
+                    if not _patience.keeps_trying(self._transport.timeout, final, True):
+                        raise
+                    pause = _patience.PAUSE
             if pause:
                 await sleep(pause)
         if "error" in result:

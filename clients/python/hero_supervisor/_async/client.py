@@ -10,7 +10,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Optional, Union
 
-from .. import _files, _profiles, _rpc, _second_job, endpoints
+from .. import _files, _patience, _profiles, _rpc, _second_job, endpoints
 from ..errors import CannotConnect, ConnectionLost, HeroError, OwnerUnreachable, TimedOut, Unavailable, WrongState
 from ..types import (
     ENDED,
@@ -50,7 +50,7 @@ class AsyncClient:
 
     If a node is unreachable or silent for `patience` seconds, the client fails over to the next one, provided that the
     call is safe to repeat. Temporary refusals are retried for the same time. Failovers are logged as warnings by the
-    `hero_supervisor` logger.
+    `hero_supervisor` logger. In a worker's task, such calls are retried until the task ends, unless `patience` is given.
 
     :param endpoint: one or more of `HOST:PORT`, `http://HOST:PORT`, `https://HOST:PORT` and `unix:PATH`. Defaults to
         HERO_ENDPOINTS, then to the local node.
@@ -71,7 +71,7 @@ class AsyncClient:
         ca_file: Optional[str] = None,
         tls_certificate: Optional[str] = None,
         tls_key: Optional[str] = None,
-        patience: float = 5,
+        patience: float = _patience.DEFAULT,
         profile: Optional[str] = None,
     ) -> None:
         environment, saved = _profiles.apply(profile, endpoint)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import contextvars
 import os
 import socket
 import ssl
@@ -29,7 +30,8 @@ def run_copies(function: Callable[[], None], count: int) -> None:
     try:
         with contextlib.suppress(RuntimeError):  # No thread can start, as in an `atexit` handler.
             for _ in range(count - 1):
-                thread = threading.Thread(target=function, name="hero-transfer", daemon=True)
+                in_context = contextvars.copy_context().run
+                thread = threading.Thread(target=in_context, args=[function], name="hero-transfer", daemon=True)
                 thread.start()
                 others.append(thread)
         function()
