@@ -24,6 +24,8 @@ SHORT_DELAYS = {"HERO_TEST_DELAY_SECONDS": "3"}
 SHORTEST_DELAYS = {"HERO_TEST_DELAY_SECONDS": "1"}
 # In seconds, for tests that are not about the end of a lease.
 LONG_LEASE = 60
+# The longest node lease, which outlasts every wait: whatever happens under it has not waited for its end.
+ENDLESS_LEASE = 600
 # The shortest lease that outlasts a freeze of 6 s, for tests that must wait for the end of one.
 SAFE_LEASE = 15
 # With this profile, a silent node fails after about 20 s. A killed one fails in a second.

@@ -228,7 +228,7 @@ def test_every_backend_cuts_the_calls_of_a_silent_node(recipe):
     sections = re.split(r"^(?=\w)", (ROOT / "deploy" / recipe).read_text(), flags=re.M)
     defaults = "".join(section for section in sections if section.startswith("defaults"))
     backends = [defaults + section for section in sections if re.search("^ +server ", section, re.M)]
-    assert len(backends) == 2
+    assert len(backends) == 3
     assert all("on-marked-down shutdown-sessions" in text and "timeout check 5s" in text for text in backends)
 
 

@@ -204,7 +204,7 @@ class Cloud:
         (self.sandbox.path / "haproxy.cfg").write_text(text.replace("/etc/ssl/hero-cluster-ca.pem", str(self.ca)))
         self.sandbox.spawn("haproxy", [*DIES_WITH_PARENT, "/usr/sbin/haproxy", "-db", "-n", "500", "-f", "haproxy.cfg"])
         log = self.sandbox.path / "haproxy.log"
-        wait_for("the balancer's first checks", lambda: log.read_text().count(" is DOWN") >= len(POOL) - 1)
+        wait_for("the balancer's first checks", lambda: log.read_text().count(" is DOWN") >= 2 * (len(POOL) - 1))
 
     def store_token(self, token):
         self.tokens.append(token)

@@ -81,6 +81,13 @@ def test_values_reach_the_objects(helm):
     assert node["env"][-2:] == [{"name": "BUILD", "value": "20240131"}, values["env"][1]]
 
 
+def test_pods_stay_in_the_service_for_the_node_lease(helm):
+    [flag] = re.findall(r"--set (config\S+lease_seconds=120)", (ROOT / "docs/operations/kubernetes.md").read_text())
+    for values, lease in ([], 15), ([f"--set={flag}"], 120):
+        [node] = render(helm, REQUIRED, *values)["Deployment/hero"]["spec"]["template"]["spec"]["containers"]
+        assert node["readinessProbe"]["periodSeconds"] * node["readinessProbe"]["failureThreshold"] == lease
+
+
 def test_image_tags(helm):
     required, digest = "--set=image.repository=hero,existingSecret=keys", "sha256:" + "a" * 64
     for flag, expected in {

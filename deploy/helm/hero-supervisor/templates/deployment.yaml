@@ -81,7 +81,8 @@ spec:
             httpGet: {path: /ready, port: api, scheme: {{ $scheme }}}
             periodSeconds: 3
             timeoutSeconds: 3
-            failureThreshold: 2
+            # In a database outage no pod is ready, yet workers must reach one for as long as the node lease lasts.
+            failureThreshold: {{ divf (((.Values.config.store).postgres).lease_seconds | default 15) 3 | ceil | int }}
           lifecycle:
             # Lets the service stop sending new connections. SIGTERM then drains the node.
             preStop:
