@@ -1,6 +1,6 @@
 #cloud-config
 # Makes a new Debian or Ubuntu machine a node of an existing cluster on PostgreSQL (docs/operations/autoscaling.md).
-# Edit the first three files. Never paste a token or another secret here: user data is not private.
+# Edit the first four files. Never paste a token or another secret here: user data is not private.
 write_files:
   - path: /etc/hero-supervisor/machine
     content: |
@@ -8,7 +8,7 @@ write_files:
       PACKAGE_SHA256=copy-it-from-SHA256SUMS
       # A load balancer that passes TCP through to the nodes' API.
       JOIN_ENDPOINT=hero.internal:8082
-      # How long a shutdown waits for running jobs.
+      # How long a shutdown waits for running jobs. At most 25m: systemd forces a shutdown after 30 minutes.
       DRAIN_TIMEOUT=10m
 
   # The node's settings. `cluster join` copies none from the cluster.
@@ -29,6 +29,8 @@ write_files:
   - path: /etc/systemd/system/hero-supervisor.service.d/cloud-init.conf
     content: |
       [Unit]
+      # Add the units that your jobs use, such as docker.service. A shutdown then stops them only after the drain.
+      After=remote-fs.target
       # Without the file that `join` writes last, the node would start alone, on SQLite.
       AssertPathExists=/var/lib/hero-supervisor/node.json
       [Service]
