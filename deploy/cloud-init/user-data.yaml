@@ -11,12 +11,11 @@ write_files:
       # How long a shutdown waits for running jobs. At most 25m: systemd forces a shutdown after 30 minutes.
       DRAIN_TIMEOUT=10m
 
-  # The node's settings. `cluster join` copies none from the cluster.
+  # The node's settings. `cluster join` copies only the node lease from the cluster.
   - path: /etc/hero-supervisor/environment
     permissions: "0600"
     content: |
       #HERO_JOBS_SLOTS=8
-      #HERO_STORE_POSTGRES_LEASE_SECONDS=120
 
   # Prints a join token, for example from a secret manager. It runs as root.
   # The token gives full control of the cluster, so jobs must not be able to reach its source.

@@ -191,7 +191,9 @@ class Cloud:
         first.write("/tmp/postgres.url", network.database())
         shutil.copy(package, first.disk / "tmp/hero.deb")
         first.run("apt-get install -qq /tmp/hero.deb; rm /tmp/hero.deb")
-        self.tokens += re.findall(r"hero1-\S+", first.run(blocks(PAGE, "Set up the first node")[0]))
+        # Each power cut costs one lease.
+        setup = blocks(PAGE, "Set up the first node")[0].replace("--node-lease 2m", "--node-lease 15s")
+        self.tokens += re.findall(r"hero1-\S+", first.run(setup))
         first.wait_until_ready()
         self.ca = shutil.copy(first.data / "ca.pem", sandbox.path)
         self.key = (first.data / "admin.secret").read_text().strip()
