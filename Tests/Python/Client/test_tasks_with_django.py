@@ -5,6 +5,7 @@ import contextlib
 import datetime
 import decimal
 import importlib
+import json
 import pickle
 import sys
 from unittest import mock
@@ -197,6 +198,32 @@ class BackendCases:
         manual.rollback()
         with transaction.atomic("manual"):
             self.assertRaises(transaction.TransactionManagementError, self.double.enqueue, 1)
+
+    def test_calls_that_share_a_process_have_their_own_connections(self):
+        def submit(*args):
+            payload = json.dumps({"task": "django_site.concurrent.meet", "args": args})
+            return self.double.get_backend().app.get(self.client.submit(Job("shared", payload, "task")))
+
+        def count(sql, *parameters):
+            with connection.cursor() as cursor:
+                cursor.execute(f"select count(*) from {sql}", parameters)
+                return cursor.fetchone()[0]
+
+        self.add_runner("shared")
+        options = "--runner", "shared", "-c", "1", "--async-concurrency", "8", "--stop-grace", "1m"
+        worker = self.start("-m", "django", "hero_worker", *options)
+        submit(1).result(60)
+        calls, stopped = [submit(5), submit(5, True)], submit(99)
+        eventually(stopped.logs, "the call starts")
+        stopped.stop()
+        eventually(lambda: stopped.logs() == "started\nsignal: FAILED\n", "the call is cancelled")
+        calls.append(submit(5))
+        sessions = [call.result(60) for call in calls]
+        self.assertEqual(len(set(sessions)), 3)
+        self.assertEqual([call.logs() for call in calls], ["started\nsignal: SUCCESSFUL\nhook: True\n"] * 3)
+        eventually(lambda: not count("pg_stat_activity where pid = any(%s)", sessions), "the connections close")
+        self.assertEqual(count("rows where value = 'shared'"), 0)
+        self.assertIn("left a transaction open", worker.log())
 
     def test_a_worker_for_all_queues_starts_as_the_projects_commands_do(self):
         (self.directory / "manage.py").write_text(MANAGE)

@@ -6,7 +6,7 @@ from opentelemetry import baggage, context
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 from task_case import TaskCase
-from traced_app import Change, app, carried, outer, patch
+from traced_app import Change, app, carried, outer, patch, together
 
 from hero_supervisor import testing
 
@@ -57,3 +57,15 @@ class TraceTests(TaskCase):
         self.assertEqual(call.result(60).model_dump(exclude_unset=True), {"title": "x"})
         self.assertEqual(call.logs().splitlines()[0], "{'title': 'x'}")
         self.assertEqual(app.get(call.id).result(), {"title": "x", "body": None})
+
+    def test_calls_in_one_process_keep_their_spans_and_baggage(self):
+        self.add_runner("shared")
+        calls = {}
+        for tenant in "abcdef":
+            token = context.attach(baggage.set_baggage("tenant", tenant))
+            with self.tracer.start_as_current_span("request") as span:
+                calls[tenant] = together.options(runner="shared").submit(6), span.context.span_id
+            context.detach(token)
+        self.start_worker("traced_app", "shared", "--async-concurrency", "6")
+        for tenant, (call, parent) in calls.items():
+            self.assertEqual((call.result(60), json.loads(call.logs())["parent"]), (tenant, parent))

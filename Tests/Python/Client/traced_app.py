@@ -1,5 +1,6 @@
 """An app that prints its OpenTelemetry spans, and one task with pydantic."""
 
+import asyncio
 import json
 import time
 from typing import Optional
@@ -11,6 +12,7 @@ from opentelemetry.sdk.trace import SpanProcessor, TracerProvider
 from hero_supervisor import App
 
 app = App("traced", patience=60)
+arrived = []
 
 
 class Printer(SpanProcessor):
@@ -41,6 +43,14 @@ def inner():
 @app.task
 async def carried(depth):
     return (await carried.asubmit(depth - 1)).id if depth else dict(baggage.get_all())
+
+
+@app.task
+async def together(count):
+    arrived.append(None)
+    while len(arrived) < count:
+        await asyncio.sleep(0.05)
+    return baggage.get_baggage("tenant")
 
 
 class Change(pydantic.BaseModel):

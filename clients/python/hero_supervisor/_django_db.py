@@ -20,13 +20,13 @@ _warned: set[str] = set()
 
 
 def before_task(resolve: Resolver) -> None:
-    if _is_loaded():
+    if is_loaded():
         _in_database_threads(_close_broken, resolve)
 
 
 def after_task(resolve: Resolver) -> bool:
     """Returns whether the task has left an `atomic` block open. Closing its connection has rolled that back."""
-    if not _is_loaded():
+    if not is_loaded():
         return False
     left_open: list[Any] = []
     # The task's outcome stands. A lasting problem is raised by the next `before_task`.
@@ -35,7 +35,25 @@ def after_task(resolve: Resolver) -> bool:
     return bool(left_open)
 
 
-def _is_loaded() -> bool:
+async def in_own_thread(function: Callable[[], Any]) -> Any:
+    """Runs a function in a new thread, which also serves the async queries of the coroutines that it waits for."""
+    from asgiref.sync import ThreadSensitiveContext, sync_to_async
+
+    async with ThreadSensitiveContext():
+        return await sync_to_async(function)()
+
+
+def close_all() -> bool:
+    """Closes this thread's connections. Returns whether that has rolled back an `atomic` block."""
+    was_open = False
+    for connection in _connections():
+        was_open |= connection.in_atomic_block
+        with contextlib.suppress(Exception):  # The task's outcome stands.
+            connection.close()
+    return was_open
+
+
+def is_loaded() -> bool:
     return "django.db" in sys.modules and bool(sys.modules["django.conf"].settings.configured)
 
 

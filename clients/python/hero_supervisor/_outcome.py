@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import signal
 import traceback
+from collections.abc import Collection
 from typing import Any, Callable, Optional
 
 from .errors import HeroError, JobFailed
@@ -68,6 +69,14 @@ def failure(error: BaseException, warn: Callable[[str], object]) -> Outcome:
     elif status is not None:
         warn(f"exit status {status!r} was ignored: it must be 0-255, or -N for signal N\n")
     return outcome
+
+
+def is_retryable(outcome: Outcome, retry_on: Collection[Any]) -> bool:
+    """Whether a node retries after this outcome, if the job has attempts left."""
+    if "success" in outcome or outcome.get("retry") is False:
+        return False
+    met = {outcome["cause"]} if "cause" in outcome else {"failed", outcome.get("exit_status")}
+    return "retry" in outcome or "retry_after_seconds" in outcome or not met.isdisjoint(retry_on)
 
 
 def exit_status(error: SystemExit) -> int:

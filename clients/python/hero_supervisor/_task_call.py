@@ -5,6 +5,8 @@ An outcome has the parameters of `work.finish`.
 
 from __future__ import annotations
 
+import asyncio
+import builtins
 import contextlib
 import dataclasses
 import functools
@@ -14,9 +16,9 @@ import os
 import sys
 from collections.abc import Mapping
 from datetime import datetime
-from typing import Any, Optional
+from typing import Any, Optional, cast
 
-from . import _outcome, _second_job, _task_failures, _task_json, _task_tracing
+from . import _outcome, _second_job, _task_failures, _task_json, _task_logging, _task_tracing
 from ._execution import _exit_child
 from ._outcome import Outcome
 from ._task_names import qualified_name
@@ -65,6 +67,19 @@ def _max_attempts(app: App, request: Mapping[str, Any], name: str) -> int:
         return int(app.tasks[name]._options.get("max_attempts") or DEFAULT_MAX_ATTEMPTS)
 
 
+def _drop_tracebacks(error: BaseException) -> None:
+    """Futures and frames that hold an exception form cycles, which keep a task's locals until a full collection."""
+    pending: list[Any] = [error]
+    seen = set()
+    while pending:
+        if isinstance(one := pending.pop(), BaseException) and id(one) not in seen:
+            seen.add(id(one))
+            BaseException.with_traceback(one, None)  # A frozen dataclass would refuse an assignment.
+            pending += [one.__cause__, one.__context__]
+            if isinstance(one, getattr(builtins, "BaseExceptionGroup", ())):
+                pending += cast(Any, one).exceptions
+
+
 class Call:
     def __init__(self, app: App, request: Mapping[str, Any], resolve: Resolver) -> None:
         self._app, self._request, self._resolve = app, request, resolve
@@ -73,16 +88,65 @@ class Call:
         self.is_unknown = self._is_expired = False
         #: The call whose failure this one handles, if it is a dependent.
         self._failed_id: Optional[str] = None
+        self._handled: Optional[TaskFailure] = None
         self.context: Optional[TaskContext] = None
+        self._pid = os.getpid()
 
     def run(self) -> Outcome:
         """Sets `current_task`, so it needs a `contextvars` context of its own. Pass what it raises to `failure`."""
         context = self.context = self._parse()
-        failure = None
-        if self._failed_id is not None:
-            if not (failure := _task_failures.failure_of(self._app, self._failed_id)):
-                return {"success": "null"}
-            context.args = [dataclasses.asdict(failure)]
+        text = "null"  # If there is no failure to handle, or a hook suppresses an exception.
+        if self._failed_id is None or self._load_failure(context, self._failed_id):
+            task = self._find_task(context)
+            _task_failures.ensure_dependent(task, context, self._request["env"])
+            with contextlib.ExitStack() as hooks:
+                args, kwargs = self._begin(task, context, hooks)
+                try:
+                    if inspect.isawaitable(value := task.function(*args, **kwargs)):
+                        value = self._resolve(value)
+                except BaseException as error:
+                    if not self._is_clean_exit(error):
+                        raise
+                    value = None
+                text = self._encode(task, context, value)
+        return {"success": text}
+
+    async def arun(self, resolve: Resolver) -> Outcome:
+        """Like `run`, on an event loop that it must not block. `resolve` is a coroutine function."""
+        context = self.context = self._parse()
+        text = "null"
+        if self._failed_id is None or await asyncio.to_thread(self._load_failure, context, self._failed_id):
+            task = self._find_task(context)
+            if _task_failures.missing_handler(task, self._request["env"]):
+                await asyncio.to_thread(_task_failures.ensure_dependent, task, context, self._request["env"])
+            with contextlib.ExitStack() as hooks:
+                args, kwargs = self._begin(task, context, hooks)
+                try:
+                    if inspect.isawaitable(value := task.function(*args, **kwargs)):
+                        value = await resolve(value)
+                except BaseException as error:
+                    if not self._is_clean_exit(error):
+                        raise
+                    value = None
+                text = self._encode(task, context, value)
+        return {"success": text}
+
+    def logged(self, error: BaseException, outcome: Outcome, fields: Mapping[str, Any]) -> Outcome:
+        """Logs a failure with these further fields, frees its frames, and returns the outcome for the worker."""
+        if self.is_unknown:
+            return {**outcome, "task": self.name, "is_unknown": True}
+        with contextlib.suppress(ValueError, OSError):  # The task has closed stderr.
+            _task_logging.log_failure(self.name, self.context, error, fields)
+        _drop_tracebacks(error)
+        return {**outcome, "task": self.name}
+
+    def _load_failure(self, context: TaskContext, job_id: str) -> bool:
+        self._handled = _task_failures.failure_of(self._app, job_id)
+        if self._handled:
+            context.args = [dataclasses.asdict(self._handled)]
+        return bool(self._handled)
+
+    def _find_task(self, context: TaskContext) -> Task[Any, Any, Any]:
         try:
             self.task = task = self._app._find(self.name)
         except Exception as error:  # During a deployment, a new module may not fit those that are already loaded.
@@ -92,19 +156,7 @@ class Call:
             self.is_unknown = True
             raise JobFailed(f"unknown task {self.name!r}; this worker has {', '.join(sorted(self._app.tasks))}")
         CURRENT.set(context)
-        _task_failures.ensure_dependent(task, context, self._request["env"])
-        self._check_expiry(context)
-        is_traced = _task_tracing.is_in_use()
-        if not self._app._task_hooks and not is_traced:
-            return {"success": self._encode(task, context, self._invoke(task, context, failure))}
-        text = "null"  # If a hook suppresses an exception.
-        with contextlib.ExitStack() as hooks:
-            if is_traced:
-                hooks.enter_context(_task_tracing.span(context, self._request["env"]))
-            for hook in self._app._task_hooks:
-                hooks.enter_context(hook(context))
-            text = self._encode(task, context, self._invoke(task, context, failure))
-        return {"success": text}
+        return task
 
     def failure(self, error: BaseException) -> Outcome:
         outcome = _outcome.failure(error, sys.stderr.write)
@@ -155,27 +207,27 @@ class Call:
             self._is_expired = True
             raise JobFailed(f"expired: it waited {waited:.1f} s for its start, and start_before is {float(limit):g} s")
 
-    def _invoke(self, task: Task[Any, Any, Any], context: TaskContext, failure: Optional[TaskFailure]) -> Any:
-        args, kwargs, pid = context.args, context.kwargs, os.getpid()
-        if failure:
-            args = [failure]
-        elif task._hints:
-            args, kwargs = task._hints.load_call(self._request["payload"], (args, kwargs))
-        try:
-            value = task.function(*args, **kwargs)
-            if inspect.isawaitable(value):
-                value = self._resolve(value)
-            if os.getpid() != pid:
-                sys.exit()
-            return value
-        except BaseException as error:
-            if os.getpid() != pid:
-                _exit_child(error)
-            if isinstance(error, SystemExit) and _outcome.exit_status(error) == 0:
-                return None
-            raise
+    def _begin(self, task: Task[Any, Any, Any], context: TaskContext, hooks: contextlib.ExitStack) -> tuple[Any, Any]:
+        """Enters the span and the hooks, and returns the function's arguments."""
+        self._check_expiry(context)
+        if _task_tracing.is_in_use():
+            hooks.enter_context(_task_tracing.span(context, self._request["env"]))
+        for hook in self._app._task_hooks:
+            hooks.enter_context(hook(context))
+        if self._handled:
+            return [self._handled], context.kwargs
+        arguments = context.args, context.kwargs
+        return task._hints.load_call(self._request["payload"], arguments) if task._hints else arguments
+
+    def _is_clean_exit(self, error: BaseException) -> bool:
+        if os.getpid() != self._pid:
+            _exit_child(error)
+        return isinstance(error, SystemExit) and _outcome.exit_status(error) == 0
 
     def _encode(self, task: Task[Any, Any, Any], context: TaskContext, value: Any) -> str:
+        if os.getpid() != self._pid:  # A fork has returned from the function.
+            _exit_child(SystemExit())
+        context.result = value
         try:
             plain = task._hints.dump_result(value) if task._hints else value
             return _task_json.encode(plain, f"the result of {self.name}")

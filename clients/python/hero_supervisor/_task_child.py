@@ -1,8 +1,4 @@
-"""The process that runs tasks for a worker, one at a time.
-
-It reads a line of JSON for each task from a socket, and responds with a line for its outcome. Its first line says that
-the app is imported, and a line with `warning` is for the worker's log. The worker reads its stdout and stderr.
-"""
+"""The process that runs tasks for a worker, which reads its stdout and stderr. `_task_channel` has their protocol."""
 
 from __future__ import annotations
 
@@ -14,22 +10,27 @@ import json
 import os
 import resource
 import signal
-import socket
 import sys
-import threading
 from collections.abc import Mapping
 from typing import Any
 
 from . import _django_db, _task_connection, _task_entry, _task_failures, _task_logging
 from ._isolation import detached_forks
 from ._outcome import Outcome
+from ._sharing.runner import SharedRunner
+from ._sharing.scope import ScopedExecutor, replace_streams
 from ._task_call import Call, run_start_hooks
+from ._task_channel import Channel
+from ._task_finality import Finality
 from ._task_leftovers import Leftovers, is_usable
 from ._task_signals import Interruption, ignore_stop_signals
 from ._task_state import ProcessState
 from .task_context import warn_worker
 from .task_options import handler_name
 from .tasks import App, load_app
+
+#: Sentry drops events while 100 are waiting to be sent.
+_SENTRY_BATCH = 50
 
 
 class _Meter:
@@ -72,19 +73,6 @@ def _die_with_worker(lifeline: int) -> None:
     fcntl.fcntl(lifeline, fcntl.F_SETFL, os.O_ASYNC)
 
 
-class _Channel:
-    def __init__(self, descriptor: int) -> None:
-        self._socket = socket.socket(fileno=descriptor)
-        self._socket.setblocking(True)
-        self._socket.set_inheritable(False)
-        self._sending = threading.Lock()
-        self.lines = self._socket.makefile("rb")
-
-    def send(self, message: Mapping[str, Any]) -> None:
-        with self._sending:
-            self._socket.sendall(json.dumps(message).encode() + b"\n")
-
-
 def import_app(settings: Mapping[str, Any]) -> App:
     if "backend" in settings:
         from .django import load_project
@@ -111,13 +99,46 @@ def _describe(app: App, start_directory: str) -> dict[str, Any]:
 class _Runner:
     """Runs tasks in a process whose app has started."""
 
-    def __init__(self, app: App, loop: asyncio.AbstractEventLoop, settings: Mapping[str, Any]) -> None:
-        self._app = app
+    def __init__(
+        self, app: App, channel: Channel, loop: asyncio.AbstractEventLoop, settings: Mapping[str, Any]
+    ) -> None:
+        self._app, self._channel, self._meter, self._finality = app, channel, _Meter(), Finality(app)
         self._state, self._interruption = ProcessState(loop, settings["keep_process_state"]), Interruption(loop)
         self._leftovers = Leftovers(loop, settings["stop_grace"])
+        self._shared = SharedRunner(app, channel, self._state, self._finality, settings)
+        self._can_share = "stray" in settings
 
-    def run(self, request: Mapping[str, Any]) -> Outcome:
-        return self._state.context().run(self._run, request)
+    def serve(self) -> None:
+        channel, meter = self._channel, self._meter
+        names = list(filter(self._app._is_async, self._app.tasks))
+        meter.start()
+        channel.send({**meter.stop(), "async_tasks": names, "has_listeners": _task_logging.has_listeners()})
+        while channel.wait():
+            if "variables" in channel.inbox[0]:
+                self._shared.serve()
+                self._leftovers.keep_all()
+                channel.send({**meter.stop(), "undone_after_sharing": self._state.undone})
+            elif "deaths" in (request := channel.inbox.popleft()):
+                self._log_deaths(request["deaths"])
+                channel.send(meter.stop())
+            elif "cancel" not in request:
+                meter.start()
+                channel.send({**self._state.context().run(self._run, request), **meter.stop()})
+
+    def _log_deaths(self, deaths: list[dict[str, Any]]) -> None:
+        for count, death in enumerate(deaths, 1):
+            fields = self._finality.fields(death["task"], death, death["outcome"])
+            _task_logging.log_death(death["task"], death["identity"], death["outcome"]["error"], fields)
+            if count % _SENTRY_BATCH == 0 and (sentry := sys.modules.get("sentry_sdk")):
+                sentry.flush()
+
+    def _failure_fields(self, call: Call, request: Mapping[str, Any], outcome: Outcome) -> dict[str, Any]:
+        if call.is_unknown or not _task_logging.has_listeners():
+            return {}
+        if self._interruption.error:
+            self._channel.poll()  # The cause is sent before the signal.
+            outcome = {"cause": self._channel.inbox[-1].get("cancel")} if self._channel.inbox else outcome
+        return self._finality.fields(call.name, request, outcome)
 
     def _run(self, request: Mapping[str, Any]) -> Outcome:
         interruption, damage = self._interruption, None
@@ -135,11 +156,10 @@ class _Runner:
                 if interruption.error:
                     raise interruption.error  # The task has caught it.
             except BaseException as error:
-                outcome = {**call.failure(error), "task": call.name}
+                outcome = call.failure(error)
+                outcome = call.logged(error, outcome, self._failure_fields(call, request, outcome))
                 if call.is_unknown:
-                    return {**outcome, "is_unknown": True}
-                with contextlib.suppress(ValueError, OSError):  # The task has closed stderr.
-                    _task_logging.log_failure(call.name, call.context, error)
+                    return outcome
             if not interruption.error and not damage and _django_db.after_task(interruption.resolve):
                 damage = "left a transaction open, which was rolled back"
         if damage:
@@ -148,6 +168,8 @@ class _Runner:
             outcome["is_spent"] = True
         if self._state.undone:
             outcome.update(task=call.name, undone=self._state.undone)
+        if self._can_share and self._app._is_async(call.name):  # Django imports some tasks on their first call.
+            outcome.update(task=call.name, is_async=True)
         return outcome
 
 
@@ -157,30 +179,30 @@ def _new_loop() -> asyncio.AbstractEventLoop:
     return loop
 
 
-def _serve(settings: Mapping[str, Any], channel: _Channel, loop: asyncio.AbstractEventLoop, directory: str) -> None:
-    app, meter = import_app(settings), _Meter()
+def _serve(settings: Mapping[str, Any], channel: Channel, loop: asyncio.AbstractEventLoop, directory: str) -> None:
+    app = import_app(settings)
     if settings.get("only_describe"):
         channel.send(_describe(app, directory))
-        channel.lines.read()
+        channel.wait()
         return
     with _task_logging.defaults(settings["log_level"], lambda text: channel.send({"warning": text})):
         loop = loop if is_usable(loop) else _new_loop()
+        if "stray" in settings:
+            # Threads start on demand. With fewer, calls that wait in them would hold up the DNS lookups of all others.
+            loop.set_default_executor(ScopedExecutor(settings["async_concurrency"] + 32, "asyncio"))
         run_start_hooks(app, loop.run_until_complete)
-    runner = _Runner(app, loop if is_usable(loop) else _new_loop(), settings)
-    meter.start()
-    channel.send(meter.stop())
-    for line in channel.lines:
-        meter.start()
-        outcome = runner.run(json.loads(line.decode()))
-        channel.send({**outcome, **meter.stop()})
+    _Runner(app, channel, loop if is_usable(loop) else _new_loop(), settings).serve()
 
 
 def main() -> None:
     ignore_stop_signals()
     settings = json.loads(sys.argv.pop())
     _die_with_worker(settings["lifeline"])
+    if "stray" in settings:
+        os.set_inheritable(settings["stray"], False)
+        replace_streams()
     # One loop serves all tasks, so that they can share connection pools.
-    serve = functools.partial(_serve, settings, _Channel(settings["channel"]), _new_loop(), os.getcwd())
+    serve = functools.partial(_serve, settings, Channel(settings["channel"]), _new_loop(), os.getcwd())
     with detached_forks():
         if entry := settings.get("entry"):
             _task_entry.run(entry, serve)

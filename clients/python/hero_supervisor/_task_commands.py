@@ -16,6 +16,7 @@ from typing import Any, Callable
 from . import _task_connection, _task_entry
 from ._durations import delay
 from ._outcome import log
+from ._sharing.pool import SharingPool
 from ._task_child import import_app
 from ._task_logging import LOG_FORMAT
 from ._task_pool import Pool
@@ -54,6 +55,7 @@ def add_worker_options(parser: argparse.ArgumentParser) -> None:
     add = parser.add_argument
     cpus = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
     add("-c", "--concurrency", type=_count, default=cpus, metavar="N", help="child processes (default: one per CPU)")
+    add("--async-concurrency", type=_count, metavar="N", help="async calls that may share a process (default: none)")
     add("--max-tasks-per-child", type=_count, metavar="N", help="replace a process after N tasks (default: never)")
     add("--max-memory-per-child", type=_size, metavar="SIZE", help="replace a process that uses more after a task")
     for flag, default, summary in (
@@ -98,7 +100,8 @@ def work(options: Mapping[str, Any]) -> None:
         log.info("tasks: %s", ", ".join(app["tasks"]))
         arguments = {**client_options, "concurrency": options["concurrency"], "name": options["name"]}
         runners, wait = options["runner"] or app["runner"], options["unknown_task_wait"]
-        TaskWorker(runners, Pool(settings), wait, app["handles_failures"], **arguments).run()
+        pool = SharingPool(settings) if options["async_concurrency"] else Pool(settings)
+        TaskWorker(runners, pool, wait, app["handles_failures"], **arguments).run()
     except (HeroError, OSError, ValueError) as error:
         sys.exit(f"error: {error}")
 

@@ -57,9 +57,14 @@ def split(task: Task[Any, Any, Any], job: Job) -> tuple[Job, Optional[tuple[Task
     return call, dependent(task, name, job, job.priority)
 
 
+def missing_handler(task: Task[Any, Any, Any], variables: Mapping[str, str]) -> str:
+    """Returns the name of the handler whose job the caller has not submitted, if any."""
+    return variables.get(HANDLER_VARIABLE, handler_name(task._options))
+
+
 def ensure_dependent(task: Task[Any, Any, Any], context: TaskContext, variables: Mapping[str, str]) -> None:
     """Submits the dependent of a call that is about to run, unless its caller has."""
-    if not (name := variables.get(HANDLER_VARIABLE, handler_name(task._options))):
+    if not (name := missing_handler(task, variables)):
         return
     try:
         # A leased job does not have its priority.

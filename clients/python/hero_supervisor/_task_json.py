@@ -32,3 +32,11 @@ def _check_keys(value: object) -> None:
     elif isinstance(value, (list, tuple)):
         for item in value:
             _check_keys(item)
+
+
+def task_name(payload: str) -> str:
+    """Returns the task that a payload calls, or nothing if it is malformed."""
+    try:
+        return str(json.loads(payload)["task"])
+    except (ValueError, TypeError, KeyError, RecursionError):
+        return ""

@@ -73,6 +73,10 @@ class Leftovers:
         self._background = asyncio.all_tasks(loop)
         self._streams, self._files = (sys.stdout, sys.stderr), _output_files()
 
+    def keep_all(self) -> None:
+        """Counts every unfinished coroutine as background work."""
+        self._background = asyncio.all_tasks(self._loop)
+
     def clear(self, has_failed: bool) -> Optional[str]:
         """Cancels the task's unfinished coroutines. Returns what the task did, if the process must be replaced."""
         if not is_usable(self._loop):

@@ -6,12 +6,14 @@ import contextlib
 import logging
 import sys
 import traceback
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Any, Callable, Optional
 
+from .errors import JobFailed
 from .task_context import WAIT_LOGGER, WARNING_LOGGER, Retry, TaskContext
 
 LOG_FORMAT = "%(asctime)s %(levelname)s %(name)s: %(message)s"
+INTERRUPTED = "the task timed out or was stopped"
 #: It is looked up on use, because `dictConfig` disables the loggers that exist when the app calls it.
 _LOGGER = "hero_supervisor.task"
 
@@ -46,13 +48,28 @@ def error_scope() -> contextlib.AbstractContextManager[Any]:
     return getattr(sys.modules.get("sentry_sdk"), "isolation_scope", contextlib.nullcontext)()
 
 
-def log_failure(name: str, context: Optional[TaskContext], error: BaseException) -> None:
+def has_listeners() -> bool:
+    """Whether failures reach Sentry or one of the application's own handlers."""
+    handlers = [handler for name in (_LOGGER, __package__, None) for handler in logging.getLogger(name).handlers]
+    return "sentry_sdk" in sys.modules or any(handler is not logging.lastResort for handler in handlers)
+
+
+def log_death(name: str, identity: Mapping[str, str], reason: str, fields: Mapping[str, Any]) -> None:
+    """Logs a failure whose own process could not."""
+    error = JobFailed(f"task {name}: {reason}")
+    extra = {"task_name": name, "job_id": identity["HERO_JOB_ID"], "attempt": int(identity["HERO_ATTEMPT"]), **fields}
+    if sentry := sys.modules.get("sentry_sdk"):
+        sentry.capture_exception((JobFailed, error, None), extras=extra)
+    logging.getLogger(_LOGGER).error("task %s failed", name, exc_info=error, extra=extra)
+
+
+def log_failure(name: str, context: Optional[TaskContext], error: BaseException, fields: Mapping[str, Any]) -> None:
     """Logs the exception once. Its traceback reaches the job's stderr whatever handlers the app has set."""
     trace = error.__traceback__
     while trace and trace.tb_next and trace.tb_frame.f_globals.get("__package__") == __package__:
         trace = trace.tb_next
     level, verb = (logging.INFO, "asked for a retry") if isinstance(error, Retry) else (logging.ERROR, "failed")
-    extra = {"task_name": name, "job_id": context and context.id, "attempt": context and context.attempt}
+    extra = {"task_name": name, "job_id": context and context.id, "attempt": context and context.attempt, **fields}
     if level == logging.ERROR and (sentry := sys.modules.get("sentry_sdk")):
         # Since version 3, Sentry makes no events of log records by default. If it does, it drops the duplicate.
         sentry.capture_exception((type(error), error, trace), extras=extra)

@@ -13,10 +13,12 @@ import subprocess
 import sys
 import threading
 from collections.abc import Mapping
-from typing import Any, Optional
+from typing import IO, Any, Optional
 
 from ._outcome import Outcome, log
 from ._output import Output
+from ._sharing.calls import SharedCalls
+from ._task_channel import Decoder
 from ._task_signals import INTERRUPT, WAKE
 
 _READ_BYTES = 64 << 10
@@ -40,23 +42,36 @@ class TaskProcess(asyncio.BufferedProtocol):
         self._socket, channel = socket.socketpair()
         lifeline, self._lifeline = os.pipe()
         self._grace: float = settings["stop_grace"]
-        settings = {**settings, "channel": channel.fileno(), "lifeline": lifeline}
-        with channel, open(lifeline, "rb"), contextlib.ExitStack() as on_failure:
+        inherited = {"channel": channel.fileno(), "lifeline": lifeline}
+        self._pipes: dict[str, IO[bytes]] = {}
+        with channel, open(lifeline, "rb"), contextlib.ExitStack() as always, contextlib.ExitStack() as on_failure:
             on_failure.callback(os.close, self._lifeline)
             on_failure.callback(self._socket.close)
+            if settings.get("async_concurrency"):
+                # This pipe replaces the other two while calls share the process.
+                stray, inherited["stray"] = os.pipe()
+                always.callback(os.close, inherited["stray"])
+                self._pipes["stray"] = on_failure.enter_context(open(stray, "rb"))
             self._process = subprocess.Popen(
-                python_command("_task_child", "main", settings),
+                python_command("_task_child", "main", {**settings, **inherited}),
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.PIPE,
                 stderr=subprocess.PIPE,
-                pass_fds=[channel.fileno(), lifeline],
+                pass_fds=list(inherited.values()),
                 start_new_session=True,
             )
             on_failure.pop_all()
         assert self._process.stdout and self._process.stderr
-        self._pipes = {"stdout": self._process.stdout, "stderr": self._process.stderr}
+        self._pipes.update(stdout=self._process.stdout, stderr=self._process.stderr)
         self._output: Optional[Output] = None
-        self._buffer, self._received = bytearray(_READ_BYTES), bytearray()
+        self._buffer, self._decoder = bytearray(_READ_BYTES), Decoder()
+        self._unsent: list[str] = []
+        self.shared = SharedCalls(self._send_soon, self._kill, self._grace)
+        #: The failures that the process could not log before it died, and whether it has logged an interruption.
+        self.deaths: list[dict[str, Any]] = []
+        self._has_logged = False
+        #: The changes of shared calls that were undone, until the worker has logged them.
+        self.undone: list[str] = []
         self._response: asyncio.Future[Outcome] = self._loop.create_future()
         self._ended = asyncio.Event()
         #: The CPU time that was used before the current task.
@@ -79,14 +94,30 @@ class TaskProcess(asyncio.BufferedProtocol):
             raise ChildProcessError(f"cannot import the app: {error}")
         return self._response.result()
 
-    def run(self, request: Mapping[str, Any], output: Output) -> asyncio.Future[Outcome]:
+    def run(self, request: Mapping[str, Any], output: Optional[Output]) -> asyncio.Future[Outcome]:
         self._output, self._response = output, self._loop.create_future()
-        self._transport.write(json.dumps(request).encode() + b"\n")
+        self._send(request)
         return self._response
 
-    def terminate(self) -> None:
-        """Ends the running task. Its response arrives when the process is gone."""
+    def _send(self, *messages: Mapping[str, Any]) -> None:
+        lines, self._unsent = [*self._unsent, *map(json.dumps, messages)], []
+        if lines and self.is_usable:
+            self._transport.write("\n".join(lines).encode() + b"\n")
+
+    def _send_soon(self, message: Mapping[str, Any]) -> None:
+        """Calls that start together wake the child once."""
+        if not self._unsent:
+            self._loop.call_soon(self._send)
+        self._unsent.append(json.dumps(message))
+
+    def _kill(self) -> None:
+        self.is_usable = False
+        self._signal(signal.SIGKILL)
+
+    def terminate(self, cause: str) -> None:
+        """Ends the task that runs alone. Its response arrives when the process is gone."""
         if self.is_usable and not self._response.done():
+            self._send({"cancel": cause})
             self._signal(signal.SIGTERM)  # For its subprocesses; the child ignores it.
             os.kill(self._process.pid, INTERRUPT)
             self._loop.call_later(_WAKE_SECONDS, self._keep_waking)
@@ -109,18 +140,36 @@ class TaskProcess(asyncio.BufferedProtocol):
         return self._buffer
 
     def buffer_updated(self, nbytes: int) -> None:
-        self._received += self._buffer[:nbytes]
-        if self._received.endswith(b"\n") and self.is_usable:
-            lines = self._received.splitlines()
-            self._received.clear()
-            for line in lines:
-                self._handle(json.loads(line.decode()))
+        for message in self._decoder.feed(self._buffer[:nbytes]):
+            if "call" in message:
+                self._handle_shared(message.pop("call"), message)
+            elif self.is_usable:
+                self._handle(message)
+            elif "error" in message:
+                self._has_logged = True
+
+    def _handle_shared(self, number: int, message: dict[str, Any]) -> None:
+        if "stream" in message:
+            output = self.shared.write(number, message["stream"], message["data"].encode("latin-1"))
+            if output and output.is_congested and self._transport.is_reading():
+                # A short pause slows the writer without holding back the outcomes of other calls.
+                self._transport.pause_reading()
+                self._loop.call_later(0.01, self._transport.resume_reading)
+            return
+        # The largest size counts, so that a process that is over its limit stays closed to new calls.
+        self.resident_bytes = max(self.resident_bytes, message.pop("resident_bytes", 0))
+        self.is_spent |= self.shared.has_too_many_secrets
+        self.tasks_run += 1
+        self.shared.finish(number, message)
 
     def _handle(self, message: dict[str, Any]) -> None:
         if "warning" in message:
             log.warning("%s", message["warning"])
             return
         self._cpu_seconds = message.pop("total_cpu_seconds", 0)
+        if "undone_after_sharing" in message:
+            self.undone += message["undone_after_sharing"]
+            return
         self.resident_bytes = message.pop("resident_bytes", 0)
         self.is_spent = message.pop("is_spent", False)
         self.tasks_run += self._output is not None and "is_unknown" not in message
@@ -160,10 +209,10 @@ class TaskProcess(asyncio.BufferedProtocol):
             return 0
         if not data:
             self._loop.remove_reader(self._pipes[name])
-        elif self._output:
+        elif self._output and name != "stray":
             self._output.write(name, data)
         else:
-            print(data.decode(errors="replace"), end="", file=sys.stderr, flush=True)
+            self.shared.write_stray(name, data)
         return len(data)
 
     def _signal(self, number: int) -> None:
@@ -178,17 +227,22 @@ class TaskProcess(asyncio.BufferedProtocol):
             self._loop.call_soon_threadsafe(self._reap)
 
     def _reap(self) -> None:
-        self.is_usable = False
-        self._signal(signal.SIGKILL)
+        self._kill()
+        with contextlib.suppress(OSError):  # Calls may have ended just before the process.
+            while count := self._socket.recv_into(self._buffer, 0, socket.MSG_DONTWAIT):
+                self.buffer_updated(count)
         _, status, usage = os.wait4(self._process.pid, 0)
         code = self._process.returncode = os.waitstatus_to_exitcode(status)
         self._ended.set()
         outcome: Outcome = {"cpu_seconds": max(usage.ru_utime + usage.ru_stime - self._cpu_seconds, 0)}
         outcome["peak_memory_bytes"] = usage.ru_maxrss * 1024
+        death: Outcome = {"is_unlogged": not self._has_logged}
         if code < 0:
-            self._respond({**outcome, "error": f"the task's process was killed by signal {-code}", "cause": "signal"})
+            death.update(error=f"the task's process was killed by signal {-code}", cause="signal")
         else:
-            self._respond({**outcome, "error": f"the task's process exited with status {code}", "exit_status": code})
+            death.update(error=f"the task's process exited with status {code}", exit_status=code)
+        self._respond({**outcome, **death})
+        self.shared.end_all(death)
         os.close(self._lifeline)
         for pipe in self._pipes.values():
             self._loop.remove_reader(pipe)

@@ -6,13 +6,14 @@ import dataclasses
 import functools
 import time
 import weakref
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from datetime import timedelta
 from typing import Callable, TypeVar
 
-from . import _patience, _rpc, _task_reused_ids
+from . import _patience, _rpc, _task_repeats, _task_reused_ids
 from ._sync.client import Client
 from ._sync.transport import _more_informative
-from .errors import HeroError, RequestTooBig, RPCError, rpc_error
+from .errors import HeroError, InvalidParams, RequestTooBig, RPCError, rpc_error
 from .types import Job
 
 T = TypeVar("T")
@@ -24,21 +25,32 @@ Unit = Sequence[Job]
 _SUBMIT_JOBS, _SUBMIT_CHARACTERS = 500, 512 << 10
 #: The first and the longest delay before a submission is repeated.
 _FIRST_PAUSE, _MAX_PAUSE = 0.05, 0.5
+#: A node's limit on the dependencies of one job.
+_MAX_AFTER = 2000
+_CHORD_ADVICE = 'wait for slices of the calls, as in "Chords" of the guide "Chain and debounce Python tasks"'
 
 #: When each client last found no node. During a long outage, only the first submission waits.
 _outages: weakref.WeakKeyDictionary[Client, float] = weakref.WeakKeyDictionary()
 
 
-def send(client: Client, units: Sequence[Unit], may_reuse_ids: bool) -> None:
-    """The jobs' IDs make it safe to repeat a submission whose outcome is unknown."""
+def send(client: Client, units: Sequence[Unit], may_reuse_ids: bool, offsets: Mapping[str, timedelta]) -> None:
+    """The jobs' IDs make it safe to repeat a submission whose outcome is unknown.
+
+    :param offsets: those of the calls' times that were given relative to now.
+    """
 
     def send_batch(batch: Sequence[Unit]) -> None:
         if may_reuse_ids:
             _task_reused_ids.clear_before_submission(client, [unit[0].id for unit in batch if len(unit) > 1])
-        _send(client, batch)
+        _send(client, batch, offsets)
 
     for batch in _batches(units):
-        patiently(client, functools.partial(send_batch, batch))
+        try:
+            patiently(client, functools.partial(send_batch, batch))
+        except InvalidParams as error:
+            if len(batch[0][0].after or ()) <= _MAX_AFTER or "after" not in str(error.data.get("field")):
+                raise
+            raise rpc_error(error.code, f"{error.message}; {_CHORD_ADVICE}", error.data) from None
 
 
 def _batches(units: Sequence[Unit]) -> Iterator[Sequence[Unit]]:
@@ -80,7 +92,7 @@ def patiently(client: Client, action: Callable[[], T], *, is_slow: bool = False)
         pause = min(2 * pause, _MAX_PAUSE)
 
 
-def _send(client: Client, units: Sequence[Unit]) -> None:
+def _send(client: Client, units: Sequence[Unit], offsets: Mapping[str, timedelta]) -> None:
     jobs = [job for unit in units for job in unit]
     try:
         # The dependent of a call that was refused would wait forever.
@@ -88,8 +100,8 @@ def _send(client: Client, units: Sequence[Unit]) -> None:
     except RequestTooBig:
         if len(units) == 1:
             raise
-        _send(client, units[: len(units) // 2])
-        _send(client, units[len(units) // 2 :])
+        _send(client, units[: len(units) // 2], offsets)
+        _send(client, units[len(units) // 2 :], offsets)
         return
     errors = {
         outcome["id"]: rpc_error(error["code"], f"job {outcome['id']}: {error['message']}", error.get("data"))
@@ -98,12 +110,18 @@ def _send(client: Client, units: Sequence[Unit]) -> None:
     }
     if not errors:
         return
-    # Release 0.4.0 may have submitted the same call, with a dependent that did not inherit its priority.
     taken = {job_id for job_id, error in errors.items() if error.cause == "duplicate_id"}
-    earlier = [(call, *(_without_priority(job) if job.id in taken else job for job in rest)) for call, *rest in units]
+    earlier = [
+        (
+            _task_repeats.with_stored_times(client, call, offsets) if call.id in taken else call,
+            # Release 0.4.0 may have submitted the same call, with a dependent that did not inherit its priority.
+            *(_without_priority(job) if job.id in taken else job for job in rest),
+        )
+        for call, *rest in units
+    ]
     if earlier == list(map(tuple, units)):
         raise min(errors.values(), key=lambda error: error.cause == "refused_with_others")
-    _send(client, earlier)
+    _send(client, earlier, offsets)
 
 
 def _without_priority(job: Job) -> Job:

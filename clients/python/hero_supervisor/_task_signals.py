@@ -10,6 +10,7 @@ from typing import Any, Optional
 
 from ._isolation import STOP_SIGNALS
 from ._patience import RUNNING, RunningTask
+from ._task_logging import INTERRUPTED
 from .task_context import TaskInterrupted
 
 #: The worker's request to end the task. Applications rarely use real-time signals.
@@ -72,7 +73,7 @@ class Interruption:
 
     def _on_signal(self, number: int, frame: object) -> None:
         signal.signal(WAKE, signal.SIG_IGN)  # The cleanup is left undisturbed.
-        self.error = TaskInterrupted("the task timed out or was stopped")
+        self.error = TaskInterrupted(INTERRUPTED)
         self._running.has_ended = True
         if not self._is_armed:
             return

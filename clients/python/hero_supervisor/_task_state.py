@@ -90,6 +90,14 @@ class ProcessState:
             if not self._keeps_changes:
                 self._restore_settings(decimal_context)
 
+    def shared(self, variables: Mapping[str, str]) -> contextlib.AbstractContextManager[None]:
+        """Applies the variables that several calls have in common, and removes those that name an earlier job."""
+        while self._identity:
+            key = self._identity.popitem()[0].encode()
+            os.environb.pop(key, None)
+            self._variables.pop(key, None)
+        return self.applied({"identity": {}, "env": variables, "args": [], "workspace": None, "stdin": None})
+
     def _restore_variables(self, of_job: set[bytes]) -> None:
         for key in sorted({key for key, _ in _variables().items() ^ self._variables.items()}):
             if self._keeps_changes and key not in of_job:

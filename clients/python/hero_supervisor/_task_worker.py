@@ -7,14 +7,15 @@ import contextlib
 from collections.abc import Sequence
 from typing import Any, Optional, Union
 
-from . import _outcome, _task_unset
+from . import _outcome, _task_json, _task_unset
 from ._isolation import Threads
 from ._outcome import Outcome, log
+from ._sharing.calls import SharedCall
 from ._task_call import make_request
 from ._task_failures import KEY_ADVICE
 from ._task_pool import Pool
 from ._task_process import TaskProcess
-from .errors import HeroError, NotFound
+from .errors import HeroError, NotFound, Unauthorized
 from .tasks import EXECUTOR
 from .types import LeasedJob
 from .worker import Worker
@@ -29,6 +30,7 @@ class TaskWorker(Worker):
     ) -> None:
         super().__init__(runner, **options)
         self.pool, self._unknown_wait, self._handles_failures = pool, unknown_wait, handles_failures
+        self._shares = pool.calls_per_process > 1
         #: The unknown tasks that have been logged.
         self._unknown: set[str] = set()
         #: The undone changes that have been logged.
@@ -39,7 +41,8 @@ class TaskWorker(Worker):
             await self._check_runners()
             await self._check_key()
             await self.pool.start(self._concurrency, self._wake)
-            log.info("worker ready: runner %s, concurrency %d", ", ".join(self._runners), self._concurrency)
+            sharing = f", async concurrency {self.pool.calls_per_process}" if self._shares else ""
+            log.info("worker ready: runner %s, concurrency %d%s", ", ".join(self._runners), self._concurrency, sharing)
             await super().serve()
         except ChildProcessError:
             if not self._is_stopping:  # The signal also ends a child whose interpreter is still starting.
@@ -58,19 +61,22 @@ class TaskWorker(Worker):
             log.warning("unknown task %.200r; leaving its calls to other workers for %g s", name, self._unknown_wait)
         return {**outcome, "decline_seconds": self._unknown_wait}
 
-    def note_undone(self, name: str, changes: list[str]) -> None:
+    def note_undone(self, who: str, changes: list[str]) -> None:
         """Code that sets something up only once, such as a lazy import, would otherwise lose it silently."""
         if len(self._undone) < _MAX_UNDONE and (new := [change for change in changes if change not in self._undone]):
             self._undone.update(new)
             advice = "set it in an on_process_start hook, or start the worker with --keep-process-state"
             what = ", ".join(new)
-            log.warning("task %s changed %s, which was undone; if later tasks need it, %s", name, what, advice)
+            log.warning("%s changed %s, which was undone; if later tasks need it, %s", who, what, advice)
 
     def _slots(self) -> int:
-        return self.pool.size
+        return self.pool.slots(len(self._jobs))
+
+    def _next_request(self) -> dict[str, Any]:
+        return {} if self._shares and self._free_slots() < 0 else super()._next_request()
 
     async def _check_runners(self) -> None:
-        limit = 0
+        limit, wanted = 0, self._concurrency * self.pool.calls_per_process
         with contextlib.suppress(HeroError):  # A worker's key may not read settings, and the first fetch reports more.
             for runner in self._runners:
                 try:
@@ -78,10 +84,15 @@ class TaskWorker(Worker):
                 except NotFound:
                     log.error("to create the runner: hero-supervisor runner register %s", runner)
                     return
-            if limit < self._concurrency:
+                except Unauthorized:
+                    if self._shares:
+                        log.info("this key cannot read the runner's concurrency; all slots need at least %d", wanted)
+                    return
+            if limit < wanted:
                 whose = "the runner's" if len(self._runners) == 1 else "the runners' total"
-                command = f"hero-supervisor runner set {self._runners[0]} --concurrency {self._concurrency}"
-                log.warning("%s concurrency is only %d; to use all processes: %s", whose, limit, command)
+                command = f"hero-supervisor runner set {self._runners[0]} --concurrency {wanted}"
+                what = "slots" if self._shares else "processes"
+                log.warning("%s concurrency is only %d; to use all %s: %s", whose, limit, what, command)
 
     async def _check_key(self) -> None:
         with contextlib.suppress(HeroError):
@@ -104,31 +115,50 @@ class _TaskExecution:
     def __init__(self, worker: TaskWorker) -> None:
         self._worker = worker
         #: Held while the task runs.
-        self._process: Optional[TaskProcess] = None
+        self._running: Union[TaskProcess, SharedCall, None] = None
         self._verdict: Optional[Outcome] = None
-        self.is_cancelled = self.has_started = self.wants_next = False
+        self.is_cancelled = self.has_started = self.wants_next = self._has_lost_lease = False
 
     async def run(self, job: LeasedJob) -> Optional[Outcome]:
         pool = self._worker.pool
-        process = pool.take()
-        if not process or self.is_cancelled:
+        group = pool.group_of(job)
+        process = None if self.is_cancelled else await pool.take(group)
+        if not process or self.is_cancelled or not process.is_usable:
             if process:
                 pool.give_back(process)
             return self._verdict
-        self._process, self.has_started = process, True
-        timeout = {"error": f"timed out after {float(job.timeout)} s", "cause": "timeout"}
-        timer = asyncio.get_running_loop().call_later(job.timeout, self.cancel, timeout) if job.timeout else None
-        outcome = await process.run(_request(job, self._worker._name), job._written)
+        request, self.has_started = _request(job, self._worker._name), True
+        if group:
+            self._running = call = process.shared.start(request, group.variables, job._written)
+            response = call.response
+        else:
+            self._running, response = process, process.run(request, job._written)
+        timer = asyncio.get_running_loop().call_later(job.timeout, self._time_out, job) if job.timeout else None
+        outcome = await response
         if timer:
             timer.cancel()
-        self._process, self.wants_next = None, pool.give_back(process)
-        name = outcome.pop("task", None)
+        self._running, self.wants_next = None, pool.give_back(process)
+        name, is_unlogged = outcome.pop("task", None), outcome.pop("is_unlogged", False)
+        if outcome.pop("is_async", False):
+            pool.async_tasks.add(name)
+        if process.undone:
+            self._worker.note_undone("an async task", process.undone)
+            process.undone = []
         if undone := outcome.pop("undone", None):
-            self._worker.note_undone(name, undone)
+            self._worker.note_undone(f"task {name}", undone)
+        is_interrupted = outcome.pop("is_interrupted", False) if group else self.is_cancelled and not process.is_usable
         if self._verdict:
             outcome = {**_outcome.usage(outcome), **self._verdict}
-        elif self.is_cancelled and not process.is_usable:
+        # An interrupted call runs again, unless it has only one attempt.
+        if is_unlogged and pool.has_listeners and (self._verdict or not is_interrupted or job.max_attempts == 1):
+            known = {"identity": request["identity"], "max_attempts": job.max_attempts}
+            end = {"error": outcome["error"], "cause": self._cause} if is_interrupted else outcome
+            process.deaths.append({**known, "task": _task_json.task_name(job.payload), "outcome": end})
+        if is_interrupted and not self._verdict:
             return None
+        return self._final_outcome(job, name, outcome)
+
+    def _final_outcome(self, job: LeasedJob, name: str, outcome: Outcome) -> Outcome:
         if "success" in outcome:
             masked = job._written.mask.json(_task_unset.from_text(outcome["success"]))
             outcome["success"] = _task_unset.to_text(masked)
@@ -142,12 +172,21 @@ class _TaskExecution:
 
     def cancel(self, verdict: Optional[Outcome] = None) -> None:
         self._verdict, self.is_cancelled = self._verdict or verdict, True
-        if self._process:
-            self._process.terminate()
+        if self._running:
+            self._running.terminate(self._cause)
 
     def kill_after(self, seconds: float) -> None:
-        if self._process:
-            self._process.kill_after(seconds)
+        self._has_lost_lease = True
+        if self._running:
+            self._running.kill_after(seconds)
+
+    def _time_out(self, job: LeasedJob) -> None:
+        self.cancel({"error": f"timed out after {float(job.timeout)} s", "cause": "timeout"})
+
+    @property
+    def _cause(self) -> str:
+        """Why the call was cancelled."""
+        return self._verdict.get("cause", "stopped") if self._verdict and not self._has_lost_lease else "interrupted"
 
 
 def _request(job: LeasedJob, worker: str) -> dict[str, Any]:

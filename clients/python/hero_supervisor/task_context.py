@@ -81,6 +81,8 @@ class TaskContext:
     #: An exception that a framework has logged, and the name of its logger.
     _logged: Optional[tuple[BaseException, str]] = field(default=None, repr=False)
     _find_max_attempts: Callable[[], int] = field(default=lambda: 1, repr=False, compare=False)
+    #: What the function has returned, for the code after a hook's `yield`.
+    result: Any = field(default=None, init=False, repr=False, compare=False)
 
     @functools.cached_property
     def max_attempts(self) -> int:

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import contextlib
 import difflib
+import logging
 import os
 import re
+import weakref
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timedelta, timezone
 from typing import Any, Callable, Optional, TypedDict, Union
 
-from . import _task_tracing
+from . import _task_repeats, _task_tracing
 from ._durations import YEAR, Duration, delay, seconds
 from ._task_names import qualified_name
 from .task_context import TaskFailure, current_task
@@ -23,8 +25,13 @@ RETRY_STATUS = 75
 RETRY_VARIABLE = "HERO_RETRY_ON"
 #: The job's variable that names its `on_final_failure` task. It is empty if there is none, or if its job exists.
 HANDLER_VARIABLE = "HERO_ON_FINAL_FAILURE"
+#: The job's variable with Django's exact `run_after`, if that has microseconds or no zone.
+RUN_AFTER_VARIABLE = "HERO_RUN_AFTER"
 
 _TRACEPARENT = re.compile(r"[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}")
+_MAP_CONTEXT = re.compile(r"map-[0-9a-f]{32}")
+#: This process's groups by their `context_id`, which is easily mistaken for a dependency.
+named_groups: weakref.WeakValueDictionary[str, TaskGroup[Any]] = weakref.WeakValueDictionary()
 
 _Dependency = Union[str, TaskResult[Any], TaskGroup[Any]]
 _Condition = Union[str, int, type[BaseException]]
@@ -196,6 +203,10 @@ def handler_name(options: Mapping[str, Any]) -> str:
 def _dependencies(value: Any) -> list[str]:
     if isinstance(value, TaskGroup):
         value = value.calls  # Iterating over the group would wait for its values.
+    if isinstance(value, str) and (value in named_groups or _MAP_CONTEXT.fullmatch(value)):
+        logging.getLogger("hero_supervisor.submission").warning(
+            "after=%r waits for a job with that ID, not for the group with that context_id; pass the group", value
+        )
     if isinstance(value, str) or not isinstance(value, Iterable):
         return [_job_id(value)]
     return [job_id for item in value for job_id in _dependencies(item)]
@@ -272,9 +283,8 @@ def lacks_retry_on(options: Mapping[str, Any]) -> bool:
 def job_fields(options: Mapping[str, Any]) -> dict[str, Any]:
     """Turns checked options into the fields of a job that is submitted now."""
     fields = {name: value for name, value in options.items() if value is not None}
-    for name in "run_at", "start_before":
-        if isinstance(fields.get(name), timedelta):
-            fields[name] += datetime.now(timezone.utc)
+    for name, offset in _task_repeats.offsets(fields).items():
+        fields[name] = datetime.now(timezone.utc) + offset
     classes = [item for item in fields.get("retry_on", ()) if isinstance(item, type)]
     if classes:
         fields["retry_on"] = [item for item in fields["retry_on"] if item not in (*classes, RETRY_STATUS)]

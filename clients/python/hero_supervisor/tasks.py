@@ -13,7 +13,7 @@ import uuid
 from collections.abc import Coroutine, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Callable, Generic, Optional, Protocol, TypeVar, Union, overload
 
-from . import _django_db, _task_failures, _task_json, _task_schedules, _task_sending
+from . import _django_db, _task_failures, _task_json, _task_repeats, _task_schedules, _task_sending
 from ._sync.client import Client
 from ._task_hints import Hints
 from ._task_json import EXECUTOR as EXECUTOR
@@ -28,6 +28,7 @@ from .task_options import (
     check_options,
     check_timing,
     job_fields,
+    named_groups,
 )
 from .task_results import TaskGroup, TaskResult
 from .types import Job
@@ -165,7 +166,8 @@ class App:
     def around_task(self, hook: TaskHook) -> TaskHook:
         """Registers a generator that takes the `TaskContext` and yields once, while the task runs.
 
-        The task's exception is raised at the `yield`. The hook that was registered first is the outermost.
+        The task's exception is raised at the `yield`, and its return value is then in the context's `result`. The hook
+        that was registered first is the outermost.
         """
         if not inspect.isgeneratorfunction(inspect.unwrap(hook)):
             raise TypeError(f"around_task needs a function that yields once and is not async, got {hook!r}")
@@ -216,6 +218,9 @@ class App:
 
     def _find(self, name: str) -> Optional[Task[Any, Any, Any]]:
         return self.tasks.get(name)
+
+    def _is_async(self, name: str) -> bool:
+        return name in self.tasks and inspect.iscoroutinefunction(self.tasks[name].function)
 
     def _destination(self) -> _Destination:
         for apps, destination in reversed(_test_modes):
@@ -360,7 +365,10 @@ class Task(Generic[P, R, D]):
                 raise TypeError(f"{self.name}: item {index} must be a tuple of arguments, got {type(item).__name__}")
             fields["id"] = f"{prefix}.{index}"
             jobs.append(self._job(item, {}, fields))
-        return jobs, self.app._destination()._group(context, [self.get(job.id) for job in jobs])
+        group = self.app._destination()._group(context, [self.get(job.id) for job in jobs])
+        if context == prefix:  # Another context may well be the ID of a job, such as the parent.
+            named_groups[context] = group
+        return jobs, group
 
 
 class _Cluster:
@@ -372,7 +380,7 @@ class _Cluster:
     def _submit(self, task: Task[Any, Any, Any], jobs: list[Job]) -> None:
         parts = (_task_failures.split(task, job) for job in jobs)
         units = [(job, handling[1]) if handling else (job,) for job, handling in parts]
-        _task_sending.send(self._client, units, may_reuse_ids=bool(task._options.get("id")))
+        _task_sending.send(self._client, units, bool(task._options.get("id")), _task_repeats.offsets(task._options))
 
     async def _asubmit(self, task: Task[Any, Any, Any], jobs: list[Job]) -> None:
         await asyncio.to_thread(self._submit, task, jobs)

@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Any, Callable, Optional
 
 from . import _task_failures
-from ._outcome import Outcome
+from ._outcome import Outcome, is_retryable
 from ._task_call import DEFAULT_MAX_ATTEMPTS
 from ._task_inline import WORKER, InlineWorker
 from .errors import JobFailed, Unsupported, rpc_error
@@ -89,12 +89,8 @@ class RecordedCall:
             self._cause = outcome.get("cause", "exit" if "exit_status" in outcome else "error")
 
     def _should_retry(self, outcome: Outcome) -> bool:
-        if "success" in outcome or outcome.get("retry") is False:
-            return False
-        met = {outcome["cause"]} if "cause" in outcome else {"failed", outcome.get("exit_status")}
         has_attempts = len(self.attempts) < (self.job.max_attempts or DEFAULT_MAX_ATTEMPTS)
-        is_requested = "retry" in outcome or "retry_after_seconds" in outcome
-        return has_attempts and (is_requested or not met.isdisjoint(self.job.retry_on or ()))
+        return has_attempts and is_retryable(outcome, self.job.retry_on or ())
 
 
 class TaskQueue:

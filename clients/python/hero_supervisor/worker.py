@@ -222,7 +222,7 @@ class Worker:
             if free <= 0:
                 self._slot_freed = asyncio.get_running_loop().create_future()
                 # Time out regularly to check `_is_stopping`.
-                await asyncio.wait([*self._jobs, self._slot_freed], timeout=1, return_when=asyncio.FIRST_COMPLETED)
+                await asyncio.wait([self._slot_freed], timeout=1)
                 continue
             since = time.monotonic()
             for item in await self._fetch(free):
@@ -236,8 +236,7 @@ class Worker:
 
     def _free_slot(self, task: asyncio.Task[None]) -> None:
         self._held.discard(self._jobs.pop(task))
-        if self._rotation:
-            self._rotation.distribute()
+        self._wake()
 
     def _free_slots(self) -> int:
         """Beyond `_MAX_HELD`, held reports keep their slots, which bounds their number without dropping any."""
@@ -251,7 +250,7 @@ class Worker:
         self._wake()
 
     def _wake(self) -> None:
-        """Tells the fetcher that `_free_slots` has grown although no job has ended."""
+        """Tells the fetcher that `_free_slots` may have grown."""
         if self._slot_freed and not self._slot_freed.done():
             self._slot_freed.set_result(None)
         if self._rotation:

@@ -100,6 +100,10 @@ class DjangoApp(App):
                 self.adopt(found.using(backend=self._alias))
         return self.tasks.get(name)
 
+    def _is_async(self, name: str) -> bool:
+        definition = self._definitions.get(name)
+        return inspect.iscoroutinefunction(definition.func) if definition else super()._is_async(name)
+
     def _execute(self, name: str, /, *args: Any, **kwargs: Any) -> Any:
         context = current_task()
         assert context

@@ -12,12 +12,11 @@ import uuid
 from datetime import datetime, timedelta, timezone
 from typing import Any, Optional
 
+from ..task_options import RUN_AFTER_VARIABLE
 from ..types import JobDetails
 
 _ID = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-8[0-9a-f]{3}-[0-9a-f]{4}-(0[0-9a-f]{11})")
 _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
-#: The job's variable with the exact `run_after`, if that has microseconds or no zone.
-_RUN_AFTER_VARIABLE = "HERO_RUN_AFTER"
 
 
 def new_id() -> str:
@@ -33,9 +32,9 @@ def enqueued_at(job_id: str, fallback: Optional[datetime]) -> Optional[datetime]
 def delay_options(run_after: datetime, variables: Optional[dict[str, str]]) -> dict[str, Any]:
     if run_after.tzinfo and not run_after.microsecond % 1000:
         return {"run_at": run_after}
-    return {"run_at": run_after, "env_vars": {**(variables or {}), _RUN_AFTER_VARIABLE: run_after.isoformat()}}
+    return {"run_at": run_after, "env_vars": {**(variables or {}), RUN_AFTER_VARIABLE: run_after.isoformat()}}
 
 
 def run_after(job: JobDetails) -> Optional[datetime]:
-    exact = (job.env_vars or {}).get(_RUN_AFTER_VARIABLE)
+    exact = (job.env_vars or {}).get(RUN_AFTER_VARIABLE)
     return datetime.fromisoformat(exact) if exact else job.run_at
