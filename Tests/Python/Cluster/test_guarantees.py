@@ -1,25 +1,17 @@
 """Checks docs/guarantees.md: each event with every feature, and some pairs. `make test-long` has all pairs."""
 
-import functools
 import itertools
 
 import pytest
 from guarantees import driver, plans
-from guarantees.features import FEATURES, Features, promises, table
-from guarantees.plans import EVENTS, Plan, Step
-from harness import SAFE_LEASE
+from guarantees.features import FEATURES, promises, table
+from guarantees.plans import EVENTS, Plan
 from live_nodes import STORES
 
-EVENT_TITLES = [title for title, _ in table("Events")]
-# The settings of the events that need their own.
-SETTINGS = {
-    "long-absence": {"job_lease": SAFE_LEASE},
-    "silent-host": {"job_lease": 600, "node_lease": SAFE_LEASE, "profile": "lan"},
-    "database-outage": {"job_lease": SAFE_LEASE, "node_lease": 120},
-    # Nothing renews a lease while the new program starts.
-    "restart-in-place": {"job_lease": 600},
-    # With PostgreSQL, no node is left to see that the others have died, so the new ones wait for their leases.
-    "lost-disk": {"node_lease": SAFE_LEASE},
+# These events meet every feature only in the long run, as `STORE/features/EVENT`.
+ONLY_IN_LONG_RUN = {
+    "sqlite": {"broken-link", "hung-disk", "slow-starts"},
+    "postgres": {"broken-link", "hung-disk", "slow-starts", "brief-silence", "failover"},
 }
 # Add a pair that has found a fault, unless a cheaper test shows that fault. Each order occurs here.
 PAIRS = [
@@ -44,18 +36,15 @@ def test_the_manual_lists_every_feature_and_event(kind):
 
 
 def single_events():
-    for name, event in EVENTS.items():
-        for kind in event.stores if event.title in EVENT_TITLES else ():
-            marks = [pytest.mark.timing] if "profile" in SETTINGS.get(name, {}) else []
-            yield pytest.param(name, kind, marks=marks)
+    for plan in plans.single_events():
+        if (name := plan.steps[0].event) not in ONLY_IN_LONG_RUN[plan.store]:
+            marks = [pytest.mark.timing] if plan.values["profile"] == "lan" else []
+            yield pytest.param(plan, id=f"{name}-{plan.store}", marks=marks)
 
 
-@pytest.mark.parametrize("name, kind", list(single_events()))
-def test_every_feature(sandbox, new_store, name, kind):
-    # With SQLite, a job waits for a killed owner only while its lease lasts.
-    settings = {"job_lease": SAFE_LEASE if kind == "postgres" else 600} | SETTINGS.get(name, {})
-    work = functools.partial(Features, event=EVENTS[name])
-    driver.play(Plan(kind, "patient", (Step(name),)), sandbox, new_store, work, **settings)
+@pytest.mark.parametrize("plan", list(single_events()))
+def test_every_feature(sandbox, new_store, plan):
+    driver.play(plan, sandbox, new_store)
 
 
 @pytest.mark.parametrize("text", PAIRS)
@@ -66,12 +55,13 @@ def test_a_pair(sandbox, new_store, text):
 def test_every_possible_pair_has_a_plan_on_each_store_that_its_text_repeats():
     pairs = plans.pairs(seed=1)
     found = {kind: {tuple(s.event for s in plan.steps) for plan in pairs if plan.store == kind} for kind in STORES}
-    on_sqlite, on_postgres = (EVENTS.keys() - {name} for name in ("database-outage", "store-move"))
+    on_sqlite = EVENTS.keys() - {"database-outage", "failover", "lossy-failover", "brief-silence"}
+    on_postgres = EVENTS.keys() - {"store-move"}
     assert found["postgres"] == set(itertools.product(on_postgres, repeat=2))
     after_the_move = {("store-move", name) for name in on_postgres}
     assert found["sqlite"] == set(itertools.product(on_sqlite - {"store-move"}, on_sqlite)) | after_the_move
     assert {plan.size for plan in pairs} == {2, 3, 4, 5, 6}
-    for plan in [*pairs, *plans.sequences(seed=1, count=20)]:
+    for plan in [*plans.single_events(), *pairs, *plans.sequences(seed=1, count=20)]:
         assert Plan.parse(str(plan)) == plan
 
 

@@ -49,6 +49,14 @@ def ran(name, text):
     return change
 
 
+def logged(text, ended=200):
+    return put("outcomes", "job", Outcome("completed", 2, ended, text))
+
+
+def overlapped(name, first, second):
+    return ran(name, f"start n1 {first}, overlap n2 {second}, start n2 {second}, end n2 {second + 1}")
+
+
 def killed(node, moment, **fields):
     return add("excuses", Excuse(place=node, start=moment, end=moment + 10, **fields))
 
@@ -84,12 +92,16 @@ ENDED_TWICE = ran("job", "start n1 2, end n1 98, start n2 101, end n2 102")
 OVERLAP = ran("job", "start n1 2, overlap n2 101, start n2 101, end n2 102")
 CRASH = [allowed(DOWN), add("required_problems", Problem(*DOWN, 15, must_stay=True, start=100, end=300))]
 STANDSTILL = [still("own", 100, 300), paused(100, 300)]
+ROLLBACK = add("rollbacks", Span(start=90, end=100))
+LINK, COMMITS = ("link_down", "n3"), ("commits_lost", "database")
 
 # By the one invariant that must reject them.
 BAD = {
     "no_job_is_lost": {
         "a job is deleted": [gone("job")],
         "it was submitted after the loss of a disk": [gone("job"), add("losses", Span(start=0, end=0.5))],
+        "it was submitted before the standby fell behind": [gone("job"), ROLLBACK],
+        "it was submitted after the promotion": [gone("job"), put("submissions", "job", 101), ROLLBACK],
     },
     "jobs_end_as_they_ran": {
         "a job fails": [FAILED],
@@ -98,17 +110,26 @@ BAD = {
         "it stays queued": [put("outcomes", "job", Outcome("queued", None, None, None)), put("stops", "job", 2)],
         "it completes without its end": [ran("job", "start n1 2")],
         "its log has a hole": [put("outcomes", "job", Outcome("completed", 2, 3, "1\n3\nend 3\n"))],
+        "it had ended before the lost commits": [logged("1\n3\nend 3\n", ended=80), ROLLBACK],
+        "one failover leaves two holes": [logged("1\n3\nend 4\n"), ROLLBACK],
+        "it repeats a line": [logged("1\n1\n2\nend 2\n"), ROLLBACK],
+        "it cuts off the log": [logged("1\n"), ROLLBACK],
     },
     "every_firing_runs": {
         "a firing is missing": [gone(RUN)],
         "the last one is missing": [gone(f"pipeline@1970-01-01T{clock(END - 10)}Z")],
+        "one is missing after the lost commits": [gone(RUN), add("rollbacks", Span(start=80, end=95))],
         "a run fails": [put("outcomes", RUN, Outcome("failed", 100, 101, None))],
         "its clean-up comes first": [ran(f"{RUN}.clean", "start n1 99")],
     },
     "attempts_exclude_each_other": {
         "an excused attempt finds the lock taken": [OVERLAP, killed("n1", 100)],
         "it does long after a split": [OVERLAP, killed("n1", 50, splits=True)],
+        "the standby knew of the first attempt": [OVERLAP, killed("n1", 100), ROLLBACK],
+        "the forgotten attempt should be dead": [overlapped("job", 95, 140), ROLLBACK],
+        "a service runs twice after lost commits": [overlapped(WEB, 95, 101), killed("n1", 100), ROLLBACK],
     },
+    "orphans_are_killed": {"a job runs on without its row": [put("orphans", "lost", Span(start=100, end=131))]},
     "every_rerun_has_its_own_excuse": {
         "no event": [TWICE],
         "another node is killed": [TWICE, killed("n3", 100)],
@@ -117,6 +138,16 @@ BAD = {
         "two reruns for one kill": [THRICE, killed("n1", 100)],
         "the outcome was acknowledged": [ENDED_TWICE, killed("n1", 100), put("acknowledgements", "job", [(98, 99)])],
         "it had ended an hour before": [ran("job", "start n1 2, end n1 3, start n2 3601"), killed("n1", 3600)],
+        "it ran throughout the lost commits": [TWICE, ROLLBACK],
+        "it had ended long before them": [ran("job", "start n1 2, end n1 3, start n2 101"), ROLLBACK],
+        "its outcome was acknowledged before them": [
+            ran("job", "start n1 2, end n1 88, start n2 101"),
+            put("acknowledgements", "job", [(88, 89)]),
+            ROLLBACK,
+        ],
+        "it runs again before the promotion": [ran("job", "start n1 92, end n1 93, start n2 95"), ROLLBACK],
+        "two reruns for one promotion": [ran("job", "start n1 95, start n1 101, start n1 105, end n1 106"), ROLLBACK],
+        "lost commits restart a service": [ran(WEB, "start n1 95, start n1 101"), ROLLBACK],
         "a service restarts": [ran(WEB, "start n1 2, start n1 101"), killed("n1", 100, names=JOBS)],
         "it restarts instead of moving": [ran(WEB, "start n1 2, start n1 101"), killed("n1", 100, moves=True)],
     },
@@ -131,6 +162,8 @@ BAD = {
         "a false item": [listed(DOWN, 100, 102)],
         "a false alert": [alerted(DOWN, 100, 110)],
         "the wrong node": [allowed(("node_down", "n3")), listed(DOWN, 100, 102)],
+        "an alert about another link": [allowed(("link_down", "n1|n2")), alerted(LINK, 100, 110)],
+        "a failover has lost nothing": [allowed(("database_unavailable", None)), listed(COMMITS, 100, 102)],
         "long after the fault": [allowed(DOWN), listed(DOWN, 100, 400)],
     },
     "faults_are_reported": {
@@ -158,6 +191,12 @@ BAD = {
 GOOD = {
     "nothing happens": [],
     "a disk is lost": [gone("job"), gone(RUN), add("losses", Span(start=0, end=105))],
+    "a submission and a firing are lost": [gone("job"), put("submissions", "job", 95), gone(RUN), ROLLBACK],
+    "a part of a log is lost": [logged("1\n4\nend 4\n"), ROLLBACK],
+    "an outcome is lost": [ENDED_TWICE, put("acknowledgements", "job", [(98, 99)]), ROLLBACK],
+    "a start is lost": [overlapped("job", 95, 101), put("orphans", "lost", Span(start=100, end=120)), ROLLBACK],
+    "lost commits stay listed": [allowed(COMMITS), listed(COMMITS, 110, END), alerted(COMMITS, 110)],
+    "either end of a link is named": [allowed(("link_down", "n1|n3")), alerted(LINK, 100, 110)],
     "a job is stopped": [FAILED, put("stops", "job", 2.5)],
     "a job is made to fail": [FAILED, ran("job", "start n1 2, fail n1 3")],
     "a job is retried": [ENDED_TWICE, put("acknowledgements", "job", [(98, 99)]), put("retries", "job", 100)],

@@ -1,4 +1,4 @@
-"""Plays every ordered pair of events on both stores, and some longer sequences, or the given ones."""
+"""Plays each event with every feature, every ordered pair of events and some longer sequences, or the given plans."""
 
 import argparse
 import json
@@ -11,6 +11,7 @@ import time
 import traceback
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
 from harness import Stores
 from live_nodes import BINARY, ROOT, Sandbox
 
@@ -18,6 +19,8 @@ from . import driver, plans
 
 OUTPUT = ROOT / ".build/combinations"
 KEPT = ("*.log", "app/ledger", "app/history.pickle")
+# The exit status of a plan that this machine cannot play.
+SKIPPED = 77
 
 
 def play_here(plan):
@@ -26,6 +29,9 @@ def play_here(plan):
         try:
             driver.play(plan, sandbox, Stores(sandbox))
             return 0
+        except pytest.skip.Exception as reason:
+            print(reason)
+            return SKIPPED
         except Exception:
             traceback.print_exc(-4, file=sys.stdout)
             kept = OUTPUT / str(plan).replace("/", "_")
@@ -41,6 +47,8 @@ def play(plan):
     """Returns the failure, or None. Each plan has its own process, whose end also ends the threads of a failed one."""
     command = [sys.executable, "-B", "-m", __package__, "--here", str(plan)]
     done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    if done.returncode == SKIPPED:
+        pytest.skip(done.stdout.splitlines()[-1])
     if not done.returncode:
         print(*(f"{plan}: {line}\n" for line in done.stdout.splitlines()), sep="", end="")
     return done.stdout or f"exit status {done.returncode}" if done.returncode else None
@@ -78,31 +86,39 @@ def main():
     if options.here:
         return play_here(*options.plans)
     progress = None if options.plans else Progress()
-    chosen = options.plans or plans.pairs(progress.seed) + plans.sequences(progress.seed, options.sequences)
+    chosen = options.plans or [
+        *plans.single_events(),
+        *plans.pairs(progress.seed),
+        *plans.sequences(progress.seed, options.sequences),
+    ]
     if options.list:
         return print(*chosen, sep="\n")
 
     def judge(plan):
         if progress and str(plan) in progress.passed:
-            return True
-        start, failure = time.monotonic(), play(plan)
+            return "passed"
+        try:
+            start, failure = time.monotonic(), play(plan)
+        except pytest.skip.Exception as reason:
+            print(f"skipped {plan}: {reason}", flush=True)
+            return "skipped"
         print(f"{'FAILED' if failure else 'passed'} {plan} in {time.monotonic() - start:.0f} s", flush=True)
         if failure:
             shortest, failure = (plan, failure) if options.no_shrinking else plans.shrink(plan, failure, play)
             print(f"{failure}The shortest failing sequence: scripts/test-combinations {shortest}\n", flush=True)
         elif progress:
             progress.add(plan)
-        return not failure
+        return "failed" if failure else "passed"
 
     if progress:
         print(
             f"HERO_SEED={progress.seed}: {len(chosen)} plans, of which {len(progress.passed)} have passed", flush=True
         )
     with ThreadPoolExecutor(options.width) as pool:
-        failed = list(pool.map(judge, chosen)).count(False)
+        passed, failed, skipped = map(list(pool.map(judge, chosen)).count, ("passed", "failed", "skipped"))
     if progress and not failed:
         progress.path.unlink()
-    print(f"{len(chosen) - failed} passed, {failed} failed, 0 skipped")
+    print(f"{passed} passed, {failed} failed, {skipped} skipped")
     return min(failed, 1)
 
 

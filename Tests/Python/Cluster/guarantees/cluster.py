@@ -31,7 +31,8 @@ class LocalConnection(http.client.HTTPConnection):
 
 
 class JoinedNode(Member):
-    def __init__(self, sandbox, name):
+    def __init__(self, sandbox, name, machines):
+        self.machines = machines
         self.sandbox, self.name, self.process, self.binary = sandbox, name, None, BINARY
         self.address, self.peers = (f"127.0.0.1:{sandbox.port()}" for _ in range(2))
         self.data = sandbox.path / name / "data"
@@ -61,7 +62,7 @@ class JoinedNode(Member):
         link.replace(self.program)
 
     def launch(self, wrapper=()):
-        self.process = self.sandbox.spawn(self.name, [*wrapper, self.program, "node"], **self.variables)
+        self.process = self.machines.launch(self, [*wrapper, self.program, "node"])
 
     def set_up(self, *arguments):
         command = [BINARY, "cluster", *arguments, "--name", self.name, "--api", self.address, "--cluster", self.peers]
@@ -76,9 +77,10 @@ class JoinedNode(Member):
 
 
 class JoinedCluster(Cluster):
-    def __init__(self, sandbox, url, size, config, confines=False):
+    def __init__(self, sandbox, machines, url, size, config, confines=False):
         """`url` is that of the database, or None for SQLite. `config` is merged into each node's file."""
-        self.sandbox, self.nodes = sandbox, [JoinedNode(sandbox, f"n{number}") for number in range(1, size + 1)]
+        self.sandbox, self.machines = sandbox, machines
+        self.nodes = [JoinedNode(sandbox, f"n{number}", machines) for number in range(1, size + 1)]
         self.numbers = itertools.count(size + 1)
         self.config = merged({"cluster": {"seeds": [node.peers for node in self.nodes]}}, config)
         self.check_patience(config.get("store", {}).get("postgres", {}), config.get("cluster", {}).get("profile"))
@@ -99,7 +101,7 @@ class JoinedCluster(Cluster):
 
     def new_node(self):
         """Returns a node that has yet to join."""
-        node = JoinedNode(self.sandbox, f"n{next(self.numbers)}")
+        node = JoinedNode(self.sandbox, f"n{next(self.numbers)}", self.machines)
         node.others = self.nodes
         return node
 

@@ -1,11 +1,13 @@
 """Plays one plan."""
 
+import functools
 import threading
 import time
 from concurrent.futures import FIRST_EXCEPTION, Future, wait
 
 from . import known_faults
-from .plans import EVENTS, SETTINGS
+from .features import Features
+from .plans import EVENTS, EVERY_FEATURE
 from .scene import Scene
 from .work import Work
 
@@ -13,14 +15,15 @@ from .work import Work
 OVERLAP = 8
 
 
-def play(plan, sandbox, new_store, work=Work, **settings):
-    scene = Scene(sandbox, new_store, plan, SETTINGS[plan.settings] | settings, work)
+def play(plan, sandbox, new_store):
+    work = functools.partial(Features, event=plan.events[0]) if plan.settings == EVERY_FEATURE else Work
+    scene = Scene(sandbox, new_store, plan, plan.values, work)
     scene.work.arrange()
     played = []
     for group in plan.groups():
         events = [EVENTS[step.event](scene, step.target) for step in group]
         scene.work.before_events()
-        with scene.episode():
+        with scene.episode(), scene.faults:
             for event in events:
                 event.prepare()
             scene.note(f"== {' + '.join(event.title for event in events)}")

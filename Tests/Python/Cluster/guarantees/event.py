@@ -20,6 +20,7 @@ class Event:
     adds_node = False
     # The stores with which the cluster survives it only if another node is left.
     needs_peer_with = ()
+    fewest_nodes = 1
     # Whether it replaces all stores, or some node's, so that nothing can be in progress meanwhile.
     is_exclusive = False
     # Whether a node or the database does not respond while it lasts.
@@ -34,7 +35,9 @@ class Event:
     refuses_writes = False
     # Whether it is an order that waits for a job of its own.
     waits_for_job = False
-    needs_volumes = False
+    # What the whole plan needs for its sake, and the variables of all nodes.
+    needs_volumes = needs_loop_devices = needs_network = needs_standby = False
+    variables = {}
     # The kinds of problem that it may make true. `require` names those that it must.
     problems = ()
 
@@ -50,7 +53,11 @@ class Event:
 
     @classmethod
     def may_overlap(cls, earlier):
-        return not cls.is_exclusive and not earlier.is_exclusive
+        return not cls.is_exclusive and not earlier.is_exclusive and earlier.may_be_overlapped(cls)
+
+    @classmethod
+    def may_be_overlapped(cls, later):
+        return True
 
     def prepare(self):
         """Runs on a healthy cluster, just before `begin` or the event that it overlaps."""

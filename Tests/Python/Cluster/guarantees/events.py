@@ -16,8 +16,10 @@ from .scene import RESTART_LIMIT
 
 # What SQLite nodes report about the work of a member that is down, or has returned.
 OF_ABSENCE = ("run_lost", "run_out_of_order", "results_held", "service_unplaced", "node_alone")
-# For how many seconds after a node's lease its runners may stay with it, according to docs/failures.md.
+# For how many seconds after a node's lease its work may stay with it, according to docs/failures.md.
 TAKEOVER = 6
+# Within how many seconds the queues of a silent node resume with PostgreSQL, however long its lease is.
+QUEUE_TAKEOVER = 25
 
 
 class NodeFault(Event):
@@ -69,36 +71,76 @@ class SilentHost(NodeFault):
         self.target, self.since = scene.take(self.target), time.time()
         scene.note(f"{self.target.name} freezes")
         # When it continues, it may blame its peers and the database.
-        scene.allow("node_down", "lease_too_short", "database_unavailable")
+        scene.allow("node_down", "database_unavailable")
         self.report = self.require("node_down", self.target.name, scene.detection + FAULT_DELAY)
         if scene.is_shared:
-            scene.pause(ALL_BUT_PINNED, scene.node_lease + TAKEOVER)
-            self.target.excuse = scene.excuse(ALL_BUT_PINNED, place=self.target.name)
+            self.pause = scene.pause(JOBS, scene.node_lease + TAKEOVER)
+            self.limit_pause()
         else:
-            scene.pause(JOBS, scene.detection)
+            self.pause = scene.pause(JOBS, scene.detection)
             scene.excuse(FIRINGS, splits=True)
             self.target.excuse = scene.excuse(UNPINNED, place=self.target.name, splits=True)
         scene.was_split |= not scene.is_shared
         self.target.process.send_signal(signal.SIGSTOP)
         scene.work.outage_began()
+        self.await_detection()
+
+    def await_detection(self):
         self.expect_failure()
+
+    def limit_pause(self):
+        """Peers count the silence only while they run and reach the database."""
+        other = self.other
+        if not other or other.is_over.is_set() or not (other.is_outage or isinstance(other, RestartInPlace)):
+            self.pause.end = min(self.pause.end, time.time() + QUEUE_TAKEOVER)
+
+    @property
+    def shortest_freeze(self):
+        return self.scene.node_lease + TAKEOVER if self.scene.is_shared else 0
+
+    def is_taken_over(self):
+        scene, overtime = self.scene, time.time() - self.since - self.shortest_freeze
+        if scene.is_shared:
+            self.limit_pause()
+        if self.other and overtime > 15:
+            return True
+        return overtime > 0 and (owners := scene.owners()) and self.target.name not in owners.values()
 
     def recover(self):
         scene = self.scene
-
-        def is_taken_over():
-            if self.other and time.time() > self.since + (scene.node_lease if scene.is_shared else 0) + 15:
-                return True
-            if not scene.is_shared or time.time() > self.since + scene.node_lease - 5:
-                return (owners := scene.owners()) and self.target.name not in owners.values()
-
         if any(not scene.is_drained(node) for node in scene.cluster.nodes if node is not self.target):
-            self.wait_for("the takeover", is_taken_over)
+            self.wait_for("the takeover", self.is_taken_over)
         self.report.close()
         scene.note(f"{self.target.name} continues")
         self.target.process.send_signal(signal.SIGCONT)
+        if scene.is_shared:
+            self.excuse_its_work()
         scene.note_absence(self.target, self.since)
         scene.release(self.target)
+
+    def excuse_its_work(self):
+        """Its work survives within the leases, and its services then follow their runners."""
+        scene, scope = self.scene, {"place": self.target.name, "start": self.since}
+        if scene.outlasts_node_lease(self.since):
+            scene.allow("lease_too_short", since=self.since)
+            scene.pause(UNPINNED, scene.node_lease + TAKEOVER, start=self.since)
+            self.target.excuse = scene.excuse(ALL_BUT_PINNED, **scope)
+            return
+        self.target.excuse = scene.excuse(UNPINNED, moves=True, **scope)
+        if scene.outlasts_job_leases(self.since):
+            # Only the jobs of the runner `own` never have a job lease.
+            self.target.excuse = scene.excuse(f"(?!own-){JOBS}", **scope)
+
+
+class BriefSilence(SilentHost):
+    """The node continues as soon as it has lost its runners, which is within a long node lease."""
+
+    title, stores = "Brief silence", ("postgres",)
+    shortest_freeze = 15
+
+    def await_detection(self):
+        # Gossip may take longer than the freeze lasts.
+        self.report.close()
 
 
 class DatabaseOutage(Event):
@@ -110,15 +152,20 @@ class DatabaseOutage(Event):
 
     @classmethod
     def may_overlap(cls, earlier):
-        return super().may_overlap(earlier) and earlier is not cls
+        return super().may_overlap(earlier) and not issubclass(earlier, DatabaseOutage)
+
+    @property
+    def seconds(self):
+        return min(self.scene.job_lease, self.scene.node_lease) + 1
+
+    def outage(self):
+        return outage(self.scene.database)
 
     def begin(self):
-        scene = self.scene
-        self.seconds = min(scene.job_lease, scene.node_lease) + 1
-        self.stack, self.since = scene.sandbox.enter_context(contextlib.ExitStack()), time.time()
+        scene, self.since = self.scene, time.time()
         scene.note("the database stops")
         self.pause = scene.pause(JOBS)
-        self.stack.enter_context(outage(scene.database))
+        self.repair = scene.inject(self.outage())
         self.report = self.require("database_unavailable")
         scene.work.outage_began()
 
@@ -126,12 +173,12 @@ class DatabaseOutage(Event):
         scene = self.scene
         time.sleep(max(self.since + self.seconds - time.time(), 0))
         self.report.close()
-        self.stack.close()
+        self.repair()
         self.pause.close()
         scene.note("the database is back")
         # Without the database, only the owner can renew a job's lease.
         stops_node = self.other and (self.other.is_outage or isinstance(self.other, RestartInPlace))
-        is_too_long = time.time() - self.since > scene.node_lease * 0.8 - 5
+        is_too_long = scene.outlasts_node_lease(self.since)
         ends_job_leases = (is_too_long or stops_node) and scene.outlasts_job_leases(self.since)
         if is_too_long:
             scene.allow("lease_too_short", "service_unplaced", since=self.since)
@@ -150,13 +197,14 @@ class BrokenMachine(Event):
         super().prepare()
         self.probe = f"probe{len(self.scene.owners())}"
         self.has_peer = sum(not self.scene.is_drained(node) for node in self.scene.cluster.nodes) > 1
-        if self.has_peer and not self.scene.is_drained(self.target):
+        self.has_probe = self.has_peer and not self.scene.is_drained(self.target)
+        if self.has_probe:
             self.scene.cluster.runner(self.probe, self.target)
 
-    def breaks(self, kind):
+    def breaks(self, kind, delay=FAULT_DELAY):
         self.scene.broken.append(self.target)
         self.moves_services()
-        self.report = self.require(kind, self.target.name)
+        self.report = self.require(kind, self.target.name, delay)
 
     def heals(self):
         self.report.close()
@@ -443,6 +491,6 @@ class Restore(Event):
 
 
 FAULTS = (
-    *(Kill, LongAbsence, SilentHost, DatabaseOutage, SickNode, FullDisk, FailingJobs, LostDisk, Restore),
+    *(Kill, LongAbsence, SilentHost, BriefSilence, DatabaseOutage, SickNode, FullDisk, FailingJobs, LostDisk, Restore),
     *(Restart, RollingRestart, FullRestart, RestartInPlace, Upgrade),
 )

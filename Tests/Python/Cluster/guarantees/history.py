@@ -73,14 +73,14 @@ class Pause(Scope):
 @dataclass
 class Problem(Span):
     kind: str
-    # None stands for any.
+    # A pattern. None stands for any.
     subject: str | None = None
     # Within how many seconds a required one must be reported, and whether it must then stay so until its end.
     delay: float = 0
     must_stay: bool = False
 
     def matches(self, kind, subject):
-        return kind == self.kind and self.subject in (None, subject)
+        return kind == self.kind and (self.subject is None or bool(re.fullmatch(self.subject, subject)))
 
 
 @dataclass
@@ -103,6 +103,8 @@ class History:
     progress: dict = field(default_factory=dict)
     statuses: list = field(default_factory=list)
     alerts: list = field(default_factory=list)
+    # By job whose row a failover lost: from the promotion until it was last found running.
+    orphans: dict = field(default_factory=dict)
     # While the probes and the schedule ran.
     probed: Span = field(default_factory=Span)
     # Each event, or pair that overlaps, until the cluster had recovered.
@@ -120,6 +122,8 @@ class History:
     blackouts: list = field(default_factory=list)
     # The jobs that were submitted meanwhile may be gone, and so may the alerts that were open at the end.
     losses: list = field(default_factory=list)
+    # From when a standby fell behind until its promotion. The database has forgotten what happened meanwhile.
+    rollbacks: list = field(default_factory=list)
     # When a work directory was taken away, with the scripts that shells had yet to open.
     lost_scripts: list = field(default_factory=list)
 

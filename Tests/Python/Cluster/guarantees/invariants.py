@@ -1,6 +1,7 @@
 """What must hold after any sequence of events. Each invariant is a pure function that yields a history's violations."""
 
 import itertools
+import math
 import re
 from datetime import datetime
 
@@ -8,11 +9,13 @@ from . import reports
 from .history import PINNED, SERVICE, Span, clock
 
 FIRING_SECONDS = 10
+# How long the cluster may take to repair itself after the database has lost commits.
+REPAIR_SECONDS = 20
 
 
 def no_job_is_lost(history):
     for name, submitted in history.submissions.items():
-        if name not in history.outcomes and not any(loss.has(submitted) for loss in history.losses):
+        if name not in history.outcomes and not any(loss.has(submitted) for loss in history.losses + history.rollbacks):
             yield f"{name} was acknowledged at {clock(submitted)}, and is gone"
 
 
@@ -21,13 +24,25 @@ def jobs_end_as_they_ran(history):
     for name in sorted(history.submissions.keys() & history.outcomes.keys()):
         outcome, words = history.outcomes[name], [entry.word for entry in entries.get(name, [])]
         if outcome.status == "completed":
-            count = outcome.log.count("\n") - 1
             if "end" not in words:
                 yield f"{name} is completed, but never ran to its end"
-            elif outcome.log != "".join(f"{n}\n" for n in range(1, count + 1)) + f"end {count}\n":
+            elif holes(outcome.log) > sum(ran_during(outcome, span) for span in history.rollbacks):
                 yield f"{name} has the log {outcome.log!r}"
         elif outcome.status != "failed" or not (words[-1:] == ["fail"] or was_made_to_fail(history, name, words)):
             yield f"{name} has not completed: {outcome}"
+
+
+def holes(log):
+    """Counts the missing stretches of a log that has the lines 1 to N, and then `end N`."""
+    if not re.fullmatch(r"(\d+\n)*end \d+\n", log):
+        return math.inf
+    *numbers, last = map(int, re.findall(r"\d+", log))
+    steps = [later - earlier for earlier, later in itertools.pairwise([0, *numbers, last + 1])]
+    return sum(step > 1 for step in steps) if min(steps) > 0 else math.inf
+
+
+def ran_during(outcome, span):
+    return bool(outcome.started) and outcome.started < span.end and span.start < outcome.ended
 
 
 def was_made_to_fail(history, name, words):
@@ -44,8 +59,9 @@ def firing_times(names):
 
 def every_firing_runs(history):
     runs, entries = firing_times(history.outcomes), history.entries_by_name()
+    lost = history.losses + history.rollbacks
     for start, end in itertools.pairwise(sorted([history.probed.start, *runs, history.probed.end])):
-        if any(part.end - part.start > FIRING_SECONDS for part in Span(start=start, end=end).without(history.losses)):
+        if any(part.end - part.start > FIRING_SECONDS for part in Span(start=start, end=end).without(lost)):
             yield f"no firing between {clock(start)} and {clock(end)}"
     for moment, run in runs.items():
         if any(loss.has(moment) for loss in history.losses):
@@ -63,8 +79,24 @@ def attempts_exclude_each_other(history):
     """Each attempt and copy holds a lock for as long as any of its processes lives, and does not wait for it."""
     for entry in history.entries:
         splits = (excuse for excuse in history.excuses if excuse.splits and excuse.covers(entry.job))
-        if entry.word == "overlap" and not any(split.has(entry.time, history.margin) for split in splits):
+        if entry.word != "overlap" or any(split.has(entry.time, history.margin) for split in splits):
+            continue
+        if not meets_orphan(history, entry):
             yield f"{entry.job} started on {entry.node} at {clock(entry.time)} while it still ran"
+
+
+def meets_orphan(history, overlap):
+    """Whether the database has just forgotten the start of the attempt that still runs."""
+    starts = [entry.time for entry in history.entries if (entry.word, entry.job) == ("start", overlap.job)]
+    earlier = max((moment for moment in starts if moment < overlap.time), default=-math.inf)
+    spans = [span for span in history.rollbacks if span.has(earlier) and not overlap.job.startswith(SERVICE)]
+    return any(0 < overlap.time - span.end <= REPAIR_SECONDS + history.margin for span in spans)
+
+
+def orphans_are_killed(history):
+    for name, span in history.orphans.items():
+        if span.end - span.start > REPAIR_SECONDS + history.margin:
+            yield f"{name} lost its row at {clock(span.start)}, and still ran at {clock(span.end)}"
 
 
 def every_rerun_has_its_own_excuse(history):
@@ -73,6 +105,7 @@ def every_rerun_has_its_own_excuse(history):
         reruns = [(a, b) for a, b in itertools.pairwise(starts) if not a.time < history.retries.get(name, 0) < b.time]
         choices = [
             {number for number, excuse in enumerate(history.excuses) if excuses(history, excuse, own, *rerun)}
+            | {("rollback", span.start) for span in history.rollbacks if is_forgotten(history, span, own, *rerun)}
             for rerun in reruns
         ]
         if not can_differ(choices):
@@ -92,6 +125,17 @@ def excuses(history, excuse, entries, earlier, later):
     trouble = next((episode.start for episode in history.episodes if episode.has(excuse.start)), excuse.start)
     ends = [entry.time for entry in entries if entry.word in ("end", "fail")]
     return not any(earlier.time < moment < trouble - history.margin for moment in ends)
+
+
+def is_forgotten(history, rollback, entries, earlier, later):
+    """Whether the start or the outcome of a job's attempt was among the lost commits."""
+    if earlier.job.startswith(SERVICE) or not earlier.time < rollback.end < later.time:
+        return False
+    told = history.acknowledgements.get(earlier.job, [])
+    if any(earlier.time < recorded and known < rollback.start for recorded, known in told):
+        return False
+    ends = [entry.time for entry in entries if entry.word in ("end", "fail") and entry.time > earlier.time]
+    return rollback.has(earlier.time) or any(rollback.start - history.margin < end < rollback.end for end in ends)
 
 
 def can_differ(choices, used=frozenset()):
@@ -120,6 +164,7 @@ INVARIANTS = (
     jobs_end_as_they_ran,
     every_firing_runs,
     attempts_exclude_each_other,
+    orphans_are_killed,
     every_rerun_has_its_own_excuse,
     the_pinned_service_stays,
     gaps_are_bounded,

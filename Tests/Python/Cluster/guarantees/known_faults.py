@@ -9,11 +9,6 @@ KNOWN_FAULTS = (
         r"[/,+](join|store-move|full-restart|rolling-restart|lost-disk|restore)\b",
         r"every_rerun_has_its_own_excuse: service:licensed ",
     ),
-    (
-        "Peers try only once to end a dead node's lease, so after a database outage they wait until it expires",
-        r"database-outage(@owner)?\+long-absence",
-        r"gaps_are_bounded: (?!service:pinned)",
-    ),
 )
 
 

@@ -5,12 +5,16 @@ import itertools
 import random
 import re
 
+from harness import SAFE_LEASE
 from live_nodes import STORES
 
 from .events import FAULTS
+from .failovers import FAILOVERS
+from .features import table
 from .orders import ORDERS
+from .partial_faults import PARTIAL_FAULTS
 
-EVENTS = {event.name(): event for event in (*FAULTS, *ORDERS)}
+EVENTS = {event.name(): event for event in (*FAULTS, *FAILOVERS, *PARTIAL_FAULTS, *ORDERS)}
 SIZES, USUAL_SIZE = range(2, 7), 3
 # The node lease, the gossip profile, the round trip to PostgreSQL and `History.margin`. Job leases keep their default.
 SETTINGS = {
@@ -21,6 +25,24 @@ SETTINGS = {
     "patient": {"node_lease": 60, "profile": "wan", "margin": 30},
     "distant": {"database_delay_ms": 10},
     "patient-distant": {"node_lease": 60, "profile": "wan", "margin": 30, "database_delay_ms": 10},
+}
+# In place of those settings, this checks every feature of the manual through one event.
+EVERY_FEATURE = "features"
+# What such a plan changes in "patient", by event.
+FEATURE_SETTINGS = {
+    "long-absence": {"job_lease": SAFE_LEASE},
+    "silent-host": {"job_lease": 600, "node_lease": SAFE_LEASE, "profile": "lan"},
+    "database-outage": {"job_lease": SAFE_LEASE, "node_lease": 120},
+    # Nothing renews a lease while the new program starts.
+    "restart-in-place": {"job_lease": 600},
+    # With PostgreSQL, no node is left to see that the others have died, so the new ones wait for their leases.
+    "lost-disk": {"node_lease": SAFE_LEASE},
+    "brief-silence": {"job_lease": 600, "node_lease": 120},
+    "failover": {"job_lease": 600, "node_lease": 120},
+    # The shortest lease whose renewals PostgreSQL takes in place of the owner.
+    "broken-link": {"job_lease": 45},
+    "hung-disk": {"job_lease": 600},
+    "slow-starts": {"job_lease": 600, "node_lease": SAFE_LEASE},
 }
 
 
@@ -54,7 +76,7 @@ class Plan:
         steps = tuple(Step(event, target or "n1", mark == "+") for mark, event, target in found)
         plan = cls(store, settings, steps, *map(int, size[:1]))
         is_known = settings in SETTINGS and all(step.event in EVENTS for step in plan.steps)
-        if not is_known or str(plan) != text or not plan.is_possible():
+        if not (is_known or plan in single_events()) or str(plan) != text or not plan.is_possible():
             raise ValueError(f"{text} is no possible sequence of {', '.join(EVENTS)}")
         return plan
 
@@ -63,8 +85,21 @@ class Plan:
         return self.size + sum(EVENTS[step.event].adds_node for step in self.steps)
 
     @property
-    def needs_volumes(self):
-        return any(EVENTS[step.event].needs_volumes for step in self.steps)
+    def events(self):
+        return [EVENTS[step.event] for step in self.steps]
+
+    @property
+    def needs_standby(self):
+        return any(event.needs_standby for event in self.events)
+
+    @property
+    def values(self):
+        """What the name of its settings stands for."""
+        if self.settings != EVERY_FEATURE:
+            return SETTINGS[self.settings]
+        # With SQLite, a job waits for a killed owner only while its lease lasts.
+        lease = {"job_lease": SAFE_LEASE if self.store == "postgres" else 600}
+        return SETTINGS["patient"] | lease | FEATURE_SETTINGS.get(self.steps[0].event, {})
 
     def groups(self):
         """Splits the steps into single events and pairs that overlap."""
@@ -75,12 +110,17 @@ class Plan:
 
     def is_possible(self):
         store, spare_nodes = self.store, self.size - 1
-        for event in (EVENTS[step.event] for step in self.steps):
+        for event in self.events:
             spare_nodes -= event.takes_node
             if store not in event.stores or spare_nodes < (1 if store in event.needs_peer_with else 0):
                 return False
+            if spare_nodes + 1 < event.fewest_nodes:
+                return False
             store = event.store_afterwards or store
         if not self.steps or self.steps[0].overlaps or self.size not in SIZES or self.most_nodes not in SIZES:
+            return False
+        # The proxy that adds the delay serves one server.
+        if self.needs_standby and "database_delay_ms" in self.values:
             return False
         groups = [[EVENTS[step.event] for step in group] for group in self.groups()]
         return all(len(group) == 1 or len(group) == 2 and group[1].may_overlap(group[0]) for group in groups)
@@ -99,7 +139,8 @@ def choose(names, store, seed):
     chance = random.Random(f"{seed} {store} {names}")
     targets = ["n1", *(chance.choice(["n1", "owner"]) for _ in names[1:])]
     has_database = store == "postgres" or any(EVENTS[name].store_afterwards for name in names)
-    settings = chance.choice(["defaults", "recommended", *(["distant"] if has_database else [])])
+    can_delay = has_database and not any(EVENTS[name].needs_standby for name in names)
+    settings = chance.choice(["defaults", "recommended", *(["distant"] if can_delay else [])])
     sized = [Plan(store, settings, tuple(map(Step, names, targets)), size) for size in SIZES]
     if not (possible := list(filter(Plan.is_possible, sized))):
         return None
@@ -109,6 +150,12 @@ def choose(names, store, seed):
         if chance.random() < 2 / 3 and (overlapping := dataclasses.replace(plan, steps=steps)).is_possible():
             plan = overlapping
     return plan
+
+
+def single_events():
+    titles = [title for title, _ in table("Events")]
+    listed = [event for event in EVENTS.values() if event.title in titles]
+    return [Plan(store, EVERY_FEATURE, (Step(event.name()),)) for event in listed for store in event.stores]
 
 
 def pairs(seed):

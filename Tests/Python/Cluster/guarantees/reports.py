@@ -6,13 +6,14 @@ from .history import SERVICE, clock
 
 # The delays of docs/guarantees.md, in seconds.
 FAULT_DELAY, STANDSTILL_DELAY, STATUS_RECOVERY, WEBHOOK_RECOVERY = 15, 60, 15, 45
-# The items of `status` that describe members and runners, and are no problems. A stalled node makes some of them true.
+LINK_DELAY, HUNG_DISK_DELAY = 30, 60
+# The items of `status` that describe members and runners. A stalled node makes some of them true, but sends no alert.
 STATES = {"node_unresponsive", "node_stopped", "node_drained", "node_not_ready", "link_down", "jobs_in_transfer"}
 STATES |= {"runners_unavailable", "runners_paused", "runners_moved", "last_run_failed"}
 # The problems that explain why any work stands still. Others must have its runner or service as their subject.
 CAUSES = {"node_down", "node_unhealthy", "database_unavailable", "disk_low"}
 # For how many seconds docs/reference/problems.md keeps a problem listed after its cause.
-AFTERMATH = {"lease_too_short": 300, "run_out_of_order": 3600}
+AFTERMATH = {"lease_too_short": 300, "run_out_of_order": 3600, "commits_lost": 86400}
 
 
 def is_allowed(history, key, moment, delay):
@@ -45,7 +46,8 @@ def problems_are_true(history):
     seen += [("the webhook", alert.time, (alert.kind, alert.subject), alert.cause) for alert in opened]
     false = {}
     for channel, moment, key, cause in seen:
-        if key[0] not in STATES and not is_allowed(history, key, moment, STATUS_RECOVERY + history.margin):
+        is_state = channel == "status" and key[0] in STATES
+        if not is_state and not is_allowed(history, key, moment, STATUS_RECOVERY + history.margin):
             false.setdefault((channel, key), f"{channel} reported {' of '.join(key)} at {clock(moment)}: {cause}")
     yield from false.values()
 

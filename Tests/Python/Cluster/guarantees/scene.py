@@ -7,12 +7,13 @@ import time
 from http.client import HTTPException
 
 from delay_proxy import DelayProxy
-from harness import TRANSIENT, merged
+from harness import TRANSIENT, Stores, merged
 from live_nodes import KEY, PATIENCE, RPCError, wait_for
-from volumes import Volume
 
 from .cluster import JoinedCluster
 from .history import ALL, ALL_BUT_PINNED, JOBS, PINNED, SERVICES, Excuse, History, Pause, Problem, Span, clock
+from .machines import Machines
+from .replication import ReplicatedStores
 
 # The defaults, in seconds.
 JOB_LEASE, NODE_LEASE, RESTART_LIMIT = 60, 15, 30
@@ -24,6 +25,13 @@ class Scene:
     def __init__(self, sandbox, new_store, plan, settings, work):
         """`work` is the class of the workload, which chooses the nodes' configuration."""
         self.sandbox, self.new_store, self.is_shared = sandbox, new_store, plan.store == "postgres"
+        machines = Machines(sandbox, plan)
+        self.network, self.volumes = machines.network, machines.volumes
+        if plan.needs_standby:
+            self.new_store = ReplicatedStores(sandbox)
+        elif self.network:
+            # The server that tests share is outside this network.
+            self.new_store = Stores(sandbox)
         self.database_delay_ms = settings.get("database_delay_ms")
         # The settings of the store, and the URL with which the nodes reach it.
         self.database = self.url = None
@@ -32,12 +40,8 @@ class Scene:
         self.job_lease = settings.get("job_lease", JOB_LEASE)
         self.node_lease = settings.get("node_lease", NODE_LEASE) if self.is_shared else NODE_LEASE
         self.detection = DETECTION[settings.get("profile", "lan")]
-        names = [f"n{number + 1}" for number in range(plan.most_nodes) if plan.needs_volumes]
-        self.volumes = {name: Volume(sandbox, sandbox.path / name, 64) for name in names}
-        for volume in self.volumes.values():
-            # Landlock would keep a deleted file that is right beside the data directory.
-            volume.filler = volume.path / "other-program/filler"
-            volume.filler.parent.mkdir()
+        # It is closed before the sandbox, which would wait forever for a process on a hung disk.
+        self.faults = contextlib.ExitStack()
         self.log = sandbox.enter_context((sandbox.path / "scene.log").open("w", buffering=1))
         self.lock = threading.Lock()
         # The nodes that an event has stopped, frozen or begun to remove.
@@ -57,7 +61,7 @@ class Scene:
             config = merged(config, {"cluster": {"profile": settings["profile"]}})
         if self.is_shared and "node_lease" in settings:
             config = merged(config, {"store": {"postgres": {"lease_seconds": self.node_lease}}})
-        self.cluster = JoinedCluster(sandbox, self.url, plan.size, config, self.work.is_confined)
+        self.cluster = JoinedCluster(sandbox, machines, self.url, plan.size, config, self.work.is_confined)
         self.first, self.last_start = self.cluster.nodes[0], time.time()
         self.repeat(0.1, self.note_states)
 
@@ -85,6 +89,12 @@ class Scene:
         thread.start()
         self.sandbox.callback(stop)
         return stop
+
+    def inject(self, fault):
+        """Enters a context manager until the plan ends. Returns a function that leaves it sooner."""
+        stack = self.faults.enter_context(contextlib.ExitStack())
+        stack.enter_context(fault)
+        return stack.close
 
     def linger(self, condition, bound):
         """Waits for a condition, but only until its absence violates a bound. The invariants then report that."""
@@ -209,6 +219,9 @@ class Scene:
     def outlasts_job_leases(self, since):
         """A lease is renewed after a third of its time, and its job is killed after nine tenths."""
         return time.time() - since > self.job_lease / 2
+
+    def outlasts_node_lease(self, since):
+        return time.time() - since > self.node_lease * 0.8 - 5
 
     def note_absence(self, node, since):
         """With PostgreSQL, any node can renew the leases of an absent owner."""

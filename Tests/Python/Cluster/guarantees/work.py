@@ -125,6 +125,9 @@ class Work:
     def starts(self, name):
         return [entry for entry in ledger.entries(self.app) if (entry.word, entry.job) == ("start", name)]
 
+    def is_running(self, name):
+        return bool(self.starts(name)) and is_locked(self.app / f"{name}.lock")
+
     def signal_mark(self, name):
         return self.app / f"{name}.signalled"
 

@@ -1,0 +1,72 @@
+"""A private loopback network, which can drop the packets between two nodes."""
+
+import contextlib
+import ctypes
+import itertools
+import os
+import shutil
+import subprocess
+
+import pytest
+
+CLONE_NEWNET = 0x40000000
+FIRST_GROUP = 61000
+OWN_NAMESPACE = "/proc/thread-self/ns/net"
+# Packets are dropped on arrival, because their sender would otherwise get an error.
+RULES = """table ip cut {{
+  chain sent {{
+    type filter hook output priority 0
+    meta skgid {groups[0]} th dport {ports[1]} ct mark set {mark}
+    meta skgid {groups[1]} th dport {ports[0]} ct mark set {mark}
+  }}
+  chain received {{
+    type filter hook input priority 0
+    ct mark {mark} drop
+  }}
+}}
+"""
+
+
+class Network:
+    """Moves the calling thread, with the threads and processes that it starts, into a new network namespace.
+
+    The thread returns when the sandbox closes. The namespace has no name, so it ends with its last process.
+    """
+
+    def __init__(self, sandbox):
+        libc, self.marks = ctypes.CDLL(None), itertools.count(1)
+        former = os.open(OWN_NAMESPACE, os.O_RDONLY)
+        sandbox.callback(os.close, former)
+        if not all(map(shutil.which, ("ip", "nft"))) or libc.unshare(CLONE_NEWNET):
+            pytest.skip("network namespaces need root, ip and nft")
+
+        @sandbox.callback
+        def leave():
+            assert libc.setns(former, CLONE_NEWNET) == 0
+
+        self.namespace = os.readlink(OWN_NAMESPACE)
+        subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+        try:
+            self.nft(RULES.format(groups=(1, 2), ports=(1, 2), mark=1), "--check")
+        except subprocess.CalledProcessError:
+            pytest.skip("network namespaces need nftables with connection tracking to drop packets")
+
+    def group(self, node):
+        """All nodes have the same address, so a socket's group identifies the sender."""
+        return FIRST_GROUP + int(node.name.removeprefix("n"))
+
+    def wrapper(self, node):
+        return ["setpriv", f"--regid={self.group(node)}", "--keep-groups"]
+
+    @contextlib.contextmanager
+    def cut(self, *pair):
+        ports = [node.peers.rpartition(":")[2] for node in pair]
+        self.nft(RULES.format(groups=list(map(self.group, pair)), ports=ports, mark=next(self.marks)))
+        try:
+            yield
+        finally:
+            self.nft("delete table ip cut\n")
+
+    def nft(self, script, *flags):
+        assert os.readlink(OWN_NAMESPACE) == self.namespace, "this thread is outside the test's network"
+        subprocess.run(["nft", *flags, "--file", "-"], input=script, text=True, check=True)

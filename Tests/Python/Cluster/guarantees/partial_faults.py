@@ -1,0 +1,130 @@
+"""The events in which a node stays up, but a link, its disk or its loop stalls."""
+
+import itertools
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+from .event import Event
+from .events import OF_ABSENCE, BrokenMachine, RestartInPlace
+from .history import FIRINGS, JOBS, UNPINNED
+from .reports import HUNG_DISK_DELAY, LINK_DELAY
+
+
+def removes_nodes(event):
+    """Whether an overlapping event may take away a node that has a fault, or the means to report it."""
+    if isinstance(event, RestartInPlace):
+        return True
+    return event and (event.is_outage or event.takes_node or event.store_afterwards)
+
+
+class BrokenLink(Event):
+    """It lasts longer than the job leases. Clients and the worker call a third node, which reaches both ends."""
+
+    title, needs_network, fewest_nodes = "Broken link", True, 3
+    may_fail_restarts = True
+
+    @classmethod
+    def may_overlap(cls, earlier):
+        return super().may_overlap(earlier) and earlier is not cls
+
+    def begin(self):
+        scene = self.scene
+        self.ends = (self.target, next(node for node in scene.cluster.nodes if node is not self.target))
+        names = [node.name for node in self.ends]
+        scene.note(f"packets between {' and '.join(names)} are dropped")
+        self.repair, self.since = scene.inject(scene.network.cut(*self.ends)), time.time()
+        self.report = self.require("link_down", "|".join(names), LINK_DELAY)
+        if removes_nodes(self.other):
+            self.report.close()
+        self.is_partition = False
+        self.stop_watching = scene.repeat(0.1, self.note_partition)
+
+    def note_partition(self):
+        """Without a third node, each end takes the other for failed."""
+        scene = self.scene
+        if self.is_partition or set(scene.available) != set(self.ends):
+            return
+        self.is_partition = True
+        scene.allow(*(("node_down", node.name) for node in self.ends), *OF_ABSENCE)
+        if not scene.is_shared:
+            scene.was_split = True
+            scene.excuse(f"{FIRINGS}|{UNPINNED}", splits=True)
+
+    def recover(self):
+        scene = self.scene
+        time.sleep(max(self.since + scene.job_lease + 1 - time.time(), 0))
+        self.report.close()
+        self.stop_watching()
+        self.repair()
+        scene.note("the link is back")
+
+
+class HungDisk(BrokenMachine):
+    title, needs_loop_devices = "Hung disk", True
+    may_fail_restarts = refuses_writes = True
+
+    @classmethod
+    def may_overlap(cls, earlier):
+        return super().may_overlap(earlier) and earlier is not cls
+
+    def begin(self):
+        scene = self.scene
+        scene.note(f"the disk of {self.target.name} hangs")
+        self.breaks("node_unhealthy", HUNG_DISK_DELAY)
+        self.pause = scene.pause(JOBS, HUNG_DISK_DELAY)
+        self.repair = scene.inject(scene.volumes[self.target.name].frozen())
+        if removes_nodes(self.other):
+            self.report.close()
+
+    def has_moved(self):
+        return self.scene.owners().get(self.probe) not in (None, self.target.name)
+
+    def recover(self):
+        scene = self.scene
+        scene.linger(self.has_moved, self.pause.end - (scene.history.margin if self.other else 0))
+        assert self.other or not self.has_probe or self.has_moved(), f"the runners stay: {scene.owners()}"
+        self.repair()
+        self.pause.close()
+        self.heals()
+        scene.note("the disk is back")
+
+
+class SlowStarts(Event):
+    """Together, the starts block the owner's loop for as long as the default node lease."""
+
+    title, services = "Burst of slow starts", 100
+    # Only debug builds read it.
+    variables = {"HERO_TEST_SPAWN_DELAY_MS": "150"}
+    numbers = itertools.count()
+
+    def prepare(self):
+        super().prepare()
+        scene, self.runner = self.scene, f"burst{next(self.numbers)}"
+        owner = next(node for node in (self.target, *scene.cluster.nodes) if not scene.is_drained(node))
+        scene.cluster.runner(self.runner, owner)
+        # The services wait for their runner, so that they all start at the same moment.
+        scene.call("stop_runner", actor_id=self.runner)
+        self.names = {f"{self.runner}-{number}" for number in range(self.services)}
+        self.call_for_each("service.create", runner=self.runner, payload="exec sleep 9999")
+
+    def call_for_each(self, method, **params):
+        with ThreadPoolExecutor(10) as pool:
+            list(pool.map(lambda name: self.scene.call(method, name=name, **params), self.names))
+
+    def begin(self):
+        self.scene.note(f"{self.services} services start")
+        self.scene.call("start_runner", actor_id=self.runner)
+
+    def waiting(self):
+        time.sleep(1)
+        return self.names - {each["name"] for each in self.scene.call("service.list") if each["state"] == "running"}
+
+    def recover(self):
+        if self.other and self.other.is_outage:
+            self.wait_for("the end of the other event", self.other.is_over.is_set)
+        self.wait_for(lambda: f"{len(self.waiting())} more services to run", lambda: not self.waiting())
+        self.scene.note("the services run")
+        self.call_for_each("service.delete")
+
+
+PARTIAL_FAULTS = (BrokenLink, HungDisk, SlowStarts)
