@@ -1,9 +1,11 @@
 """Stops the PostgreSQL server behind a store, and starts it again."""
 
 import contextlib
+import functools
 import os
 import signal
 import subprocess
+import time
 from pathlib import Path
 
 from harness import sql
@@ -30,3 +32,36 @@ def outage(store):
     finally:
         wait_for("the database to exit", lambda: not pid_file.exists())
         subprocess.run([ROOT / "scripts/postgres", "start", data.parent, port], check=True, cwd="/", env=ENVIRONMENT)
+
+
+@contextlib.contextmanager
+def stall(store):
+    """Freezes the server, whose connections stay open."""
+    data = Path(sql(store["postgres"]["url"], "SHOW data_directory"))
+    postmaster = int((data / "postmaster.pid").read_text().split()[0])
+    with contextlib.ExitStack() as stack:
+
+        def freeze(pid):
+            os.kill(pid, signal.SIGSTOP)
+            stack.callback(os.kill, pid, signal.SIGCONT)
+
+        # A stopped postmaster neither starts nor reaps children.
+        freeze(postmaster)
+        wait_for("the postmaster to stop", lambda: "(stopped)" in Path(f"/proc/{postmaster}/status").read_text())
+        for child in Path(f"/proc/{postmaster}/task/{postmaster}/children").read_text().split():
+            freeze(int(child))
+        yield
+
+
+def wait_for_renewals(url, nodes, count=2):
+    """Waits until each node has renewed its lease `count` more times."""
+
+    def beats():
+        return set(sql(url, "SELECT name, session, beat FROM hero_nodes WHERE NOT is_over").split())
+
+    def renewed_since(before):
+        time.sleep(0.3)  # Each query starts a process.
+        return {row.split("|")[0] for row in beats() - before} >= {node.name for node in nodes}
+
+    for _ in range(count):
+        wait_for("lease renewals", functools.partial(renewed_since, beats()))
