@@ -1,0 +1,74 @@
+"""Client commands while the database or the node is down."""
+
+from database import outage
+from harness import ENDLESS_LEASE, Cluster, settled, sql, with_lease
+from live_nodes import BINARY, KEY, PATIENCE, job, wait_for
+
+RUNNERS = {"runners": [{"name": "default"}]}
+UNREACHABLE, REFUSED = 3, 4
+# Notes each job that a transaction leaves in the status `created`.
+NOTE_UNQUEUED_JOBS = """
+CREATE TABLE unqueued (id TEXT);
+CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS
+  'BEGIN INSERT INTO unqueued SELECT id FROM hero_jobs WHERE id = NEW.id AND status = 0; RETURN NULL; END';
+CREATE CONSTRAINT TRIGGER note AFTER INSERT ON hero_jobs INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION note();
+"""
+
+
+class Command:
+    def __init__(self, node, name, *arguments, **variables):
+        self.log = node.sandbox.path / f"{name}.log"
+        variables |= {"HERO_ENDPOINTS": node.address, "HERO_SECRET": KEY}
+        self.process = node.sandbox.spawn(name, [BINARY, *arguments], **variables)
+
+    def expect(self, status, text=""):
+        assert self.process.wait(PATIENCE) == status and text in self.log.read_text(), self.log.read_text()
+
+
+def test_job_submit_never_commits_a_job_without_queueing_it(sandbox, new_store):
+    store = new_store("postgres")
+    url, cluster = store["postgres"]["url"], Cluster(sandbox, store, 2)
+    n1, n2 = cluster.nodes
+    cluster.runner("default", n1)
+    sql(url, NOTE_UNQUEUED_JOBS)
+    settled(n1, "jobs.create", job=job("created", "default"))
+    for node in n1, n2:
+        node.cli("job", "submit", "--id", f"via-{node.name}", "--unique", node.name, "true")
+    assert sql(url, "SELECT id FROM unqueued").split() == ["created"]
+
+    cluster.kill(n1)
+    n2.cli("job", "submit", "--id", "ownerless", "--unique", "ownerless", "--patience", "10m", "true")
+    assert sql(url, "SELECT id FROM unqueued").split() == ["created"]
+
+
+def test_patience_outlasts_the_database_and_the_node(sandbox, new_store):
+    store = with_lease(new_store("postgres"), ENDLESS_LEASE)
+    cluster = Cluster(sandbox, store, 1, RUNNERS)
+    [node] = cluster.nodes
+    node.cli("job", "run", "--id", "earlier", "true")
+    status = "job", "status", "earlier"
+
+    with outage(store):
+        wait_for("the node to notice the outage", lambda: not node.is_ready())
+        reading = Command(node, "reading", *status, HERO_PATIENCE="10m")
+        submitting = Command(node, "submitting", "job", "submit", "--patience", "10m", "--unique", "sync", "true")
+        running = Command(node, "running", "job", "run", "--patience", "10m", "echo hello")
+        impatient = Command(node, "impatient", *status)
+        # The flag overrides the variable.
+        Command(node, "brief", *status, "--patience", "2s", HERO_PATIENCE="10m").expect(UNREACHABLE)
+        impatient.expect(REFUSED)
+    reading.expect(0, "completed")
+    submitting.expect(0)
+    running.expect(0, "hello\n")
+    wait_for(node.jobs, lambda: [each["status"] for each in node.jobs()] == ["completed"] * 3)
+
+    refusal = node.cli("job", "status", "absent", check=False).returncode
+    Command(node, "absent", "job", "status", "absent", "--patience", "10m").expect(refusal, "absent")
+    Command(node, "flag", *status, "--patience", "soon").expect(2, "--patience")
+    Command(node, "variable", *status, HERO_PATIENCE="soon").expect(2, "HERO_PATIENCE")
+
+    cluster.stop(node)
+    waiting = Command(node, "waiting", *status, "--patience", "10m")
+    Command(node, "down", *status, "--patience", "2s").expect(UNREACHABLE)
+    cluster.start(node)
+    waiting.expect(0, "completed")
