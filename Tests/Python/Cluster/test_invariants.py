@@ -2,7 +2,20 @@
 
 import pytest
 from guarantees import driver, known_faults
-from guarantees.history import JOBS, PINNED, Alert, Excuse, History, Outcome, Pause, Problem, Span, Status, clock
+from guarantees.history import (
+    JOBS,
+    LEASED,
+    PINNED,
+    Alert,
+    Excuse,
+    History,
+    Outcome,
+    Pause,
+    Problem,
+    Span,
+    Status,
+    clock,
+)
 from guarantees.invariants import INVARIANTS, violations
 from ledger import Entry
 
@@ -69,8 +82,8 @@ def paused(start, end, **fields):
     return add("pauses", Pause(start=start, end=end, **fields))
 
 
-def listed(key, start, end):
-    return lambda history: [each.items.update({key: ""}) for each in history.statuses if start <= each.time <= end]
+def listed(key, start, end, text=""):
+    return lambda history: [each.items.update({key: text}) for each in history.statuses if start <= each.time <= end]
 
 
 def alerted(key, start, end=None):
@@ -83,6 +96,12 @@ def allowed(key, start=100, end=300):
 
 def reported(key, start):
     return [allowed(key), listed(key, start, 300), alerted(key, start, 310)]
+
+
+def lost_between(start, end):
+    """`job` is lost at 95, and `status` names this period."""
+    text = f"commits from between 1970-01-01T{clock(start)}Z and 1970-01-01T{clock(end)}Z are missing"
+    return [gone("job"), put("submissions", "job", 95), ROLLBACK, allowed(COMMITS), listed(COMMITS, 110, END, text)]
 
 
 FAILED = put("outcomes", "job", Outcome("failed", 2, 3, None))
@@ -148,6 +167,7 @@ BAD = {
         "it runs again before the promotion": [ran("job", "start n1 92, end n1 93, start n2 95"), ROLLBACK],
         "two reruns for one promotion": [ran("job", "start n1 95, start n1 101, start n1 105, end n1 106"), ROLLBACK],
         "lost commits restart a service": [ran(WEB, "start n1 95, start n1 101"), ROLLBACK],
+        "it had no job lease to lose": [ran("own-0", "start n1 2, start n1 101"), killed("n1", 100, names=LEASED)],
         "a service restarts": [ran(WEB, "start n1 2, start n1 101"), killed("n1", 100, names=JOBS)],
         "it restarts instead of moving": [ran(WEB, "start n1 2, start n1 101"), killed("n1", 100, moves=True)],
     },
@@ -174,6 +194,7 @@ BAD = {
         "it is resolved too soon": [*CRASH, listed(DOWN, 102, 300), alerted(DOWN, 102, 120)],
         "as another problem": [*CRASH, *reported(FAILING, 102)],
     },
+    "lost_periods_are_named": {"it begins too late": lost_between(96, 100), "it ends too soon": lost_between(70, 80)},
     "standstills_are_reported": {
         "only in status": [*STANDSTILL, allowed(FAILING), listed(FAILING, 160, 300)],
         "only by the webhook": [*STANDSTILL, allowed(FAILING), alerted(FAILING, 160, 310)],
@@ -193,6 +214,8 @@ GOOD = {
     "a disk is lost": [gone("job"), gone(RUN), add("losses", Span(start=0, end=105))],
     "a submission and a firing are lost": [gone("job"), put("submissions", "job", 95), gone(RUN), ROLLBACK],
     "a part of a log is lost": [logged("1\n4\nend 4\n"), ROLLBACK],
+    "the lost period is named": lost_between(90, 100),
+    "a job's lease ends": [TWICE, killed("n1", 100, names=LEASED)],
     "an outcome is lost": [ENDED_TWICE, put("acknowledgements", "job", [(98, 99)]), ROLLBACK],
     "a start is lost": [overlapped("job", 95, 101), put("orphans", "lost", Span(start=100, end=120)), ROLLBACK],
     "lost commits stay listed": [allowed(COMMITS), listed(COMMITS, 110, END), alerted(COMMITS, 110)],

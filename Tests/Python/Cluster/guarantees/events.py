@@ -10,7 +10,7 @@ from live_nodes import BINARY, job
 from volumes import disk, low_disks
 
 from .event import Event
-from .history import ALL, ALL_BUT_PINNED, EVERYWHERE, FIRINGS, JOBS, NODES, SERVICES, UNPINNED, Span
+from .history import ALL, ALL_BUT_PINNED, EVERYWHERE, FIRINGS, JOBS, LEASED, NODES, SERVICES, UNPINNED, Span
 from .reports import FAULT_DELAY, STANDSTILL_DELAY
 from .scene import RESTART_LIMIT
 
@@ -128,8 +128,7 @@ class SilentHost(NodeFault):
             return
         self.target.excuse = scene.excuse(UNPINNED, moves=True, **scope)
         if scene.outlasts_job_leases(self.since):
-            # Only the jobs of the runner `own` never have a job lease.
-            self.target.excuse = scene.excuse(f"(?!own-){JOBS}", **scope)
+            self.target.excuse = scene.excuse(LEASED, **scope)
 
 
 class BriefSilence(SilentHost):

@@ -120,6 +120,11 @@ class Features:
     def before_files_vanish(self):
         pass
 
+    def busy_peer(self, owner):
+        peers = self.find(jobs.Peers)
+        names = {peers.get(name)["attempts"][0]["node"] for name in peers.held} - {owner.name}
+        return next(node for node in self.scene.cluster.nodes if node.name in names)
+
     def await_progress(self):
         pass
 

@@ -12,6 +12,8 @@ NODES, EVERYWHERE = r"n\d+", ".*"
 SERVICE = "service:"
 # Patterns for the names in the ledger, and for those of the probes: the runners of the streams, and the services.
 ALL, SERVICES, JOBS, FIRINGS = ".*", f"{SERVICE}.*", f"(?!{SERVICE}).*", ".*@.*"
+# The jobs that can have a job lease. Those of the runner `own` and of the schedules run on their owner.
+LEASED = f"(?!(steady-)?own-|{FIRINGS}){JOBS}"
 PINNED = f"{SERVICE}pinned"
 UNPINNED, ALL_BUT_PINNED = f"(?!{PINNED}){SERVICES}", f"(?!{PINNED}).*"
 

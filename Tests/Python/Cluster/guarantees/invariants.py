@@ -170,6 +170,7 @@ INVARIANTS = (
     gaps_are_bounded,
     reports.problems_are_true,
     reports.faults_are_reported,
+    reports.lost_periods_are_named,
     reports.standstills_are_reported,
     reports.recovery_is_reported,
 )

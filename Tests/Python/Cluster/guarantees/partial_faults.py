@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from .event import Event
 from .events import OF_ABSENCE, BrokenMachine, RestartInPlace
-from .history import FIRINGS, JOBS, UNPINNED
+from .history import FIRINGS, JOBS, LEASED, UNPINNED
 from .reports import HUNG_DISK_DELAY, LINK_DELAY
 
 
@@ -18,7 +18,7 @@ def removes_nodes(event):
 
 
 class BrokenLink(Event):
-    """It lasts longer than the job leases. Clients and the worker call a third node, which reaches both ends."""
+    """It lasts longer than the job leases. A third node reaches both ends."""
 
     title, needs_network, fewest_nodes = "Broken link", True, 3
     may_fail_restarts = True
@@ -27,16 +27,21 @@ class BrokenLink(Event):
     def may_overlap(cls, earlier):
         return super().may_overlap(earlier) and earlier is not cls
 
+    def prepare(self):
+        super().prepare()
+        self.ends = (self.target, self.scene.work.busy_peer(self.target))
+        self.owners = set(self.scene.owners().values())
+
     def begin(self):
         scene = self.scene
-        self.ends = (self.target, next(node for node in scene.cluster.nodes if node is not self.target))
         names = [node.name for node in self.ends]
         scene.note(f"packets between {' and '.join(names)} are dropped")
         self.repair, self.since = scene.inject(scene.network.cut(*self.ends)), time.time()
         self.report = self.require("link_down", "|".join(names), LINK_DELAY)
         if removes_nodes(self.other):
             self.report.close()
-        self.is_partition = False
+        # With SQLite, only its owner can renew a job's lease.
+        self.needs_link, self.is_partition = not scene.is_shared, False
         self.stop_watching = scene.repeat(0.1, self.note_partition)
 
     def note_partition(self):
@@ -57,6 +62,14 @@ class BrokenLink(Event):
         self.stop_watching()
         self.repair()
         scene.note("the link is back")
+        if self.needs_link:
+            self.excuse_jobs_across()
+
+    def excuse_jobs_across(self):
+        self.owners |= set(self.scene.owners().values())
+        for owner, holder in itertools.permutations(self.ends):
+            if owner.name in self.owners:
+                self.scene.excuse(LEASED, place=holder.name, start=self.since)
 
 
 class HungDisk(BrokenMachine):

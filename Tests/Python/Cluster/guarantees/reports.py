@@ -1,6 +1,8 @@
 """The invariants about what `status` and the default webhook report."""
 
 import math
+import re
+from datetime import datetime
 
 from .history import SERVICE, clock
 
@@ -61,6 +63,19 @@ def faults_are_reported(history):
         if problem.must_stay and last:
             ever, at_last = (silent_channels(history, at, problem.end, problem.matches) for at in (problem.start, last))
             yield from (f"{each} dropped {what} before {clock(problem.end)}" for each in at_last if each not in ever)
+
+
+def lost_periods_are_named(history):
+    """An operator who submits the jobs of the named periods again must not miss any."""
+    causes = {text for each in history.statuses for key, text in each.items.items() if key[0] == "commits_lost"}
+    named = [times for cause in causes for times in re.findall(r"between (\S+Z) and (\S+Z)", cause)]
+    periods = [[datetime.fromisoformat(text).timestamp() for text in times] for times in named]
+    for name, submitted in history.submissions.items() if causes else ():
+        if name in history.outcomes or not any(rollback.has(submitted) for rollback in history.rollbacks):
+            continue
+        is_named = any(start <= submitted <= end + history.margin for start, end in periods)
+        if not is_named and not any(loss.has(submitted) for loss in history.losses):
+            yield f"{name} was acknowledged at {clock(submitted)} and is gone, but status names {named}"
 
 
 def standstills_are_reported(history):

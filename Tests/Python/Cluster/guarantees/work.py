@@ -176,6 +176,10 @@ class Work:
 
         wait_for("the running jobs to open their scripts", have_scripts, self.scene.patience)
 
+    def busy_peer(self, owner):
+        """Returns a node that runs a job for the owner. It is not the last one, which clients call."""
+        return next(node for node in self.scene.cluster.nodes if node is not owner)
+
     def end_running_jobs(self):
         self.first_gate.open()
         self.end_round()
