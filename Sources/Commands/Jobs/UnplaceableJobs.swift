@@ -15,7 +15,7 @@ extension NodeConnection {
       if seen.contains(needs) { continue }
       seen.append(needs)
       guard seen.count <= maximumLookups,
-        let job = try? await silent.call("job.get", ["job_id": .string(id)], timeout: .seconds(1))
+        let job = try? await silent.call("job.get", ["job_id": .string(id)], timeout: .seconds(5))
       else { return }
       if let reason = job["waiting"]?.stringValue, MessageText.isUnplaceable(reason) {
         StandardStreams.error(WaitingReason.warning(about: id, reason))

@@ -224,8 +224,8 @@ actor ClusterScene {
     for client in clients.values { await client.close() }
     for (name, node) in nodes {
       if showLogs { print("=== \(name)\n\(node.log.suffix(4000))") }
-      Glibc.kill(node.pid, SIGCONT)
-      Glibc.kill(node.pid, SIGKILL)
+      // The PID of a node that has exited may belong to another test by now.
+      if !node.child.isReaped { Glibc.kill(node.pid, SIGKILL) }
       _ = await node.exit()
     }
     nodes = [:]

@@ -111,7 +111,7 @@ final class CommandLineTool {
   func interrupt() { Glibc.kill(pid, SIGINT) }
   func terminate() { Glibc.kill(pid, SIGTERM) }
   func hangUp() { Glibc.kill(pid, SIGHUP) }
-  func kill() { Glibc.kill(pid, SIGKILL) }
+  func kill() { if isRunning { Glibc.kill(pid, SIGKILL) } }
   func pause() { Glibc.kill(pid, SIGSTOP) }
   func resume() { Glibc.kill(pid, SIGCONT) }
 

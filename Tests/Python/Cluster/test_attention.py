@@ -57,14 +57,14 @@ def follow(node, output):
 def submit_unplaceable(node, prefix, *flags):
     """Runs `job submit`, and returns the id that it passed and the finished process.
 
-    The command omits its warning if the lookup takes over a second, so a slow one without it is repeated.
+    The command omits its warning if the lookup takes over five seconds, so a slow one without it is repeated.
     """
     numbers = itertools.count()
 
     def attempt():
         name, begun = f"{prefix}{next(numbers)}", time.monotonic()
         done = node.cli("job", "submit", f"--id={name}", *flags, "true")
-        if done.stderr.startswith("warning: job") or time.monotonic() - begun < 1:
+        if done.stderr.startswith("warning: job") or time.monotonic() - begun < 5:
             return name, done
         node.call("jobs.stop", ids=done.stdout.splitlines())
 
