@@ -11,12 +11,7 @@ package enum SetupCheck {
     -> PostgresJobStoreError?
   {
     let outcome = await loop.withTimeout(timeout) { () -> PostgresJobStoreError? in
-      if ConnectionString.problem(with: options.url) == nil, SystemAuthorities.areIgnored(by: options.url) {
-        return PostgresJobStoreError(
-          description:
-            "libpq \(ClientLibrary.version) does not check the server against sslrootcert=system in this sslmode",
-          remedy: "set sslmode=verify-full")
-      }
+      if let problem = ignoredAuthorities(in: options.url) { return problem }
       do throws(PostgresError) {
         let connection = try await options.connect(on: loop)
         defer { connection.close() }
@@ -29,6 +24,16 @@ package enum SetupCheck {
     }
     let silence = PostgresError.unanswered("the database did not respond within \(timeout.components.seconds) s")
     return outcome ?? PostgresJobStoreError(description: "\(silence)", remedy: silence.connectionRemedy)
+  }
+
+  /// Finds a connection string that asks for the system's CAs in vain. It does not connect.
+  package static func ignoredAuthorities(in url: String) -> PostgresJobStoreError? {
+    guard url.contains("sslrootcert"), ConnectionString.problem(with: url) == nil, SystemAuthorities.areIgnored(by: url)
+    else { return nil }
+    return PostgresJobStoreError(
+      description:
+        "libpq \(ClientLibrary.version) does not check the server against sslrootcert=system in this sslmode",
+      remedy: "set sslmode=verify-full")
   }
 
   /// Throws if the database has the wrong encoding, or is behind a pooler in the wrong mode.

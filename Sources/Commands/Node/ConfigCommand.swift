@@ -51,7 +51,11 @@ struct ConfigCommand: ParsableCommand {
         file: file, environment: environment, appliesEnvironment: false, missingSecrets: .areWarnings)
       var problems: [ConfigurationProblem] = []
       var warnings: [ConfigurationProblem] = []
-      do throws(ConfigurationError) { warnings = try loader.load().warnings } catch {
+      do throws(ConfigurationError) {
+        let loaded = try loader.load()
+        warnings = loaded.warnings
+        if let warning = loaded.configuration.databaseWarning { StandardStreams.error("warning: \(warning)\n") }
+      } catch {
         (problems, warnings) = (error.problems, error.warnings)
       }
       if strict { (problems, warnings) = (problems + warnings, []) }
