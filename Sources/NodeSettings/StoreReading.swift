@@ -22,7 +22,7 @@ struct StoreReading {
       store.section("sqlite") { $0.fill(&path, "path", .string("a path")) }
       store.section("postgres") { postgres in
         url = postgres.optional("url", .secret)
-        postgres.fill(&options.lease, "lease_seconds", seconds: 3...Double(PeerLease.maximumSeconds))
+        postgres.fill(&options.lease, "lease_seconds", seconds: PeerLease.allowedSeconds)
         postgres.fill(&options.connections, "connections", .int(3...100))
       }
       return store

@@ -62,12 +62,16 @@ struct Batch {
     results[2].rows.map { ($0.name(0), $0.int(1)!) }
   }
 
+  func lastEvent(_ results: [QueryResult]) -> LogMark? {
+    changes.logsEvents ? results.dropLast(closing.count).last?.first.map(LogMark.init) : nil
+  }
+
   /// Returns the new record of each job that the transaction changed, with placeholders for deleted jobs.
   func changed(_ results: [QueryResult]) -> [JobID: JobRecord] {
     var changed: [JobID: JobRecord] = [:]
     var created: [JobID: JobRecord] = [:]
     for (step, record, _, _) in changes.creations { created[step.id] = record }
-    for result in results.dropFirst(preamble.count).dropLast(closing.count) {
+    for result in results.dropFirst(preamble.count).dropLast(closing.count + (changes.logsEvents ? 1 : 0)) {
       for row in result.rows {
         let id = JobID(trusted: row.text(0)!)
         // Only transitions return whole records.

@@ -11,6 +11,7 @@ import Logging
 final class Committer {
   /// Called after each commit with the `last_arrival` of its runners, before `onApplied`.
   var onArrivals: ([(runner: RunnerName, last: Int64)]) -> Void = { _ in }
+  var onLogged: (LogMark) -> Void = { _ in }
   /// Called for each committed step, before its caller resumes.
   var onApplied: (PendingStep, JobRecord) -> Void = { _, _ in }
 
@@ -251,6 +252,7 @@ final class Committer {
     statistics.steps += batch.steps.count
     // Do this before resuming callers, so that jobs enqueued earlier by other nodes stay ahead of theirs.
     onArrivals(batch.arrivals(results))
+    if let mark = batch.lastEvent(results) { onLogged(mark) }
     let changed = batch.changed(results)
     var unresolved: [PendingStep] = []
     for step in batch.steps {

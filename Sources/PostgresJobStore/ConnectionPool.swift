@@ -36,6 +36,7 @@ final class ConnectionPool {
   var onEvent: (Event) -> Void = { _ in }
   /// Returns whether connections to a read-only server must be rejected.
   var requiresPrimary: () -> Bool = { false }
+  var usedNumbers = Sequences.Used()
 
   private let context: StoreContext
   private(set) var writer: Connector!
@@ -328,6 +329,7 @@ final class ConnectionPool {
     writerIdentity.number = number
     if lastServer == nil || connection.server?.differs(from: lastServer) == true {
       try await Sequences.advance(on: connection, logger: context.logger)
+      try await Sequences.skip(usedNumbers, on: connection, logger: context.logger)
     }
   }
 

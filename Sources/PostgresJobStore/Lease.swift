@@ -72,6 +72,20 @@ struct LeaseWatch: Sendable {
   private var connected: ContinuousClock.Instant?
   /// The number of the current control connection, which grows with each reconnect.
   private(set) var connection = 0
+  /// The current series of this process's own renewals without a gap: when the first was confirmed, and the last sent.
+  private var renewals: (since: ContinuousClock.Instant, lastSent: ContinuousClock.Instant)?
+
+  /// A stall of the database that is too short to cause such a gap cannot keep a peer silent for the whole limit.
+  private static let longestGap = PeerLease.longestRenewalInterval + .seconds(3)
+
+  mutating func noteOwnRenewal(sent: ContinuousClock.Instant, now: ContinuousClock.Instant) {
+    renewals = (now - timeOfOwnRenewals(at: now), sent)
+  }
+
+  private func timeOfOwnRenewals(at now: ContinuousClock.Instant) -> Duration {
+    guard let renewals, now - renewals.lastSent <= Self.longestGap else { return .zero }
+    return now - renewals.since
+  }
 
   /// Restarts all measurements, because a new connection may lead to another server with older rows.
   mutating func connected(at now: ContinuousClock.Instant) {
@@ -93,10 +107,12 @@ struct LeaseWatch: Sendable {
     }
     seen = present
     return rows.map { row in
-      PeerLease(
+      var lease = PeerLease(
         session: row.session, node: row.node, beat: row.beat, length: row.length,
         silence: present[row.session]!.since.duration(to: now), watched: (connected ?? now).duration(to: now),
         connection: connection)
+      lease.witnessedSilence = min(lease.silence, timeOfOwnRenewals(at: now))
+      return lease
     }
   }
 }

@@ -4,13 +4,14 @@ import Logging
 
 /// Acquires, renews and releases the lease of this process.
 ///
-/// The lease is a row of `hero_nodes`. No other process takes this one's runners or running jobs until the row is
+/// The lease is a row of `hero_nodes`. No other process starts this one's running jobs again until the row is
 /// marked `is_over`; `PeerLease` defines who may mark it. This process measures the lease on its own clock from the
 /// moment it sends a renewal, and stops a fifth of the lease early, so its jobs are dead before another node may start
 /// them. A lost lease can be regained: the process then still owns each runner that no other node took meanwhile.
 /// docs/internals/decisions/0016 explains why leases do not use the database's clock.
 final class LeaseKeeper {
   var onEvent: (SharedStoreEvent) -> Void = { _ in }
+  var onRenewal: (_ sent: ContinuousClock.Instant) -> Void = { _ in }
 
   private let context: StoreContext
   private let pool: ConnectionPool
@@ -22,6 +23,9 @@ final class LeaseKeeper {
   private let renewalEnded: Waiters
   /// The address at which peers reach this node; `nil` until it has joined.
   private var address: String?
+  private var hasLastRenewalFailed = false
+  /// The leases of other processes with this node's identity, while they keep this one from inserting its row.
+  private var rivals = LeaseWatch()
 
   init(_ context: StoreContext, pool: ConnectionPool, time: StoreTime) {
     self.context = context
@@ -136,6 +140,7 @@ final class LeaseKeeper {
         return try await renew(on: connection)
       } catch {
         if pool.isClosed { break }
+        hasLastRenewalFailed = true
         context.logger.warning("cannot renew the lease, trying again", metadata: ["reason": "\(error)"])
         guard error.isOutage || error.isUnanswered else { return false }
         // Reconnect this connector, possibly to another server, and try the next one meanwhile.
@@ -147,7 +152,9 @@ final class LeaseKeeper {
   }
 
   private func renew(on connection: PostgresConnection) async throws(PostgresError) -> Bool {
-    let limit = max(context.options.lease / 5, .seconds(1))
+    // A dead connection must be found before peers take the runners, but a slow database must not cost the lease.
+    let longest = max(context.options.lease / 5, .seconds(1))
+    let limit = hasLastRenewalFailed ? longest : min(longest, PeerLease.longestRenewalInterval)
     let begun = ContinuousClock.now
     let renew = Statement(
       name: "renew", sql: "UPDATE hero_nodes SET beat = $2 WHERE session = $1 AND NOT is_over RETURNING now()",
@@ -165,11 +172,9 @@ final class LeaseKeeper {
       parameters: [.int(context.session), Self.newBeat])
     if try await connection.run([revive], within: limit).get()[0].affected == 1 { return renewed(revived) }
     if pool.isClosed { return true }
-    // Another node deleted the ended lease's row when that node started (`begin`). Insert it again, unless another
-    // process now has this node's identity.
-    let others = Statement(
-      sql: "SELECT 1 FROM hero_nodes WHERE instance = $1", parameters: [.text(context.options.instance)])
-    guard try await connection.run([others], within: limit).get()[0].count == 0 else {
+    // Another node deleted the ended lease's row when that node started (`begin`), or the database has lost it. Insert
+    // it again, unless another process now has this node's identity.
+    guard try await removeRivals(on: connection, within: limit) else {
       context.logger.error(
         "another process uses the identity of this node's data directory; this process no longer runs jobs")
       return true
@@ -179,6 +184,31 @@ final class LeaseKeeper {
     _ = try await connection.run([insertLease], within: limit).get()
     return renewed(added)
   }
+
+  /// Deletes the leases of dead processes with this node's identity, which a loss of commits brings back.
+  /// - Returns: whether none is left.
+  private func removeRivals(on connection: PostgresConnection, within limit: Duration) async throws(PostgresError)
+    -> Bool
+  {
+    let query = Statement(
+      sql: """
+        SELECT session, name, beat, CASE WHEN is_over THEN 0 ELSE length END FROM hero_nodes
+        WHERE instance = $1 AND session <> $2
+        """,
+      parameters: [.text(context.options.instance), .int(context.session)])
+    let rows = try await connection.run([query], within: limit).get()[0].rows.map(LeaseWatch.Row.init)
+    for rival in rivals.saw(rows, now: .now) {
+      guard rival.session >> 32 == context.options.site?.prefix || rival.silence >= rival.length else { return false }
+      let delete = Statement(
+        sql: "DELETE FROM hero_nodes WHERE session = $1 AND beat = $2",
+        parameters: [.int(rival.session), .int(rival.beat)])
+      guard try await connection.run([delete], within: limit).get()[0].affected == 1 else { return false }
+    }
+    return true
+  }
+
+  /// Forgets what was measured on the last connection, since the new one may lead to another server.
+  func controlConnected() { rivals.connected(at: .now) }
 
   /// Applies a renewal that was sent at `begun`, and returns whether it gives this process a valid lease.
   @discardableResult
@@ -191,6 +221,8 @@ final class LeaseKeeper {
       lose(
         "it was not renewed for \(lease.length - lease.margin): the database was unreachable, or this node was paused")
     }
+    hasLastRenewalFailed = false
+    onRenewal(begun)
     onEvent(.leaseHeld(end: lease.end(sent: begun)))
     if wasLost {
       context.logger.notice("this node has a lease again")

@@ -34,6 +34,13 @@ extension PostgresJobStore: RunningRowStore {
     return try await committer.write([query])[0].rows.map(JobColumns.record)
   }
 
+  package func confirmedRows(of ids: [JobID]) async throws(JobStoreError) -> [RunningRow] {
+    let query = Statement(
+      sql: "SELECT \(Self.runningColumns) FROM hero_jobs AS j WHERE j.id = ANY($1) AND \(SQL.status) = 2",
+      parameters: [.names(ids)])
+    return try await committer.write([query])[0].rows.map(RunningRow.init)
+  }
+
   package func disown(_ rows: [RunningRow]) async throws(JobStoreError) {
     // Session 0 never has a lease.
     let update = Statement(
@@ -53,6 +60,42 @@ extension PostgresJobStore: RunningRowStore {
   {
     guard !pool.isClosed else { throw .closed }
     return try await renewalRecorder.revocations.submit(.init(id: id, lease: lease, known: known))
+  }
+
+  // MARK: Silent owners
+
+  private static let isLeasedBySilentOwner =
+    "j.id = $1 AND \(SQL.status) = 2 AND split_part(j.lease, ' ', 1) = $2 AND j.session = ANY($3)"
+
+  package func releaseRunners(of lease: PeerLease) async throws(JobStoreError) -> Int {
+    try await peers.releaseRunners(of: lease)
+  }
+
+  package func adopt(ended lease: WorkLease, from silent: [Int64]) async throws(JobStoreError) -> JobRecord? {
+    let adopt = Statement(
+      sql: """
+        UPDATE hero_jobs AS j SET session = $4, node = $5 WHERE \(Self.isLeasedBySilentOwner)
+          AND EXISTS (SELECT 1 FROM hero_runners r WHERE r.name = j.runner AND r.session = $4)
+        RETURNING \(JobColumns.all)
+        """, parameters: Self.identify(lease, silent) + [.int(session), .text(options.node.rawValue)])
+    return try await sharedWrites.write([adopt])[0].first.map(JobColumns.record)
+  }
+
+  package func keep(_ piece: OutputPiece, of lease: WorkLease, for silent: [Int64], limit: Int)
+    async throws(JobStoreError) -> Bool
+  {
+    let room = limit - piece.output.stdout.count - piece.output.stderr.count
+    let condition = """
+      \(Self.isLeasedBySilentOwner) AND \(room) >= (
+        SELECT coalesce(sum(octet_length(p.stdout) + octet_length(p.stderr)), 0) FROM hero_pieces AS p
+        WHERE p.job = $1 AND p.attempt = j.attempt AND p.number <> $4)
+      """
+    let insert = SharedWrites.insert(piece, named: nil, where: condition, Self.identify(lease, silent))
+    return try await sharedWrites.write([insert])[0].affected == 1
+  }
+
+  private static func identify(_ lease: WorkLease, _ sessions: [Int64]) -> [Parameter] {
+    [.text(lease.job.rawValue), .text(String(lease.number, radix: 16)), .ints(sessions)]
   }
 
   private static func identify(_ rows: [RunningRow]) -> [Parameter] {

@@ -115,6 +115,7 @@ public actor PostgresJobStore: SharedJobStore {
   let sizes: TableSizes
   let reserve: VacuumReserve
   private let gauge: ConnectionGauge
+  let witness: CommitWitness
   private var observer: (@Sendable (SharedStoreEvent) -> Void)?
 
   init(_ options: Options, schema: Schema.State, loop: EventLoop, logger: Logger) {
@@ -129,7 +130,7 @@ public actor PostgresJobStore: SharedJobStore {
     sharedWrites = SharedWrites(context, committer: committer)
     lease = LeaseKeeper(context, pool: pool, time: time)
     peers = PeerLeaseMonitor(context, pool: pool)
-    renewalRecorder = RenewalRecorder(context, committer: committer, peers: peers)
+    renewalRecorder = RenewalRecorder(context, committer: committer)
     notifier = Notifier(context, pool: pool, peers: peers)
     records = RecordReader(context, pool: pool)
     ends = EndWatcher(context, pool: pool, records: records)
@@ -141,6 +142,7 @@ public actor PostgresJobStore: SharedJobStore {
     reserve = VacuumReserve(context, pool: pool)
     sizes = TableSizes(context, pool: pool)
     gauge = ConnectionGauge(context, pool: pool)
+    witness = CommitWitness(context, pool: pool)
   }
 
   /// Wires the parts, starts the background tasks and connects.
@@ -156,6 +158,8 @@ public actor PostgresJobStore: SharedJobStore {
     retention.needed = { [unowned self] in try await dependencies(among: $0) }
     committer.onArrivals = { [unowned self] in arrivals.saw($0) }
     committer.onApplied = { [unowned self] in applied($0, $1) }
+    committer.onLogged = { [unowned self] in witness.noteCommit($0) }
+    lease.onRenewal = { [unowned self] in peers.noteOwnRenewal(sent: $0) }
     lease.onEvent = { [unowned self] in observer?($0) }
     arrivals.onEvent = { [unowned self] in observer?($0) }
     context.spawnBackground { await self.ends.pollPeriodically() }
@@ -184,11 +188,13 @@ public actor PostgresJobStore: SharedJobStore {
     case .connected: ends.connected()
     case .outageEnded: observer?(.recovered)
     case .writerConnected:
+      witness.expectLastCommit()
       stalls.answered()
       committer.commitSoon()
     case .writerFailed(let error): committer.writerFailed(error)
     case .controlConnected:
       peers.controlConnected()
+      lease.controlConnected()
       context.spawn { await self.catchUp() }
     case .schemaTooNew: lease.loseToNewerSchema()
     case .notification(let payload): received(payload)
@@ -217,6 +223,7 @@ public actor PostgresJobStore: SharedJobStore {
   private func applied(_ step: PendingStep, _ record: JobRecord) {
     let runner = record.job.runner
     backlogs.assigned(record.position)
+    pool.usedNumbers.position = max(pool.usedNumbers.position, record.position ?? 0)
     switch step.kind {
     case .create, .transition(.enqueue), .transition(.retry):
       if step.isForOwner {
@@ -266,6 +273,10 @@ public actor PostgresJobStore: SharedJobStore {
 
   /// Returns the server's connections if nearly all have been in use lately. It does not wait for the database.
   package func connectionShortage() -> ConnectionUsage? { gauge.shortage() }
+
+  /// Returns the period of the commits that the database has lost in the last day, which begins in 1970 if its start is
+  /// unknown. It does not wait for the database.
+  package func lostPeriod() -> ClosedRange<Timestamp>? { witness.lostPeriod() }
 
   /// Returns why the store does not accept writes, or `nil` if it does.
   public func unavailability() async -> String? {

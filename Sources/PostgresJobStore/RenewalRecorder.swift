@@ -1,6 +1,6 @@
 import JobModel
 
-/// Records the renewals of job leases whose owner is silent, and revokes leases (`RecordedRenewals`).
+/// Records the renewals of job leases whose owner is unreachable, and revokes leases (`RecordedRenewals`).
 ///
 /// The count is in the column `start_ticks`. A leased job has no process on its owner, so the column is otherwise unused,
 /// no release reads it without a `pid`, and the end of the attempt clears it.
@@ -11,20 +11,16 @@ final class RenewalRecorder {
     let known: RecordedRenewals
   }
 
-  /// A live node renews its lease more often than this. Safety does not depend on it: it only leaves the leases of such
-  /// a node to that node, which may have stops and timeouts to report.
-  private static var silence: Duration { PeerLease.longestRenewalInterval + .seconds(2) }
   private static let runsUnderLease =
     "\(SQL.lookup("j.id", "x.id")) AND \(SQL.status) = 2 AND split_part(j.lease, ' ', 1) = x.number"
 
   private let context: StoreContext
   private let committer: Committer
-  private let peers: PeerLeaseMonitor
   private(set) var renewals: Gatherer<Never, WorkLease, Bool>!
   private(set) var revocations: Gatherer<Never, Revocation, RecordedRenewals?>!
 
-  init(_ context: StoreContext, committer: Committer, peers: PeerLeaseMonitor) {
-    (self.context, self.committer, self.peers) = (context, committer, peers)
+  init(_ context: StoreContext, committer: Committer) {
+    (self.context, self.committer) = (context, committer)
     renewals = Gatherer(context, pause: .seconds(1)) { [unowned self] (leases) async throws(BatchFailure) in
       do throws(JobStoreError) { return try await renew(leases) } catch { throw BatchFailure(error: error) }
     }
@@ -34,19 +30,17 @@ final class RenewalRecorder {
   }
 
   private func renew(_ leases: [WorkLease]) async throws(JobStoreError) -> [Bool] {
-    let silent = try await peers.read().filter { $0.silence >= Self.silence }
     // Several nodes may renew the same jobs. Skipping locked rows avoids deadlocks, and their holders try again.
     let renew = Statement(
       sql: """
         UPDATE hero_jobs SET start_ticks = coalesce(start_ticks, 0) + 1 WHERE id = ANY(ARRAY(
           SELECT j.id FROM unnest($1::text[], $2::text[]) AS x(id, number) JOIN hero_jobs AS j ON \(Self.runsUnderLease)
           WHERE coalesce(j.start_ticks, 0) >= 0 AND EXISTS (
-            SELECT 1 FROM hero_nodes n WHERE n.session = j.session AND n.beat >> 32 = \(LeaseKeeper.beatMarker)
-              AND (n.is_over OR n.beat = ANY($3)))
+            SELECT 1 FROM hero_nodes n WHERE n.session = j.session AND n.beat >> 32 = \(LeaseKeeper.beatMarker))
           FOR UPDATE OF j SKIP LOCKED))
         RETURNING id, lease
         """,
-      parameters: [.names(leases.map(\.job)), Self.numbers(leases.map(\.number)), .ints(silent.map(\.beat))])
+      parameters: [.names(leases.map(\.job)), Self.numbers(leases.map(\.number))])
     var renewed: [JobID: UInt64] = [:]
     for row in try await committer.write([renew])[0].rows {
       renewed[row.name(0)] = row.text(1).flatMap(JobLease.init(text:))?.number

@@ -3,6 +3,15 @@ import Logging
 
 /// Keeps the sequences ahead of the rows that were numbered from them. Logical replication copies only the rows.
 enum Sequences {
+  /// The highest numbers that this process has seen in use.
+  struct Used {
+    var event: Int64 = 0
+    var position: Int64 = 0
+  }
+
+  /// The lock keeps a slower node from setting back a sequence that another has advanced and begun to use.
+  private static var lock: Statement { Statement(sql: "SELECT 1 FROM hero_schema WHERE id = 1 FOR UPDATE") }
+
   /// A `RestoredLog` keeps the positions of another store, and no node extends it.
   private static let isOwnLog = "node NOT LIKE '\(RestoredLog.prefix)%'"
 
@@ -46,12 +55,25 @@ enum Sequences {
         """)
     let row = try await connection.run([highest], within: .seconds(600)).get()[0].first
     let (event, block) = (row?.int(0) ?? 0, row?.int(1) ?? 0)
-    // The lock keeps a slower node from setting back a sequence that another has advanced and begun to use.
-    let lock = Statement(sql: "SELECT 1 FROM hero_schema WHERE id = 1 FOR UPDATE")
     // Running nodes remember the positions of deleted jobs too. Each such block has logged at least one event.
     let raises = [raise("hero_log_order", past: event, by: 1), raise("hero_order", past: block, by: event + 1)]
     _ = try await connection.run([.begin, .localCommit, lock] + raises + [.commit]).get()
     logger.warning("the database's sequences were behind its rows, as after logical replication, and were advanced")
+  }
+
+  /// Skips the numbers of lost commits. Queues, webhooks and clients' cursors are past them, and would miss new rows.
+  static func skip(_ used: Used, on connection: PostgresConnection, logger: Logger) async throws(PostgresError) {
+    guard used.event > 0 else { return }
+    // Peers may draw numbers meanwhile.
+    let margin: Int64 = 10_000
+    let raises = [
+      raise("hero_log_order", past: used.event, by: margin), raise("hero_order", past: used.position >> 20, by: margin),
+    ]
+    guard case .failure(let error) = await connection.run([.begin, .localCommit, lock] + raises + [.commit]) else {
+      return
+    }
+    guard error.state == SQLState.insufficientPrivilege else { throw error }
+    logger.warning("cannot check the database's sequences for lost commits", metadata: ["reason": "\(error)"])
   }
 
   private static func raise(_ sequence: String, past used: Int64, by margin: Int64) -> Statement {

@@ -38,7 +38,10 @@ final class SharedWrites {
 
   /// Stores pieces of a job that runs under this process's session, and ignores those of any other job.
   func keep(_ pieces: [OutputPiece], of id: JobID, attempt: Int) async throws(JobStoreError) {
-    let statements = pieces.map { insert($0, of: id, attempt: attempt) }
+    let job: [Parameter] = [.text(id.rawValue), .int(Int64(attempt)), .int(session)]
+    let statements = pieces.map {
+      Self.insert($0, named: "keep", where: "id = $1 AND attempt = $2 AND session = $3", job)
+    }
     // A worker repeats an upload that takes too long. The copies must not pile up.
     let key = pieces.count == 1 ? PieceID(job: id, attempt: attempt, number: pieces[0].number) : nil
     keeping[id, default: 0] += 1
@@ -60,17 +63,20 @@ final class SharedWrites {
     statements.reduce(0) { $1.parameters.reduce($0 + statementBytes) { $0 + ($1.bytes?.count ?? 0) } }
   }
 
-  private func insert(_ piece: OutputPiece, of id: JobID, attempt: Int) -> Statement {
+  /// - Parameter condition: selects the job `j`, with the three `parameters`.
+  static func insert(_ piece: OutputPiece, named name: String?, where condition: String, _ parameters: [Parameter])
+    -> Statement
+  {
     Statement(
-      name: "keep",
+      name: name,
       sql: """
         INSERT INTO hero_pieces (job, attempt, number, stdout, stderr, stdout_dropped, stderr_dropped)
-        SELECT id, attempt, $4, $5, $6, $7, $8 FROM hero_jobs WHERE id = $1 AND attempt = $2 AND session = $3
+        SELECT id, attempt, $4, $5, $6, $7, $8 FROM hero_jobs AS j WHERE \(condition)
         ON CONFLICT (job, attempt, number) DO UPDATE SET stdout = excluded.stdout, stderr = excluded.stderr,
           stdout_dropped = excluded.stdout_dropped, stderr_dropped = excluded.stderr_dropped
         """,
-      parameters: [
-        .text(id.rawValue), .int(Int64(attempt)), .int(session), .int(Int64(piece.number)),
+      parameters: parameters + [
+        .int(Int64(piece.number)),
         .data(piece.output.stdout), .data(piece.output.stderr), .int(piece.output.storedGaps.stdout),
         .int(piece.output.storedGaps.stderr),
       ])

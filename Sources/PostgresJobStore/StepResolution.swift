@@ -31,7 +31,8 @@ enum StepResolution {
     case .transition(let transition):
       do throws(JobStoreError) {
         _ = try transition.apply(to: found.record)
-        self = isOurs ? .again : .refused(.fenced(step.id))
+        let lacksAttempt = step.ending?.isOfAttempt == true && found.record.status != .running
+        self = isOurs && !lacksAttempt ? .again : .refused(.fenced(step.id))
       } catch {
         self = .refused(error)
       }

@@ -53,6 +53,9 @@ struct StepStatements {
   /// Whether some step needs a new position.
   var assignsPositions: Bool { !creations.isEmpty || !enqueues.isEmpty || !retries.isEmpty }
 
+  /// Whether the last statement logs events, and returns the `LogMark` of the last.
+  var logsEvents: Bool { steps.contains(where: Self.isLogged) }
+
   /// The statements in order. `finish` precedes `start`, so that a runner's slot is freed before it is reused.
   var all: [Statement] {
     var all: [Statement] = []
@@ -68,7 +71,7 @@ struct StepStatements {
     if !starts.isEmpty { all.append(start) }
     if !spawns.isEmpty { all.append(spawned) }
     if !deletions.isEmpty { all.append(deletion) }
-    if !logged.isEmpty { all.append(log) }
+    if logsEvents { all.append(log) }
     return all
   }
 
@@ -329,10 +332,11 @@ struct StepStatements {
           stdout = x.stdout, stderr = x.stderr, stdout_dropped = x.stdout_dropped, stderr_dropped = x.stderr_dropped,
           unmet = NULL, history = \(history("j.attempt"))\(mayBeSealed ? Self.markingSeal : "")
         FROM unnest($2::text[], $3::bigint[], $4::timestamptz[], $5::bigint[], $6::bytea[], $7::bytea[], $8::bytea[],
-          $9::bigint[], $10::bigint[], $11::text[])
-          AS x(id, step, at, status, result, stdout, stderr, stdout_dropped, stderr_dropped, events)
+          $9::bigint[], $10::bigint[], $11::text[], $12::boolean[])
+          AS x(id, step, at, status, result, stdout, stderr, stdout_dropped, stderr_dropped, events, is_of_attempt)
         WHERE \(Self.jobOfStep) AND (\(SQL.status) = 2 AND \(Self.runsHere("$1"))
-          OR \(SQL.status) IN (0, 1) AND \(Self.isOurs("j.runner", "$1"))) RETURNING \(JobColumns.all)
+          OR \(SQL.status) IN (0, 1) AND NOT x.is_of_attempt AND \(Self.isOurs("j.runner", "$1")))
+        RETURNING \(JobColumns.all)
         """,
       parameters: [
         .int(writer.session), Self.ids(finishes.map(\.step)), Self.tokens(finishes.map(\.step)),
@@ -341,6 +345,7 @@ struct StepStatements {
         .datas(finishes.map { JobColumns.stdout($0.output, $0.result) }),
         .datas(finishes.map { $0.output?.stderr }), .ints(finishes.map { $0.output?.storedGaps.stdout }),
         .ints(finishes.map { $0.output?.storedGaps.stderr }), events(finishes.map(\.step)),
+        .bools(finishes.map { $0.step.ending?.isOfAttempt == true }),
       ])
   }
 
@@ -411,13 +416,11 @@ struct StepStatements {
       })
   }
 
-  /// The steps that produce events, except deletions, which log their own.
-  private var logged: [PendingStep] {
-    steps.filter { step in
-      switch step.kind {
-      case .transition(.spawned), .transition(.endDelay), .transition(.narrowDependencies), .delete: false
-      default: true
-      }
+  /// Whether a step produces an event. Deletions log their own.
+  private static func isLogged(_ step: PendingStep) -> Bool {
+    switch step.kind {
+    case .transition(.spawned), .transition(.endDelay), .transition(.narrowDependencies), .delete: false
+    default: true
     }
   }
 
@@ -429,7 +432,7 @@ struct StepStatements {
 
   /// Logs the events of applied steps, identified by their tokens. Skips a resent step that is already in the log.
   private var log: Statement {
-    let logged = self.logged
+    let logged = steps.filter(Self.isLogged)
     // No index serves this search, so it stays out of the usual statement, whose plan its cost would distort. The
     // subquery does not refer to `j`, so it scans this node's log once for all steps.
     let isUnlogged = "(j.id, j.updated_at) NOT IN (SELECT job, at FROM hero_log WHERE node = $1 AND job = ANY($2))"
@@ -446,7 +449,8 @@ struct StepStatements {
           JOIN hero_jobs AS j ON \(Self.jobOfStep) AND j.step = x.step
           WHERE NOT x.is_in_doubt OR \(hasDoubts ? isUnlogged : "FALSE")
           ORDER BY x.place
-        ) \(SQL.logEvents(by: "$1"))
+        ), logged AS (\(SQL.logEvents(by: "$1")) RETURNING node, seq, at)
+        SELECT node, seq, at FROM logged ORDER BY seq DESC LIMIT 1
         """,
       parameters: [
         .text(writer.node), Self.ids(logged), Self.tokens(logged),

@@ -29,16 +29,20 @@ package final class EndDetails: Sendable {
   package let nextTimeout: Double?
   /// Replaces the step's own reason in the history.
   package let reason: String?
+  /// Whether the job must be running. A shared store may have lost the attempt's start, and its output with it.
+  package let isOfAttempt: Bool
 
   /// Returns `nil` if there is nothing to record.
-  package init?(_ cause: EndCause?, usage: ResourceUsage? = nil, reason: String? = nil) {
-    if cause == nil, usage == nil { return nil }
+  package init?(_ cause: EndCause?, usage: ResourceUsage? = nil, reason: String? = nil, isOfAttempt: Bool = false) {
+    if cause == nil, usage == nil, !isOfAttempt { return nil }
+    self.isOfAttempt = isOfAttempt
     (self.cause, self.usage, self.reason, nextTimeout) = (cause, usage, reason, nil)
   }
 
   /// The details of a retry that raises a job's timeout; `nil` unless it exceeds the job's own.
   package init?(raising job: Job, toTimeout seconds: Double?) {
     guard let seconds, seconds > job.timeoutSeconds else { return nil }
+    isOfAttempt = false
     (cause, usage, reason, nextTimeout) = (nil, nil, "Retried manually with a timeout of \(seconds) s", seconds)
   }
 }

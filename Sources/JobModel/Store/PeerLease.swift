@@ -20,6 +20,8 @@ public struct PeerLease: Hashable, Sendable {
   public let watched: Duration
   /// Identifies the database connection that `watched` refers to.
   public let connection: Int
+  /// The part of `silence` in which this process has renewed its own lease, so that the database is not the cause.
+  package var witnessedSilence = Duration.zero
 
   /// Creates a snapshot of a lease as read from the store.
   public init(
@@ -40,6 +42,12 @@ public struct PeerLease: Hashable, Sendable {
   package static let longestRenewalInterval = Duration.seconds(5)
   /// The largest `lease_seconds` that a node may be configured with.
   package static let maximumSeconds = 600
+  package static let allowedSeconds = 3...Double(maximumSeconds)
+  /// After this much `witnessedSilence`, a holder loses its runners. Its processes may run until its lease ends.
+  package static let silenceLimit = Duration.seconds(15)
+
+  /// Whether peers take the holder's runners now. A short lease simply ends.
+  package var forfeitsRunners: Bool { length > Self.silenceLimit && witnessedSilence >= Self.silenceLimit }
 
   /// What an observer should do about a lease.
   public enum Verdict: Sendable {

@@ -40,13 +40,28 @@ package protocol RunningRowStore: Sendable {
   func runningRow(_ id: JobID) async throws(JobStoreError) -> RunningRow?
   /// Returns the jobs whose rows are unchanged, as of all that this process has written.
   func confirm(_ rows: [RunningRow]) async throws(JobStoreError) -> [JobRecord]
+  /// Returns the rows of those jobs that are running, as of all that this process has written.
+  func confirmedRows(of ids: [JobID]) async throws(JobStoreError) -> [RunningRow]
   /// Takes unchanged rows from their process, so that their runners' owners recover them like the jobs of a lost node.
   func disown(_ rows: [RunningRow]) async throws(JobStoreError)
 
-  /// Renews a lease on behalf of a process that has not renewed its node lease for several seconds.
-  /// - Returns: `false` if the lease is over or revoked, or that process is not silent or would ignore the renewal.
+  /// Renews a lease on behalf of a process that cannot be reached.
+  /// - Returns: `false` if the lease is over or revoked, or that process would ignore the renewal.
   func recordRenewal(of lease: WorkLease) async throws(JobStoreError) -> Bool
   /// Revokes a lease of this process, if `known` is still its count.
   /// - Returns: the row's count afterwards; `nil` if the job no longer runs under this lease and process.
   func revoke(_ lease: JobLease, of id: JobID, known: RecordedRenewals) async throws(JobStoreError) -> RecordedRenewals?
+
+  /// Takes the runners from a process, unless it has renewed its lease since that was read. The lease stays in force.
+  /// - Returns: how many runners it has lost.
+  func releaseRunners(of lease: PeerLease) async throws(JobStoreError) -> Int
+  /// Takes over a job of one of this process's runners from one of the `silent` sessions.
+  ///
+  /// The attempt must have ended, because a silent process may still renew the lease from memory.
+  /// - Returns: `nil` if the job does not run under this lease and such a session.
+  func adopt(ended lease: WorkLease, from silent: [Int64]) async throws(JobStoreError) -> JobRecord?
+  /// Stores output of a job that runs under this lease and one of the `silent` sessions.
+  /// - Returns: `false` if it does not, or the attempt's output would exceed `limit` bytes.
+  func keep(_ piece: OutputPiece, of lease: WorkLease, for silent: [Int64], limit: Int) async throws(JobStoreError)
+    -> Bool
 }

@@ -19,6 +19,10 @@ extension ScriptedStore: ClusterStore {
   func ownRunningRows() -> [RunningRow] { [] }
   func runningRow(_ id: JobID) -> RunningRow? { nil }
   func confirm(_ rows: [RunningRow]) -> [JobRecord] { [] }
+  func confirmedRows(of ids: [JobID]) throws(JobStoreError) -> [RunningRow] { throw .cancelled }
+  func releaseRunners(of lease: PeerLease) -> Int { 0 }
+  func adopt(ended lease: WorkLease, from silent: [Int64]) -> JobRecord? { nil }
+  func keep(_ piece: OutputPiece, of lease: WorkLease, for silent: [Int64], limit: Int) -> Bool { false }
   func disown(_ rows: [RunningRow]) {}
   func recordRenewal(of lease: WorkLease) -> Bool { false }
   func revoke(_ lease: JobLease, of id: JobID, known: RecordedRenewals) -> RecordedRenewals? { .revoked }
