@@ -145,6 +145,7 @@ let package = Package(
       name: "Execution",
       dependencies: [
         "CDirectories", "CSeccomp", "EventLoop", "ExactText", "JobFiles", "JobModel", "Wire",
+        .product(name: "DequeModule", package: "swift-collections"),
         .product(name: "Logging", package: "swift-log"),
       ], swiftSettings: swift),
     // Decides which job starts next. It knows no process or peer.

@@ -34,6 +34,8 @@ package final class Attempt: @unchecked Sendable {
   let resources: NodeResources?
   var state = State.preparing
   var launch: Launch?
+  /// Reports the attempt in place of its own task, which waits for a hung disk.
+  var release: Task<Void, Never>?
   /// Set once it was told to stop, which also ends the transfer of its files.
   private(set) var stopReason: String?
   /// Set once a lease under which it ran has run out.

@@ -74,6 +74,8 @@ package actor StartHealth {
     }
   }
 
+  package nonisolated var workDirectory: String { trial.workspaces.path }
+
   /// Returns why no file can be written in the work directory, without writing one.
   package func diskFault() async -> String? {
     try? await loop.blocking { [directory = trial.workspaces.directory] in directory.writeObstacle }

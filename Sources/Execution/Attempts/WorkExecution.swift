@@ -16,6 +16,8 @@ public actor WorkExecution {
   package nonisolated let health: StartHealth
   /// The attempts of other owners.
   var leased: [WorkLease: Attempt] = [:]
+  /// The attempts whose start is recorded, until their launch or report.
+  private var unlaunched: [ObjectIdentifier: (attempt: Attempt, source: any WorkSource)] = [:]
   private(set) var fileProvider: FileProvider = { _, _, _ in nil }
 
   /// How long a job must live before its process and output are stored, which saves short jobs the writes.
@@ -74,6 +76,7 @@ public actor WorkExecution {
       await finish(attempt, refusal, to: source)
       return await workspace.remove(try? await making.value.get())
     }
+    unlaunched[ObjectIdentifier(attempt)] = (attempt, source)
     let begun = ContinuousClock.now
     var group: ControlGroups.Group?
     var report: AttemptReport
@@ -85,6 +88,7 @@ public actor WorkExecution {
         files = await stage(assignment, attempt, in: workspace, executor)
       }
       let mask = await assignment.makeMask()
+      await processes.gate.waitForTurn(in: .jobs)
       // Do not suspend between these checks and the launch: a cancelled attempt counts as quiescent.
       if case .cancelled(let reason) = attempt.state {
         report = AttemptReport(.released, summary: reason)
@@ -95,6 +99,7 @@ public actor WorkExecution {
           "cannot provide the inputs: \(error.reason)", error.fault, summary: "cannot provide the inputs")
       } else {
         let process = try launch(attempt, assignment, by: executor, in: workspace, payloadFile, group, mask)
+        unlaunched[ObjectIdentifier(attempt)] = nil
         source.noteLaunch(after: begun.duration(to: .now))
         await process.countTime(from: begun)
         let staged = try? files?.get()
@@ -180,8 +185,20 @@ public actor WorkExecution {
   }
 
   private func finish(_ attempt: Attempt, _ report: AttemptReport, to source: any WorkSource) async {
+    unlaunched[ObjectIdentifier(attempt)] = nil
     attempt.state = .exited(attempt.process)
-    try? await source.finish(report)
+    if let release = attempt.release { await release.value } else { try? await source.finish(report) }
+  }
+
+  /// Gives back the jobs that wait for their workspaces, without counting the attempt. Their tasks cannot be
+  /// interrupted, and end when the disk responds.
+  package func releaseUnlaunched(_ reason: String) {
+    for (attempt, source) in exchange(&unlaunched, with: [:]).values {
+      attempt.stop(reason)
+      attempt.release = Task(executorPreference: loop) {
+        try? await source.finish(AttemptReport(.released, summary: attempt.stopReason))
+      }
+    }
   }
 
   private func reportWithoutProcess(_ attempt: Attempt, _ job: Job) -> AttemptReport {
@@ -217,11 +234,13 @@ public actor WorkExecution {
     order.deadline = processes.assumeIsolated { $0.deadlineMilliseconds(orEarlier: leaseEnd) }
     if leaseEnd != nil { processes.assumeIsolated { $0.setLaunchDeadline(to: leaseEnd) } }
     defer { if leaseEnd != nil { processes.assumeIsolated { $0.setLaunchDeadline(to: nil) } } }
-    let process = try JobProcess(
-      order, job: job.id, in: workspace.path,
-      readsInput: executor.configuration.payload == .stdin || job.attachments.stdin != nil, by: launcher,
-      from: processes.pool, group: group, maxOutputBytes: settings.maxOutputBytes, killGrace: settings.killGrace,
-      on: loop, mask: mask, onExec: assignment.onExec)
+    let process = try processes.gate.spawn { () throws(UVError) in
+      try JobProcess(
+        order, job: job.id, in: workspace.path,
+        readsInput: executor.configuration.payload == .stdin || job.attachments.stdin != nil, by: launcher,
+        from: processes.pool, group: group, maxOutputBytes: settings.maxOutputBytes, killGrace: settings.killGrace,
+        on: loop, mask: mask, onExec: assignment.onExec)
+    }
     register(process, of: attempt)
     return process
   }

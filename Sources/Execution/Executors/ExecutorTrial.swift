@@ -54,9 +54,12 @@ struct ExecutorTrial: Sendable {
       for: job, payloadFile: payloadFile, environment: environment, wrapperEnvironment: { environment }, by: launcher,
       groupBoundsProcesses: groups?.boundsProcesses ?? false)
     order.command = ["/bin/sh", "-c", Self.inspection, "sh", executor.installedProgram ?? "/bin/sh"]
-    let process = try JobProcess(
-      order, job: job.id, in: workspace.path, readsInput: false, by: launcher, group: group, maxOutputBytes: 1000,
-      killGrace: .zero, on: workspaces.loop)
+    await processes.gate.waitForTurn(in: .jobs)
+    let process = try processes.gate.spawn { () throws(UVError) in
+      try JobProcess(
+        order, job: job.id, in: workspace.path, readsInput: false, by: launcher, group: group, maxOutputBytes: 1000,
+        killGrace: .zero, on: workspaces.loop)
+    }
     await processes.add(process.pid)
     let ending = await process.run(input: nil, timeout: .seconds(10))
     await processes.clear(after: process, of: job.id)

@@ -12,6 +12,7 @@ public actor ProcessGuard {
   package nonisolated let loop: EventLoop
   public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
+  nonisolated let gate: SpawnGate
   private let command: [String]?
   private let logger: Logger
   /// Launchers of running jobs.
@@ -52,6 +53,7 @@ public actor ProcessGuard {
     self.command = command
     self.logger = logger
     thaws = Waiters(on: loop)
+    gate = SpawnGate(on: loop)
   }
 
   /// Starts the guard process and makes this process the subreaper of orphaned descendants.

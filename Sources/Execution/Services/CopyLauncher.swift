@@ -42,10 +42,10 @@ struct CopyLauncher: Sendable {
     guard let directory = program.directory, !executor.isSandboxed, executor.configuration.wrapper.isEmpty else {
       return nil
     }
-    let isMissing = try? await workspaces.loop.blocking {
+    let isMissing = await SideThreads.files.run {
       access("\(directory)/.", F_OK) != 0 && (errno == ENOENT || errno == ENOTDIR)
     }
-    return isMissing == true ? "cannot start in \(directory): no such directory" : nil
+    return isMissing ? "cannot start in \(directory): no such directory" : nil
   }
 
   private func executor(of program: CopyProgram) throws(Failure) -> ProcessExecutor {
@@ -166,6 +166,8 @@ struct CopyLauncher: Sendable {
       group = try await workspaces.changes.run { () throws(UVError) -> ControlGroups.Group? in
         try groups?.make(.random(), limits: setup.executor.configuration.limits.group)
       }
+      await processes.gate.waitForTurn(in: .services)
+      if Task.isCancelled { throw UVError(code: UVError.cancelled, operation: "start the check") }
       let process = try spawn(order, setup, in: group, readsInput: false, grace: .zero)
       let loop = workspaces.loop
       let running = Task(executorPreference: loop) { await wait(for: process, setup, timeout: check.timeout) }
@@ -196,9 +198,11 @@ struct CopyLauncher: Sendable {
     var order = order
     let isExclusive = setup.program.isExclusive
     if isExclusive { order.deadline = processes.assumeIsolated { $0.deadlineMilliseconds(orEarlier: nil) } }
-    let process = try JobProcess(
-      order, job: setup.program.job.id, in: setup.workspace.path, readsInput: readsInput, by: launcher, group: group,
-      maxOutputBytes: 1000, killGrace: grace, on: workspaces.loop, mask: setup.mask, onExec: onExec)
+    let process = try processes.gate.spawn { () throws(UVError) in
+      try JobProcess(
+        order, job: setup.program.job.id, in: setup.workspace.path, readsInput: readsInput, by: launcher, group: group,
+        maxOutputBytes: 1000, killGrace: grace, on: workspaces.loop, mask: setup.mask, onExec: onExec)
+    }
     processes.assumeIsolated { isExclusive ? $0.add(process.pid) : $0.addExempt(process.pid) }
     return process
   }

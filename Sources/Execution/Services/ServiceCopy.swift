@@ -47,6 +47,9 @@ package actor ServiceCopy {
     return current
   }
 
+  /// Whether it has no process, and will get none.
+  package var hasEnded: Bool { isStopping && process == nil }
+
   /// Whether the launcher has yet to execute the program, which can take seconds on a busy machine.
   private var awaitsExec: Bool { process != nil && facts.started == nil }
 
@@ -175,6 +178,7 @@ package actor ServiceCopy {
   }
 
   private func supervise(_ setup: CopyLauncher.Setup) async -> CopyEnd {
+    if process == nil, !isStopping { await launcher.processes.gate.waitForTurn(in: .services) }
     if process == nil, !isStopping {
       do throws(UVError) {
         process = try launcher.launch(current(setup)) { self.assumeIsolated { $0.noteExec() } }
