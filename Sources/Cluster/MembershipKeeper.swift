@@ -51,7 +51,7 @@ package actor MembershipKeeper {
       seen = changes.count
       let (swim, start) = (await node.gossip.membership, MonotonicClock.now)
       do {
-        try await node.loop.blocking { [file] in try file.write(swim.stateToSave) }
+        try await SideThreads.state.run { [file] in try file.write(swim.stateToSave) }
         // Each write has all claims, so one for each of many registrations would be quadratic.
         try? await node.loop.sleep(for: min((MonotonicClock.now - start) * 4, .seconds(1)))
         await changes.wait(after: seen, atMost: Self.refreshInterval)

@@ -39,6 +39,7 @@ public actor RecordKeeper {
   private var extent: RecordFile.Extent?
   private var nextSnapshot = Duration.zero
   private var isWriting = false
+  private var hasOverdueWrite = false
   private var writer: Task<Void, Never>?
   private var isClosed = false
   private let writeWaiters: Waiters
@@ -134,15 +135,27 @@ public actor RecordKeeper {
 
   /// Replaces a record unless it has changed meanwhile; `nil` stands for none or a tombstone.
   ///
-  /// This takes effect even if the disk is full or the database is down. Both then catch up in the background.
+  /// This takes effect even if the disk is full or hangs, or the database is down. Both then catch up later.
   package func replace(_ expected: Record?, of subject: Record.Subject, with body: [UInt8]?, tombstone: [UInt8] = [])
     async
   {
     let known = map[subject]
     let record = nextVersion(subject, body ?? tombstone, isRemoved: body == nil)
     guard (known?.isRemoved == true ? nil : known) == expected, merge(record) else { return }
-    do throws(RecordsUnwritable) { try await write() } catch { scheduleWrite() }
+    if hasOverdueWrite { scheduleWrite() } else { await writeUnlessOverdue() }
     await announce([record])
+  }
+
+  /// The alert about a hung disk is a record too.
+  private func writeUnlessOverdue() async {
+    let isInTime = Promise<Bool>(on: loop)
+    let limit = DelayedTask(after: .seconds(5), on: loop) { isInTime.resolve(false) }
+    defer { limit.cancel() }
+    Task(executorPreference: loop) {
+      do throws(RecordsUnwritable) { try await self.write() } catch { await self.scheduleWrite() }
+      isInTime.resolve(true)
+    }
+    if await !isInTime.value() { hasOverdueWrite = isWriting }
   }
 
   private func changeOnDisk<Refusal: Error>(
@@ -441,7 +454,7 @@ public actor RecordKeeper {
       }
       isWriting = true
       defer {
-        isWriting = false
+        (isWriting, hasOverdueWrite) = (false, false)
         writeWaiters.resumeAll()
       }
       let upTo = changeCount
@@ -460,7 +473,7 @@ public actor RecordKeeper {
     }
     let records = unwritten.compactMap { (withoutDatabase ?? map)[$0] }
     unwritten = []
-    extent = try? await loop.blocking { [file] in try file.append(records, after: last) }
+    extent = try? await SideThreads.state.run { [file] in try file.append(records, after: last) }
     return extent != nil
   }
 
@@ -469,7 +482,7 @@ public actor RecordKeeper {
     let records = confirmedRecords
     unwritten = []
     nextSnapshot = MonotonicClock.now + Self.snapshotInterval
-    do { extent = try await loop.blocking { [file] in try file.write(records) } } catch {
+    do { extent = try await SideThreads.state.run { [file] in try file.write(records) } } catch {
       throw RecordsUnwritable(reason: "cannot write to the disk of this node: \(error)")
     }
     guard let kept = extent?.formerFile else { return }

@@ -55,7 +55,7 @@ actor SnapshotWriter {
       // If no peer is known now, as at startup or after a long network outage, keep the saved addresses for rejoining.
       if !peers.isEmpty { snapshot.peers = peers }
       let path = node.configuration.snapshotPath
-      do { try await node.loop.blocking { [snapshot] in try snapshot.write(to: path) } } catch {
+      do { try await SideThreads.state.run { [snapshot] in try snapshot.write(to: path) } } catch {
         node.logger.warning("cannot write the peer snapshot", metadata: ["reason": "\(error)"])
       }
     } while state == .stale

@@ -2,13 +2,15 @@ import DequeModule
 import Glibc
 import Synchronization
 
-/// Threads for work that grows with a request or with a job's files.
+/// Threads for work that grows with a request or with a job's files, or that waits for as long as a disk hangs.
 ///
-/// Such work must neither hold up the loop nor occupy libuv's thread pool, which the store needs. Threads exist only
-/// while there is work.
+/// Such work must neither hold up the loop nor occupy libuv's thread pool, which the store and TLS need. Threads
+/// exist only while there is work.
 package final class SideThreads: Sendable {
   /// Reads, writes and searches the files of jobs, and prepares their output masks. Each attempt uses one thread at a time.
   package static let files = SideThreads("hero-files", atMost: 32)
+  /// Writes the files in which a node keeps its state. Each file uses one thread at a time.
+  package static let state = SideThreads("hero-state", atMost: 8)
   /// Checks and expands large requests.
   package static let requests = SideThreads("hero-requests", atMost: 2)
 

@@ -7,7 +7,7 @@ import Terminal
 
 /// The append-only file named by `log.audit_file`.
 ///
-/// Lines are buffered while a write runs on the thread pool, so a slow disk blocks neither the node nor a call. Lines
+/// Lines are buffered while a write runs on another thread, so a slow disk blocks neither the node nor a call. Lines
 /// that cannot be written are counted and reported at most every ten seconds; they never fail a call.
 final class AuditFile: Sendable {
   struct Statistics: Sendable {
@@ -99,8 +99,7 @@ final class AuditFile: Sendable {
     while let next = takeWaiting() {
       // Terminate a partially written line, so that it does not merge with the next one.
       let separator = next.endsMidLine ? [lineEnd] : []
-      let outcome = try? await loop.blocking { next.descriptor.write(separator + next.lines) }
-      let (count, code) = outcome ?? (0, EIO)
+      let (count, code) = await SideThreads.state.run { next.descriptor.write(separator + next.lines) }
       let writtenBytes = max(0, count - separator.count)
       let written = next.lines[..<writtenBytes].count { $0 == lineEnd }
       let unwritten = next.lines[writtenBytes...].count { $0 == lineEnd }

@@ -316,7 +316,7 @@ public actor Webhooks {
           })
       } else {
         let (bytes, path) = (JSON.object(checkpoints).serialized(), file.path)
-        try await loop.blocking { try DurableFile.write(bytes, to: path) }
+        try await SideThreads.state.run { try DurableFile.write(bytes, to: path) }
       }
       isSaveFailing = false
     } catch {
