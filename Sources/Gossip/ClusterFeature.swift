@@ -47,6 +47,10 @@ package struct ClusterFeature: Hashable, Sendable, CustomStringConvertible {
   package static let webhookRelay = Self(8, "a webhook message for a peer")
   package static let workerRunners = Self(8, "worker_runners")
   package static let fencedOrders = Self(8, "an end of job leases with the node lease")
+
+  // Release 0.6.0.
+  package static let earlyTakeover = Self(9, "a takeover of runners before their owner's lease ends")
+  package static let leaseOfMove = Self(9, "a node lease for a move of the store")
 }
 
 extension MemberProfile {

@@ -7,10 +7,19 @@ import Logging
 /// Checks this node's health, publishes it, and keeps that of all members in the view.
 package actor HealthGossip: NodeActor {
   package nonisolated let services: NodeServices
+  private let disk: DiskWatch
   private var writeFault: String?
   private var loggedCauses: Set<String> = []
 
-  init(_ services: NodeServices) { self.services = services }
+  init(_ services: NodeServices) {
+    self.services = services
+    disk = DiskWatch(services.local.execution.work.execution.health, on: services.loop)
+  }
+
+  /// Also watches the disk of a store, which may differ from that of the work directory.
+  package func watchDisk(of directory: String) async { await disk.add(directory) }
+
+  package var isDiskHung: Bool { get async { await disk.hang != nil } }
 
   private var starts: StartHealth { local.execution.work.execution.health }
 
@@ -35,9 +44,17 @@ package actor HealthGossip: NodeActor {
 
   /// Runs until it is cancelled.
   package func probePeriodically() async {
+    // Either kind of probe may hang, which must not hold up the reports.
+    services.tasks.start { [disk] in await disk.run() }
+    services.tasks.start { [starts, loop = services.loop] in
+      await loop.repeating(every: .seconds(1)) { await starts.probe() }
+    }
     await services.loop.repeating(every: .seconds(1)) {
-      await starts.probe()
-      await check()
+      await disk.tick()
+      let hang = await disk.hang
+      if services.lifecycle.set(.hungDisk, hang != nil) { view.changed() }
+      if let hang { await local.execution.work.execution.releaseUnlaunched(hang) }
+      await update()
       logChanges()
     }
   }
@@ -53,7 +70,12 @@ package actor HealthGossip: NodeActor {
 
   /// Looks at the disk, and publishes a change of this node's health.
   func check() async {
-    var fault = await starts.diskFault()
+    await disk.refresh()
+    await update()
+  }
+
+  private func update() async {
+    var fault = await disk.fault
     // With a shared store, the leases tell which nodes can write to it.
     if fault == nil, case .embedded = services.store.kind { fault = await services.store.unavailability() }
     writeFault = fault

@@ -146,6 +146,19 @@ enum NodeStore: Sendable {
     return [Problem(.connectionsLow, subject: "database", cause: cause, remedy: ConnectionUsage.remedy)]
   }
 
+  func lostCommits() async -> [Problem] {
+    guard let period = await shared?.lostPeriod() else { return [] }
+    let (start, end) = (period.lowerBound, period.upperBound)
+    return [
+      Problem(
+        .commitsLost, subject: "database",
+        cause:
+          "the commits made \(start.milliseconds == 0 ? "before" : "between \(start) and") \(end) are missing; jobs that "
+          + "were submitted then may be gone, and jobs that ran then may run again",
+        remedy: "submit the missing jobs again; this is listed for a day, and `cluster restart --all` dismisses it")
+    ]
+  }
+
   /// Accepts the current wall-clock time as correct, at an operator's request.
   /// - Returns: how far the clock had jumped, in milliseconds.
   func confirmClock() async -> Int64 {

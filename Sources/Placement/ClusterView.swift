@@ -15,6 +15,7 @@ package final class ClusterView: Sendable {
     var peers: [NodeName] = []
     var cluster: ClusterNode?
     var hasEnded = false
+    var silentLeases = SilentLeases()
   }
 
   // Several actors access the state synchronously, hence the lock. They share one loop, so it is never contended.
@@ -54,6 +55,11 @@ package final class ClusterView: Sendable {
   package func setReplaced(_ members: Set<MemberName>) { state.withLock { $0.ownership.replaced = members } }
   /// Sets the peers of the previous run, which count as absent while the node joins.
   package func setExpected(_ members: [MemberName]) { state.withLock { $0.ownership.expected = members } }
+
+  package var silentLeases: SilentLeases {
+    get { state.withLock { $0.silentLeases } }
+    set { state.withLock { $0.silentLeases = newValue } }
+  }
 
   /// Forgets all members except these, which the cluster still knows.
   package func keep(_ members: [Member]) { state.withLock { $0.ownership.keep(members) } }

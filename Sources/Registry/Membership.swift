@@ -146,6 +146,12 @@ package actor Membership: NodeActor {
     await noteRemoval(of: target)
   }
 
+  /// Like `forgetNode`, but first ends the node's lease on a shared store, even if it has been forgotten already.
+  package func forgetDeadNode(_ target: NodeName) async throws(SupervisorError) {
+    let hadLease = view.isPresent(target.member) ? false : try await ownership.endLease(ofDead: target)
+    if !hadLease || view.ownership.isMember(target) { try await forgetNode(target) }
+  }
+
   /// Why the node is not ready to serve calls; `nil` if it is ready.
   package var unreadiness: String? {
     get async {

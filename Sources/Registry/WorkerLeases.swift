@@ -202,7 +202,7 @@ package actor WorkerLeases: NodeActor {
     {
       return value
     }
-    do { return try await routing.askHolder(of: lease.job, body) } catch .store(.notFound) {
+    do { return try await routing.askRecipient(of: lease, body) } catch .store(.notFound) {
       throw .leaseOver(lease.job)
     }
   }

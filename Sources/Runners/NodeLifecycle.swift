@@ -13,8 +13,12 @@ package final class NodeLifecycle: Sendable {
     case stopping
   }
 
+  /// Why a node that keeps its running work should start no further job of a peer.
+  package enum Impairment { case overdueLease, hungDisk }
+
   // All users share one loop, so the lock is never contended.
   private let state = Mutex<(phase: Phase, opened: ContinuousClock.Instant?, suspension: String?)>((.joining, nil, nil))
+  private let impairments = Mutex<Set<Impairment>>([])
   private let movePause = Atomic(false)
   private let restartPause = Atomic(false)
 
@@ -34,6 +38,13 @@ package final class NodeLifecycle: Sendable {
   package var isPausedForRestart: Bool {
     get { restartPause.load(ordering: .relaxed) }
     set { restartPause.store(newValue, ordering: .relaxed) }
+  }
+
+  package var isImpaired: Bool { impairments.withLock { !$0.isEmpty } }
+
+  /// - Returns: whether that is a change.
+  package func set(_ impairment: Impairment, _ applies: Bool) -> Bool {
+    impairments.withLock { applies ? $0.insert(impairment).inserted : $0.remove(impairment) != nil }
   }
 
   package func enter(_ phase: Phase) {

@@ -8,6 +8,7 @@ package struct Problem: Hashable, Sendable {
     package static let certificateExpiring = Kind(rawValue: "certificate_expiring")
     package static let joinTokenExpiring = Kind(rawValue: "join_token_expiring")
 
+    package static let commitsLost = Kind(rawValue: "commits_lost")
     package static let connectionsLow = Kind(rawValue: "connections_low")
     package static let databaseUnavailable = Kind(rawValue: "database_unavailable")
     package static let leaseTooShort = Kind(rawValue: "lease_too_short")
@@ -21,6 +22,7 @@ package struct Problem: Hashable, Sendable {
     package static let nodeUnhealthy = Kind(rawValue: "node_unhealthy")
 
     package static let addressShared = Kind(rawValue: "address_shared")
+    package static let linkDown = Kind(rawValue: "link_down")
     package static let nodeAlone = Kind(rawValue: "node_alone")
     package static let recordsSetAside = Kind(rawValue: "records_set_aside")
     package static let stateUnreadable = Kind(rawValue: "state_unreadable")
@@ -52,7 +54,7 @@ package struct Problem: Hashable, Sendable {
       if self == .diskLow { return 2 }
       let brief: [Kind] = [
         .databaseUnavailable, .nodeAlone, .queueUnserved, .scheduleFailing, .webhookFailing, .serviceUnplaced,
-        .resultsHeld, .recordQuota,
+        .resultsHeld, .recordQuota, .linkDown,
       ]
       return brief.contains(self) ? 5 : 1
     }

@@ -80,6 +80,11 @@ actor LocalService {
   }
 
   var isOccupied: Bool { !replicas.isEmpty || permit != .absent }
+  /// Unlike `isOccupied`, it ignores stopped copies that only wait for the disk, which may hang.
+  var mayRun: Bool {
+    isOccupied
+      && (count > 0 || permit != .absent || replicas.values.contains { !$0.copy.assumeIsolated { $0.hasEnded } })
+  }
   var hasExclusiveCopies: Bool { replicas.values.contains { $0.isExclusive } }
   private var isExclusive: Bool { service.isFloating && peers.shared != nil }
   var copyCount: Int { replicas.count }
@@ -284,7 +289,9 @@ actor LocalService {
       permit = permit == .requested && vacancy == .vacant ? .granted : .absent
       if permit == .granted { noteSite() }
       guard needsPermit else { break }
-      guard (try? await loop.sleep(for: .milliseconds(Int.random(in: 50...250)))) != nil else { return }
+      // Hundreds of services may wait for the whole lease of a silent node.
+      let pause = Duration.milliseconds(Int.random(in: 50...250)) * (isOverdue ? 5 : 1)
+      guard (try? await loop.sleep(for: pause)) != nil else { return }
     }
     (isSeekingPermit, permitDelay) = (false, nil)
     await startMissing()

@@ -259,5 +259,5 @@ package actor ServiceKeeper {
     return await kept[name]?.send(signal, replica: replica) ?? []
   }
 
-  func occupies(_ name: ServiceName) async -> Bool { await kept[name]?.isOccupied ?? isAdopted(name) }
+  func occupies(_ name: ServiceName) async -> Bool { await kept[name]?.mayRun ?? isAdopted(name) }
 }

@@ -53,6 +53,11 @@ package protocol RunnerOwnership: Sendable {
   func newOwner(of name: RunnerName) async -> NodeName?
   /// Resumes or recovers now the running jobs of a runner that this node is responsible for, but does not hold yet.
   func holdRunningJobs(of name: RunnerName) async
+  /// Takes over a job whose attempt has ended, if a silent former owner of its runner is responsible for it.
+  func adopt(ended lease: WorkLease) async throws(SupervisorError)
+  /// Lets the jobs and services of an absent node start elsewhere, on an operator's word that its machine is off.
+  /// - Returns: whether it had a lease.
+  func endLease(ofDead name: NodeName) async throws(SupervisorError) -> Bool
   /// Throws `moving` for a job that is in transit between two stores.
   func refuseIfMoving(_ id: JobID) throws(SupervisorError)
   /// Requeues a finished job whose runner this node does not host.

@@ -16,7 +16,7 @@ extension Node {
 
     if !registry.overrides.isHeld { problems += await failingWebhooks() }
     problems += await spaceProblems(registry)
-    problems += await store.connectionProblems()
+    problems += await store.connectionProblems() + store.lostCommits()
     if await !registry.membership.isLastMember() { problems += await cluster?.node?.addressProblems() ?? [] }
     problems += await records.setAside.update(from: records.keeper)
     problems += records.unreadable.problems

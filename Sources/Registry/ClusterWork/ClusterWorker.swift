@@ -91,7 +91,7 @@ actor ClusterWorker {
   }
 
   private var takesWork: Bool {
-    lifecycle.unreadiness == nil && !lifecycle.isPausedForRestart && !view.ownership.isDrained
+    lifecycle.unreadiness == nil && !lifecycle.isPausedForRestart && !lifecycle.isImpaired && !view.ownership.isDrained
   }
 
   private func followCluster() async {

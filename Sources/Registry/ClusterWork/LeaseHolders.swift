@@ -40,10 +40,10 @@ actor LeaseHolders {
   func stop(_ work: LeasedWork, _ lease: WorkLease, at holder: NodeRun) {
     tasks.start { [loop, peers] in
       // The request can overtake the response that grants the lease.
-      while await !work.hasEnded {
+      repeat {
         let isKnown = try? await peers.ask(holder.node, "job \(lease.job)") { try await $0.call(Calls.stopWork, lease) }
         guard isKnown != true, (try? await loop.sleep(for: Self.interval)) != nil else { return }
-      }
+      } while await !work.hasEnded
     }
   }
 
@@ -74,10 +74,13 @@ actor LeaseHolders {
     // A restart raises the incarnation, even if it is too quick for the node to be declared failed.
     var verified: UInt64?
     var nextLookup = ContinuousClock.now
+    // A dead member may be forgotten while it has jobs.
+    var absentee: Member?
     while (try? await loop.sleep(for: Self.interval)) != nil {
       leases[holder]!.removeAll { $0.assumeIsolated { $0.hasEnded } }
       if leases[holder]!.isEmpty { return }
-      guard let member = view.ownership.members[holder.node.member] else { continue }
+      guard let member = view.ownership.members[holder.node.member] ?? absentee else { continue }
+      absentee = member.isPresent ? nil : member
       if !member.isPresent {
         if await PortProbe.isRefused(at: holder.address, on: loop) {
           await expireLeases(of: holder)

@@ -79,8 +79,12 @@ struct PeerSource: WorkSource {
   private func call<Value: Sendable>(_ body: @Sendable (Peer) async throws -> Value) async throws(WorkSourceError)
     -> Value
   {
-    if view.isPresent(owner.member), let value = try? await peers.ask(owner, "job \(lease.job)", body) { return value }
-    do throws(SupervisorError) { return try await routing.askHolder(of: lease.job, body) } catch {
+    if view.isPresent(owner.member), !view.silentLeases.nodes.contains(owner),
+      let value = try? await peers.ask(owner, "job \(lease.job)", body)
+    {
+      return value
+    }
+    do throws(SupervisorError) { return try await routing.askRecipient(of: lease, body) } catch {
       throw WorkSourceError(error)
     }
   }

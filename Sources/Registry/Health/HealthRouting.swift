@@ -134,12 +134,12 @@ actor HealthRouting: NodeActor, SiteDirectory {
       let targets = view.ownership.peers.filter { eligible.contains(.peer($0)) && hasExecutor($0, for: work) == true }
       move(runner.queue.name, toOneOf: targets)
     }
-    let isFull = await staysFull()
+    let mustLeave = await hosting.health.isDiskHung ? true : staysFull()
     guard health.grade != .healthy, view.ownership.allPresentSupport(.health) else { return }
     // A full store hands over its jobs with its reserve. One that fails otherwise cannot.
-    if !isFull, await services.store.unavailability() != nil { return }
+    if !mustLeave, await services.store.unavailability() != nil { return }
     for runner in runners.values {
-      if !isFull, await !isStalled(runner) { continue }
+      if !mustLeave, await !isStalled(runner) { continue }
       let worst = health.grade == .failsSomeStarts ? NodeHealth.Grade.healthy : .failsSomeStarts
       let better = fittingPeers(of: runner).filter { view.ownership.health(of: $0.member).grade <= worst }
       move(runner.queue.name, toOneOf: equipped(better, for: runner))

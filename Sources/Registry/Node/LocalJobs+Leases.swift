@@ -56,15 +56,30 @@ extension LocalJobs {
   /// Stores output that a worker uploads. Returns `false` if it would exceed the output limit.
   func keep(_ piece: OutputPiece, of lease: WorkLease) async throws(SupervisorError) -> Bool {
     if let isKept = try await leasedWork(lease)?.keep(piece, of: lease) { return isKept }
+    if try await keepForSilentOwner(piece, of: lease) { return true }
     try refuseIfAwaitingOwner(try await record(lease.job), lease)
     throw .leaseOver(lease.job)
+  }
+
+  /// A job uploads its output before it reports its end. Only its holder can number a piece, or cut one at the limit.
+  private func keepForSilentOwner(_ piece: OutputPiece, of lease: WorkLease) async throws(SupervisorError) -> Bool {
+    let silent = view.silentLeases.sessions
+    guard !silent.isEmpty, piece.number != OutputPiece.unnumbered, let store = services.abilities.shared else {
+      return false
+    }
+    let limit = 2 * local.execution.settings.maxOutputBytes
+    return try await mappingStoreErrors(await store.keep(piece, of: lease, for: silent, limit: limit))
   }
 
   /// Ends a lease, and returns once that is on disk.
   func finish(_ lease: WorkLease, _ report: AttemptReport, meanwhile: (@Sendable () async -> Void)? = nil)
     async throws(SupervisorError)
   {
-    let work = await leasedWork(lease)
+    var work = await leasedWork(lease)
+    if work == nil {
+      try await ownership.adopt(ended: lease)
+      work = await leasedWork(lease)
+    }
     let didClose = await work?.close(lease, with: report, meanwhile: meanwhile) == true
     if didClose, await work?.isRecorded == true { return }
     let record = try await record(lease.job)

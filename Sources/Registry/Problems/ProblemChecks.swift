@@ -76,6 +76,7 @@ package actor ProblemChecks: NodeActor {
     findings += await stoppedRunners.problems(announced: subjects[.runnerStopped] ?? [])
     if !database.isEmpty { services.loop.taskFailures.excuseRecent() }
     findings += failingJobs(announced: announced) + failingTasks
+    findings += await brokenLinks()
     if let held = await worker.heldResults() { findings.append(held) }
     local.problemList.withLock { $0.update(findings, of: node, at: .now) }
   }
@@ -130,10 +131,27 @@ package actor ProblemChecks: NodeActor {
 
   private func failed(_ members: [Member], except replaced: Set<MemberName>) -> [Problem] {
     members.filter { $0.state == .failed && !replaced.contains($0.name) }.map { member in
-      Problem(
-        .nodeDown, subject: member.name.rawValue, cause: "it does not respond at \(member.profile.address)",
+      let wait = view.silentLeases.wait(for: member.nodeName).map { "; \($0)" } ?? ""
+      return Problem(
+        .nodeDown, subject: member.name.rawValue, cause: "it does not respond at \(member.profile.address)\(wait)",
         remedy: "start it, or remove it with `cluster forget`")
     }
+  }
+
+  /// A suspected peer is more likely to be down.
+  private func brokenLinks() async -> [Problem] {
+    var problems: [Problem] = []
+    for report in await membership.faultReports.current where report.observer == node && report.fault.kind == .noLink {
+      guard let peer = view.ownership.members[report.fault.peer], peer.state == .alive,
+        await view.cluster?.isRestarting(peer.name, orWasWithin: .zero) == false
+      else { continue }
+      problems.append(
+        Problem(
+          .linkDown, subject: peer.name.rawValue,
+          cause: "\(node) has \(report.fault); calls, stops and results between the two wait",
+          remedy: "let TCP pass between \(node) and \(peer.profile.address)"))
+    }
+    return problems
   }
 
   private var failingSchedules: [Problem] {
@@ -152,6 +170,8 @@ package actor ProblemChecks: NodeActor {
     let now = services.store.time.now.milliseconds / 1000
     return schedules.runNotes.all.filter { view.keepsRunNotes(of: $0.runner) }.compactMap { $0.problem(at: now) }
   }
+
+  package func watchDisk(of directory: String) async { await hosting.health.watchDisk(of: directory) }
 
   package func spaceProblems() async -> [Problem] { await ownSpace().problems(isShared: local.abilities.shared != nil) }
 

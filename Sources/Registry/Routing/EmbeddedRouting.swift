@@ -30,6 +30,19 @@ actor EmbeddedRouting: NodeActor, JobRouting {
     cacheLocation(of: job)
   }
 
+  func submit(_ job: Job) async throws(SupervisorError) {
+    try await router.askOwner(of: job.runner) {
+      for case let error? in try await router.submit([job], starts: true, at: $0) { throw error }
+    }
+    cacheLocation(of: job)
+  }
+
+  func askRecipient<Value: Sendable>(of lease: WorkLease, _ body: @Sendable (Peer) async throws -> Value)
+    async throws(SupervisorError) -> Value
+  {
+    try await askHolder(of: lease.job, body)
+  }
+
   func run(_ job: Job) async throws(SupervisorError) -> JobResult {
     do throws(SupervisorError) {
       // Fast path: this node owns the runner, so bypass the router. If the runner is just leaving this node, fall

@@ -7,6 +7,8 @@ package protocol JobRouting: Sendable {
   var storeHasAllJobs: Bool { get }
 
   func create(_ job: Job) async throws(SupervisorError)
+  /// Creates and queues a job in one write.
+  func submit(_ job: Job) async throws(SupervisorError)
   func run(_ job: Job) async throws(SupervisorError) -> JobResult
   func start(_ id: JobID, of scope: JobScope) async throws(SupervisorError)
   func retry(_ id: JobID, of scope: JobScope, timeout: Double?) async throws(SupervisorError)
@@ -19,6 +21,10 @@ package protocol JobRouting: Sendable {
   func askHolder<Value: Sendable>(
     of id: JobID, within limit: Duration?, _ body: @Sendable (Peer) async throws -> Value
   ) async throws(SupervisorError) -> Value
+
+  /// Calls the node that takes the output and the report of a leased job.
+  func askRecipient<Value: Sendable>(of lease: WorkLease, _ body: @Sendable (Peer) async throws -> Value)
+    async throws(SupervisorError) -> Value
 
   /// Renews a worker's lease at the node that holds its job.
   func renew(_ lease: WorkLease) async throws(SupervisorError) -> RenewalState

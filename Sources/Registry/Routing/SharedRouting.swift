@@ -35,6 +35,23 @@ actor SharedRouting: NodeActor, JobRouting {
     }
   }
 
+  func submit(_ job: Job) async throws(SupervisorError) {
+    // The owner has just failed to take the job. A client would give up while each of many waited for a link.
+    if case let owner = try router.owner(of: job.runner), owner != node,
+      await view.cluster?.linked.contains(owner.member) == false
+    {
+      return try await storeForOwner(job, .queued)
+    }
+    do throws(SupervisorError) {
+      try await router.askOwner(of: job.runner, within: .seconds(3), waits: false) {
+        for case let error? in try await router.submit([job], starts: true, at: $0) { throw error }
+      }
+    } catch {
+      guard error.isUnreachable || error == .store(.fenced(job.id)) else { throw error }
+      try await storeForOwner(job, .queued)
+    }
+  }
+
   /// Runs a job on its runner's owner. If the owner is unreachable or lost, enqueues the job in the store and waits for
   /// its result there. The owner may have stored it already; the job's id prevents a duplicate.
   func run(_ job: Job) async throws(SupervisorError) -> JobResult {
@@ -93,6 +110,12 @@ actor SharedRouting: NodeActor, JobRouting {
     try await askHolder(of: id, within: limit, waits: true, body)
   }
 
+  func askRecipient<Value: Sendable>(of lease: WorkLease, _ body: @Sendable (Peer) async throws -> Value)
+    async throws(SupervisorError) -> Value
+  {
+    try await askHolder(of: lease.job, within: ClusterSystem.defaultLimit, waits: true, avoidsSilentNodes: true, body)
+  }
+
   func renew(_ lease: WorkLease) async throws(SupervisorError) -> RenewalState {
     try await renew(lease, asking: view.claim(of: lease.runner)?.ownerName, within: ClusterSystem.defaultLimit)
   }
@@ -106,7 +129,7 @@ actor SharedRouting: NodeActor, JobRouting {
   /// Short enough that a client which waits 5 s still gets the recorded renewal that follows.
   private static var firstRenewalLimit: Duration { .seconds(3) }
 
-  /// Asks the likely holder first, so that running jobs do not depend on the database. If the holder is silent, the
+  /// Asks the likely holder first, so that running jobs do not depend on the database. If it is unreachable, the
   /// database takes the renewal, so that they do not depend on the holder either.
   private func renew(_ lease: WorkLease, asking owner: NodeName?, within limit: Duration)
     async throws(SupervisorError) -> RenewalState
@@ -125,7 +148,7 @@ actor SharedRouting: NodeActor, JobRouting {
     if let state = await renewWithoutStore(lease, within: min(limit, Self.firstRenewalLimit)) { return state }
     if !hasResponded, await recordRenewal(of: lease) { return .active }
     do throws(SupervisorError) {
-      let (holder, state) = try await askHolder(of: lease.job, within: limit) {
+      let (holder, state) = try await askHolder(of: lease.job, within: limit, waits: view.silentLeases.nodes.isEmpty) {
         ($0.name, try await $0.call(Calls.renew, lease))
       }
       formerOwners[lease.job] = holder
@@ -193,8 +216,9 @@ actor SharedRouting: NodeActor, JobRouting {
   /// Calls the node that runs a job, or else its runner's owner. Calls this node if the job has
   /// ended or the runner has no owner.
   /// - Parameter waits: whether to wait for the runner's next owner when the present one cannot be reached.
+  /// - Parameter avoidsSilentNodes: whether the runner's owner stands in for a node that has forfeited its runners.
   private func askHolder<Value: Sendable>(
-    of id: JobID, within limit: Duration?, waits: Bool,
+    of id: JobID, within limit: Duration?, waits: Bool, avoidsSilentNodes: Bool = false,
     _ body: @Sendable (Peer) async throws -> Value
   ) async throws(SupervisorError) -> Value {
     var mayMove = false
@@ -202,7 +226,8 @@ actor SharedRouting: NodeActor, JobRouting {
     return try await router.retrying(until: nil) { () async throws(SupervisorError) -> Value in
       let place = try await mappingStoreErrors(await shared.place(id))
       let owner = view.claim(of: place.runner).map(\.ownerName)
-      let target = place.status.isFinal ? node : place.node ?? owner ?? node
+      let holder = place.node.flatMap { avoidsSilentNodes && view.silentLeases.nodes.contains($0) ? nil : $0 }
+      let target = place.status.isFinal ? node : holder ?? owner ?? node
       mayMove = router.isClustered && (owner != nil || target != node)
       guard view.isPresent(target.member) else {
         throw .nodeNotReached(target, "job \(id): runner \(place.runner) has no owner at present")

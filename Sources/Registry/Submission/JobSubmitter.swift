@@ -64,6 +64,8 @@ package actor JobSubmitter: NodeActor {
     for (index, error) in batches.joined() {
       switch error {
       case let error? where error.awaitsHolder: rest.append(index)
+      // As with `create`, a shared store takes a single job whose owner was lost during the call.
+      case let error? where error.isUnreachable && jobs.count == 1 && routing.storeHasAllJobs: rest.append(index)
       // An earlier call created the job on another node.
       case .store(.notFound)? where operation == .start: rest.append(index)
       default:
@@ -72,9 +74,11 @@ package actor JobSubmitter: NodeActor {
       }
     }
     let retries = rest.sorted()
+    // An outage between two writes would leave a job that never starts, and holds its unique key.
+    @Sendable func takesOneWrite(_ job: Job) -> Bool { operation == .createAndStart && job.steps == nil }
     let answers = await failures(of: retries, atOnce: Self.maximumConcurrentCalls) {
       (index) async throws(SupervisorError) in
-      if operation != .start { try await self.create(jobs[index]) }
+      if operation != .start, !takesOneWrite(jobs[index]) { try await self.create(jobs[index]) }
     }
     for (index, error) in zip(retries, answers) { errors[index] = error }
     if operation == .create { return errors }
@@ -84,7 +88,7 @@ package actor JobSubmitter: NodeActor {
     for index in retries where errors[index] == nil {
       do throws(SupervisorError) {
         if let outage = outages[jobs[index].runner] { throw outage }
-        try await start(alone: jobs[index])
+        try await takesOneWrite(jobs[index]) ? submit(alone: jobs[index]) : start(alone: jobs[index])
       } catch .store(.wrongState(_, let status)) where status.isFinal {
         // A repeated call finds that the job has ended.
       } catch {
@@ -209,6 +213,11 @@ package actor JobSubmitter: NodeActor {
     during body: () async -> Value
   ) async -> (value: Value, unchecked: [NodeName]) {
     await UncheckedMembers.collect(during: body)
+  }
+
+  private func submit(alone job: Job) async throws(SupervisorError) {
+    try services.lifecycle.requireOpen()
+    do { try await routing.submit(job) } catch { throw router.forClient(error) }
   }
 
   /// Queues one job. If it closes a run, the steps are among the same jobs.

@@ -48,7 +48,8 @@ extension Runner {
       let verdict = report.verdict(
         for: record, settings, stop: running[id]?.stop, fraction: .random(in: 0..<1), at: store.time.now)
     else { return false }
-    let (step, ending) = (verdict.step, EndDetails(verdict.cause, usage: report.usage, reason: verdict.reason))
+    let step = verdict.step
+    let ending = EndDetails(verdict.cause, usage: report.usage, reason: verdict.reason, isOfAttempt: step.isEnd)
     running[id]?.phase = .ending
     // The holder of a lease repeats its report, and a job that a client has stopped needs no result.
     var isLost = record.lease == nil && running[id]?.mustFail == false

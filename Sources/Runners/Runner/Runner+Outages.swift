@@ -26,8 +26,7 @@ extension Runner {
     }
   }
 
-  /// Waits until the node has a lease again, and returns whether a peer has requeued or failed the job meanwhile. The
-  /// store cannot tell: it would apply the attempt's end to a job that is queued again.
+  /// Waits until the node has a lease again, and returns whether a peer has requeued or failed the job meanwhile.
   func isTakenOver(_ record: JobRecord) async -> Bool {
     let id = record.job.id
     repeat {

@@ -61,6 +61,32 @@ extension Runner {
   /// `onNodeLoss` says. Jobs that have exited keep their results, and leased jobs continue.
   package func killAll(_ reason: String) async { await giveUpAll(.fenced(reason)) }
 
+  /// Whether this very attempt has started and not ended. Attempt numbers repeat after a loss of commits.
+  package func isRunning(_ record: JobRecord) -> Bool {
+    guard case .running(let held)? = running[record.job.id]?.phase else { return false }
+    return held.startedAt == record.startedAt && held.lease?.number == record.lease?.number
+  }
+
+  /// Ends an attempt that the store does not attribute to this process, and writes nothing more about it.
+  /// - Parameter hasOtherOwner: whether another process has resumed its lease, so that its worker may continue.
+  /// - Returns: whether it was still running.
+  package func discard(_ record: JobRecord, hasOtherOwner: Bool) async -> Bool {
+    let id = record.job.id
+    guard isRunning(record), let attempt = running[id], attempt.local != nil || attempt.lease != nil else {
+      return false
+    }
+    logger.warning("ending an attempt that the database does not list for this node", metadata: ["job": "\(id)"])
+    running[id]?.phase = .ending
+    attempt.local?.stop("the database does not list this attempt", kills: true)
+    guard let work = attempt.lease else { return true }
+    // A remote worker finds out at its next renewal.
+    if let holder = work.lease.holder, !hasOtherOwner {
+      events.send(.stopRequested(work, token(work.lease, of: id), at: holder))
+    }
+    await work.end(.detached)
+    return true
+  }
+
   private func giveUpAll(_ stop: AttemptStop) async {
     let isPlanned = if case .shutdown = stop { true } else { false }
     requeuesOnStop = true

@@ -4,7 +4,9 @@ import Supervisor
 extension AttentionItem {
   /// The members that are absent or drained, and the faults between them.
   /// - Parameter silent: the live members that did not respond to this call.
-  static func items(of members: [ClusterMember], _ status: ClusterStatus, silent: [NodeName]) -> [AttentionItem] {
+  static func items(of members: [ClusterMember], _ status: ClusterStatus, silent: [NodeName], leases: SilentLeases)
+    -> [AttentionItem]
+  {
     let links = status.pathFaults.map { report in
       let (from, to) = report.ends
       return AttentionItem(
@@ -21,8 +23,9 @@ extension AttentionItem {
             kind: kind, subject: name, text: "\(name) \(text)", detail: detail, since: since, isCritical: isCritical,
             see: .node(name)))
       }
-      let jobs =
+      var jobs =
         status.sharedStore == nil ? "Its jobs are unavailable until it returns." : "Other nodes take over its jobs."
+      if let wait = leases.wait(for: member.name) { jobs = "Other nodes take over its queues, but \(wait)." }
       if member.state == "failed" {
         add(Problem.Kind.nodeDown.rawValue, "is down", jobs, since: member.since, isCritical: true)
       } else if member.state == "suspect" || member.state == "alive" && silent.contains(member.name) {

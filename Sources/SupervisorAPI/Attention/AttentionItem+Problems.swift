@@ -15,7 +15,7 @@ extension AttentionItem {
 
   private static let criticalKinds: Set<Problem.Kind> = [
     .addressShared, .databaseUnavailable, .nodeUnhealthy, .queueUnserved, .scheduleBlocked, .scheduleFailing,
-    .scheduleRunsFailing, .serviceFailing, .serviceUnplaced, .stateUnreadable, .runnerUnavailable,
+    .scheduleRunsFailing, .serviceFailing, .serviceUnplaced, .stateUnreadable, .runnerUnavailable, .commitsLost,
   ]
 
   private static func headline(of open: OpenProblem) -> (String, Reference) {
@@ -23,6 +23,7 @@ extension AttentionItem {
     return switch open.problem.kind {
     case .addressShared: ("\(name) shares its address with another node", .node(name))
     case .certificateExpiring: ("A certificate of \(name) needs renewal", .cluster)
+    case .commitsLost: ("The database has lost commits", .cluster)
     case .connectionsLow: ("The database is running out of connections", .cluster)
     case .databaseUnavailable: ("The database is unavailable to \(some(of: open.reporters))", .cluster)
     case .dependencyMissing: ("Jobs of \(name) wait for a job that does not exist", .runner(name))
@@ -33,6 +34,7 @@ extension AttentionItem {
     case .jobsFailing: ("The jobs of \(name) keep failing", .failures(open.problem.runner?.rawValue ?? name))
     case .joinTokenExpiring: ("Join token \(name) needs a successor", .cluster)
     case .leaseTooShort: ("Running work was killed when a node lost the database", .cluster)
+    case .linkDown: ("\(some(of: open.reporters)) cannot reach \(name)", .node(name))
     case .nodeAlone: ("\(name) has no peers", .cluster)
     case .nodeFailsJobs: ("\(name) fails jobs that succeed elsewhere", .cluster)
     case .nodeUnhealthy: ("\(name) is unhealthy", .cluster)

@@ -41,7 +41,14 @@ extension SupervisorAPI {
         items = runnerItems(grant, paused: paused.filter(backlogs.names.contains), members) + items
         if seesCluster {
           let status = await registry.clusterStatus()
-          items = AttentionItem.items(of: members, status, silent: reported.unreachable) + items
+          let ofMembers = AttentionItem.items(
+            of: members, status, silent: reported.unreachable, leases: registry.view.silentLeases)
+          // The member list shows a broken link sooner, and from both ends.
+          items.removeAll { item in
+            item.kind == Problem.Kind.linkDown.rawValue
+              && status.pathFaults.contains { $0.fault.peer.rawValue == item.subject }
+          }
+          items = ofMembers + items
           items += AttentionItem.items(of: status, besides: problems, isLast: await registry.membership.isLastMember())
         }
       }

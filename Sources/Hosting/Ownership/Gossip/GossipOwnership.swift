@@ -177,6 +177,9 @@ package final class GossipOwnership: NodeComponent, RunnerOwnership {
 
   package func newOwner(of name: RunnerName) async -> NodeName? { await giver.newOwner(of: name) }
 
+  package func adopt(ended lease: WorkLease) {}
+  package func endLease(ofDead name: NodeName) -> Bool { false }
+
   /// Does nothing, because `recover` has dealt with every running job of this node's store.
   package func holdRunningJobs(of name: RunnerName) {}
 

@@ -1,7 +1,7 @@
 import Logging
 
 // Every running job that the store attributes to this process must be held here. No other node recovers such a job, so
-// one rule repairs that state, whatever led to it.
+// one rule repairs that state, whatever led to it. Conversely, every attempt that is held here must have such a row.
 
 extension LeasedOwnership {
   /// Also bounds the delay with which a lease's owner learns of its `RecordedRenewals`.
@@ -29,7 +29,14 @@ extension LeasedOwnership {
     guard mayHoldJobs, let store = services.abilities.shared else { return false }
     do throws(JobStoreError) {
       var unheld: [RunningRow] = []
+      var unrecorded: [JobID: JobRecord] = [:]
+      for runner in await local.held.runners {
+        for record in await runner.runningRecords { unrecorded[record.job.id] = record }
+      }
       for row in try await store.ownRunningRows() {
+        if row.session == store.session, unrecorded[row.id]?.lease?.number == row.lease?.number {
+          unrecorded[row.id] = nil
+        }
         guard let holder = await local.held.holder(of: row.id) else {
           unheld.append(row)
           continue
@@ -37,6 +44,7 @@ extension LeasedOwnership {
         let work = await holder.running[row.id]?.lease
         if work?.lease.number == row.lease?.number { await work?.note(row.renewals) }
       }
+      try await discard(Array(unrecorded.values), in: store)
       if !unheld.isEmpty { try await repair(unheld, in: store) }
       return true
     } catch {
@@ -46,7 +54,28 @@ extension LeasedOwnership {
   }
 
   /// Without its lease, or while it stops, a node lets go of its leased jobs on purpose.
-  private var mayHoldJobs: Bool { !services.lifecycle.isSuspended && services.lifecycle.phase <= .open }
+  var mayHoldJobs: Bool { !services.lifecycle.isSuspended && services.lifecycle.phase <= .open }
+
+  /// Ends the attempts that the store has lost, or whose ends another owner has taken.
+  /// - Parameter suspects: most have merely ended since they were listed.
+  private func discard(_ suspects: [JobRecord], in store: any ClusterStore) async throws(JobStoreError) {
+    var held: [(record: JobRecord, holder: Runner)] = []
+    for record in suspects {
+      if let holder = await local.held.holder(of: record.job.id), await holder.isRunning(record) {
+        held.append((record, holder))
+      }
+    }
+    if held.isEmpty { return }
+    let rows = Dictionary(try await store.confirmedRows(of: held.map(\.record.job.id)).map { ($0.id, $0) }) { $1 }
+    for (record, holder) in held {
+      let row = rows[record.job.id].flatMap { $0.lease?.number == record.lease?.number ? $0 : nil }
+      guard row?.session != store.session, await holder.discard(record, hasOtherOwner: row != nil) else { continue }
+      services.tasks.start { [backlogs] in
+        _ = try? await holder.attemptEndsJob(record.job.id)
+        await backlogs.reloadPaced([record.job.runner])
+      }
+    }
+  }
 
   /// - Parameter rows: most have merely ended since they were read.
   private func repair(_ rows: [RunningRow], in store: any ClusterStore) async throws(JobStoreError) {

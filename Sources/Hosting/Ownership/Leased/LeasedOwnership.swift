@@ -5,11 +5,11 @@ import Logging
 import Synchronization
 
 /// Ownership with a shared store. Gossip reports who looks dead; the store decides who owns. A node runs jobs only
-/// while it holds a lease, and a runner is taken without its owner's consent only after that lease was ended.
+/// while it holds a lease, and loses its runners when that lease ends or has gone unrenewed for a while.
 package actor LeasedOwnership: NodeActor, RunnerOwnership {
   package nonisolated let services: NodeServices
   private let shared: any SharedJobStore
-  private let backlogs: SharedBacklogs
+  let backlogs: SharedBacklogs
   package nonisolated let leases: PeerLeases
   /// Released runners, until their running jobs have finished here.
   private var released: [RunnerName: (runner: Runner, owner: NodeName, epoch: UInt64)] = [:]
@@ -17,6 +17,8 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
   private var formerlyHosted: Set<RunnerName> = []
   /// The result of the previous poll.
   private var polledOwners: [OwnedRunner] = []
+  private var repairs = OwnerRepairs()
+  private var lastRenewal = ContinuousClock.now
   private let tasks: BackgroundTasks
 
   package init(_ services: NodeServices, _ shared: any SharedJobStore) {
@@ -39,9 +41,13 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
     try await mappingStoreErrors(await shared.begin())
     if let adopted { try await resume(adopted) }
     services.tasks.start { await self.checkHoldersPeriodically() }
-    services.tasks.start { [services, reconciliation] in
-      await services.loop.repeating(every: Self.pollInterval) { reconciliation.request() }
-    }
+    services.tasks.start { [self] in await services.loop.repeating(every: Self.pollInterval) { await poll() } }
+  }
+
+  private func poll() {
+    let isOverdue = lastRenewal.duration(to: .now) > PeerLease.silenceLimit - Self.pollInterval
+    if services.lifecycle.set(.overdueLease, isOverdue) { view.changed() }
+    reconciliation.request()
   }
 
   /// Hosts the runners that this node still owns after a restart in place. They hold their running jobs before they
@@ -109,6 +115,7 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
   private func storeChanged(_ event: SharedStoreEvent) {
     switch event {
     case .leaseHeld(let end):
+      lastRenewal = .now
       local.leaseLosses.withLock { $0.noteRenewal(at: .now) }
       services.tasks.start { await self.local.execution.processes.setKillDeadline(to: end) }
     case .leaseLost(let reason):
@@ -154,9 +161,10 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
     do throws(SupervisorError) {
       if !services.lifecycle.isSuspended { await leases.tryToEndLeases() }
       let all = try await learnOwners()
+      let repaired = try await repairOwners(all)
       var state = await local.placementState
       if all.contains(where: { !$0.isAlive && !$0.isMine }) {
-        state.candidates = try await mappingStoreErrors(await shared.leaseholders())
+        state.candidates = try await mappingStoreErrors(await renewingNodes())
       }
       let due = view.ownership.due(all, state)
       guard !services.lifecycle.isSuspended else { return [] }
@@ -165,7 +173,8 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
       let own = Set(all.filter(\.isMine).map(\.runner.name))
       // Repeat the cleanups that failed while the database was unavailable.
       let cleanups = formerlyHosted.filter(view.isRemoved).map(PlacementAction.end)
-      return cleanups + (due.isEmpty ? [] : [.host(due, .vacant(adopted: due.count { !own.contains($0.name) }))])
+      return repaired + cleanups
+        + (due.isEmpty ? [] : [.host(due, .vacant(adopted: due.count { !own.contains($0.name) }))])
     } catch {
       services.logger.debug("cannot look for runners to take over, trying again", metadata: ["reason": "\(error)"])
       return []
@@ -175,7 +184,25 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
   /// Always `false`, because `recover` starts a task that requests a reconciliation every `pollInterval`.
   package nonisolated var hasPendingFailovers: Bool { false }
 
-  package func candidates() async -> Set<NodeName>? { try? await shared.leaseholders() }
+  package func candidates() async -> Set<NodeName>? { try? await renewingNodes() }
+
+  private func renewingNodes() async throws(JobStoreError) -> Set<NodeName> {
+    try await shared.leaseholders().subtracting(view.silentLeases.nodes)
+  }
+
+  /// Saves the registrations that the store has lost, and returns the action that hosts and announces them.
+  private func repairOwners(_ rows: [OwnedRunner]) async throws(SupervisorError) -> [PlacementAction] {
+    let (changing, holders) = (await local.removing.union(local.acquiring), await leases.holders)
+    let entries = repairs.due(rows, view.ownership, changing: changing, leaseholders: holders, at: .now)
+    guard !entries.isEmpty, !services.lifecycle.isSuspended else { return [] }
+    try await withEach(entries) { [shared] (entry) async throws(SupervisorError) in
+      try await mappingStoreErrors(await shared.save(entry))
+    }
+    services.logger.warning(
+      "the database had lost changes of runners; saved them again",
+      metadata: ["runners": "\(entries.map(\.name.rawValue).sorted().joined(separator: ", "))"])
+    return [.host(entries, .missing)]
+  }
 
   package func acquire(
     _ entries: [RegisteredRunner], from former: NodeName?
@@ -291,6 +318,20 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
     await checkHolders()
     await backlogs.reload([name])
   }
+
+  package func adopt(ended lease: WorkLease) async throws(SupervisorError) {
+    let silent = view.silentLeases.sessions
+    guard !silent.isEmpty, mayHoldJobs, let store = services.abilities.shared,
+      let record = try await mappingStoreErrors(await store.adopt(ended: lease, from: silent))
+    else { return }
+    // If the runner has just left, `checkHolders` finds the job.
+    await local.runners[record.job.runner]?.resume(Backlog.Ticket(started: record), record)
+  }
+
+  package func endLease(ofDead name: NodeName) async throws(SupervisorError) -> Bool {
+    try await leases.endLease(ofDead: name)
+  }
+
   package nonisolated func refuseIfMoving(_ id: JobID) {}
   package nonisolated func retryForOwner(_ job: Job, timeout: Double?) throws(SupervisorError) {
     throw .runnerNotFound(job.runner)

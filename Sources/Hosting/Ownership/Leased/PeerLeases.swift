@@ -6,10 +6,14 @@ import Logging
 /// Ends the leases of other nodes, so that their runners can be adopted, and reports to them on this node's lease.
 ///
 /// A lease is ended for one of three reasons: its holder reports that it has stopped, the holder is absent and has not
-/// renewed for a full lease period, or its process is certainly gone.
+/// renewed for a full lease period, or its process is certainly gone. A silent holder loses its runners earlier.
 package actor PeerLeases: NodeActor {
   package nonisolated let services: NodeServices
   private let shared: any SharedJobStore
+  /// The peers that had a lease at the last poll.
+  private(set) var holders: [NodeName] = []
+  /// The members whose port a poll is probing.
+  private var probed: Set<MemberName> = []
 
   init(_ services: NodeServices, _ shared: any SharedJobStore) {
     self.services = services
@@ -69,6 +73,9 @@ package actor PeerLeases: NodeActor {
     // Read the leases before asking their holders. A node may renew its lease after it has answered that it is over;
     // the renewal changes the beat, so `end` fails with the beat read here and the renewed lease survives.
     let leases = try await mappingStoreErrors(await shared.peerLeases())
+    holders = leases.map(\.node)
+    probeFailedHolders()
+    await releaseRunners(ofSilent: leases)
     for lease in leases {
       var verdict = lease.verdict(
         isPresent: view.isPresent(lease.node.member), isDeclaredOver: lease.session == declaredOver)
@@ -89,27 +96,97 @@ package actor PeerLeases: NodeActor {
     }
   }
 
+  /// Takes the runners from silent holders. A runner's row fences the starts of its jobs, so this needs no lease to end.
+  private func releaseRunners(ofSilent leases: [PeerLease]) async {
+    var forfeiting: [PeerLease] = []
+    // An older member would expect a silent node to adopt some of the runners.
+    for lease in leases where lease.forfeitsRunners && view.ownership.allPresentSupport(.earlyTakeover) {
+      let isRestarting = await view.cluster?.isRestarting(lease.node.member, orWasWithin: .seconds(5))
+      if isRestarting != true { forfeiting.append(lease) }
+    }
+    view.silentLeases = SilentLeases(leases, forfeiting: forfeiting, me: node, at: .now)
+    for lease in forfeiting {
+      do throws(JobStoreError) {
+        guard let count = try await services.abilities.shared?.releaseRunners(of: lease), count > 0 else { continue }
+        services.logger.notice(
+          "a node does not renew its lease; its runners move, and its own jobs wait for the lease",
+          metadata: ["node": "\(lease.node)", "runners": "\(count)"])
+      } catch {
+        services.logger.warning(
+          "cannot release the runners of a silent node, trying again",
+          metadata: ["node": "\(lease.node)", "reason": "\(error)"])
+      }
+    }
+  }
+
   // MARK: Processes known to be dead
+
+  /// A host may refuse connections only after its reboot, and the database may have been down at the first probe.
+  private func probeFailedHolders() {
+    for name in holders {
+      guard let member = view.ownership.members[name.member], member.state == .failed,
+        probed.insert(member.name).inserted
+      else { continue }
+      services.tasks.start { await self.probeAgain(member) }
+    }
+  }
+
+  private func probeAgain(_ member: Member) async {
+    if await endLeaseIfRefused(of: member) { reconciliation.request() }
+    probed.remove(member.name)
+  }
+
+  /// Ends the leases of a node once they have been silent for the limit, and throws if one is renewed meanwhile.
+  /// - Returns: whether it had any.
+  func endLease(ofDead name: NodeName) async throws(SupervisorError) -> Bool {
+    let deadline = ContinuousClock.now + PeerLease.silenceLimit + .seconds(10)
+    var firstBeats: Set<Int64>?
+    while true {
+      let leases = try await mappingStoreErrors(await shared.peerLeases()).filter { $0.node == name }
+      if leases.isEmpty { return firstBeats != nil }
+      let beats = Set(leases.map(\.beat))
+      guard beats.isSubset(of: firstBeats ?? beats), !view.isPresent(name.member) else {
+        throw .nodeUnavailable(
+          nil, "node \(name) is not dead: it still renews its lease, or has returned; stop it first")
+      }
+      firstBeats = beats
+      let silent = leases.filter { $0.witnessedSilence >= PeerLease.silenceLimit }.map { NodeLease($0) }
+      if !silent.isEmpty, try await !mappingStoreErrors(await shared.end(silent)).isEmpty {
+        services.logger.warning("a node was declared dead; its lease was ended", metadata: ["node": "\(name)"])
+        reconciliation.request()
+        continue
+      }
+      guard ContinuousClock.now < deadline, (try? await services.loop.sleep(for: .milliseconds(250))) != nil else {
+        throw .store(.unavailable("the database has not been steady for long enough to tell that \(name) is silent"))
+      }
+    }
+  }
+
+  func endLease(of member: Member) async {
+    _ = await endLeaseIfRefused(of: member)
+    reconciliation.request()
+  }
 
   /// Ends a failed member's lease early if its host refuses connections to its port: the process is then gone, and its
   /// guard has killed its jobs. A timeout proves nothing.
   ///
   /// The lease of a process that has just started, and does not listen yet, is never ended: the store returns only the
   /// leases of processes that have already listened at this address, and they are read before the connection attempt.
-  func endLease(of member: Member) async {
-    guard services.lifecycle.phase == .open, member.name != node.member else { return }
+  private func endLeaseIfRefused(of member: Member) async -> Bool {
+    guard services.lifecycle.phase == .open, member.name != node.member else { return false }
     let name = member.nodeName
     do throws(SupervisorError) {
       let leases = try await mappingStoreErrors(await shared.leases(of: name, at: member.profile.address.rawValue))
       guard !leases.isEmpty, await PortProbe.isRefused(at: member.profile.address.rawValue, on: services.loop) else {
-        return reconciliation.request()
+        return false
       }
       try? await services.loop.sleep(for: PortProbe.guardTime)
       _ = try await mappingStoreErrors(await shared.end(leases))
       services.logger.notice("a node's process has exited; its lease was ended", metadata: ["node": "\(name)"])
+      return true
     } catch {
-      services.logger.debug("cannot end a lease, waiting for it to expire", metadata: ["reason": "\(error)"])
+      services.logger.debug("cannot end a lease, trying again", metadata: ["reason": "\(error)"])
+      return false
     }
-    reconciliation.request()
   }
 }
