@@ -3,8 +3,8 @@ import Logging
 import NodeSettings
 import Supervisor
 
-/// Writes each event to standard error as one line with one write(2), so that lines from different threads never mix
-/// and a crash loses nothing. `LogLine` does the formatting.
+/// Writes each event to standard error as one line with one write(2), so that lines from different threads never mix.
+/// `LogLine` does the formatting.
 ///
 ///     LoggingSystem.bootstrap { LineLogHandler(label: $0, configuration: configuration.log) }
 package struct LineLogHandler: LogHandler {

@@ -31,6 +31,9 @@ extension Node {
               ([("executor", executor.name.rawValue), ("network", $0.hasNetwork ? "node" : "none")], 1)
             }
           }),
+        .counter(
+          "hero_log_dropped_lines_total", "Log lines dropped while standard error was blocked.", ProcessLog.droppedLines
+        ),
         .gauge("hero_http_connections", "Open connections.", http.open),
         .gauge(
           "hero_http_connections_limit", "Maximum concurrent connections.",

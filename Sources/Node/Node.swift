@@ -163,6 +163,9 @@ package actor Node {
       if afterMove != nil { await registry.keepImportedOwners(for: AfterMove.reservation) }
       let disk = if case .sqlite(let path) = configuration.store { path } else { configuration.dataDirectory }
       await registry.survey.watchSpace(at: disk, maximumBytes: configuration.retention.maximumBytes)
+      if store.embedded != nil, let slash = disk.lastIndex(of: "/") {
+        await registry.problemChecks.watchDisk(of: String(disk[...slash]))
+      }
       exports = ExportService(configuration, registry, embedded: store.embedded, on: loop, logger: logger)
       await exports?.start()
       moves = MoveService(
@@ -509,6 +512,7 @@ package actor Node {
     if stopRequests > 1 {
       // Exit immediately on a second signal. The guard kills the jobs, and the next start recovers them.
       logger.warning("stopping immediately; running jobs are killed")
+      ProcessLog.flush()
       _exit(1)
     }
     // Interrupt a wait for DNS or for seeds. That closes the cluster's port, which peers take as proof that all processes

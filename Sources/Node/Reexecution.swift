@@ -38,6 +38,7 @@ struct Reexecution: Sendable {
     let added = variables.map { strdup($0) }
     defer { for entry in added { free(entry) } }
     let inherited = sequence(first: environ, next: { $0 + 1 }).prefix { $0.pointee != nil }.map(\.pointee)
+    ProcessLog.flush()
     // The new program inherits the signal mask of this thread.
     Self.block(signals)
     execve(path, CommandLine.unsafeArgv, inherited + added + [nil])

@@ -31,10 +31,11 @@ package struct NodeCommand: ParsableCommand {
   package func run() throws {
     let loaded = try options.load()
     if checksRestart { return try RestartCheck.respond(loaded.configuration) }
-    let log = loaded.configuration.log
-    LoggingSystem.bootstrap { LineLogHandler(label: $0, configuration: log) }
+    ProcessLog.start(loaded.configuration.log)
+    defer { ProcessLog.flush() }
     let logger = Logger(label: "configuration")
     for warning in loaded.warnings { logger.warning("\(warning)") }
+    if let warning = loaded.configuration.databaseWarning { logger.warning("\(warning)") }
     try Node.run(loaded.configuration) { [options] () throws(CommandFailure) in
       do { _ = try options.load() } catch { throw error as? CommandFailure ?? .failed("\(error)") }
     }

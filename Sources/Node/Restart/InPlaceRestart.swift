@@ -137,6 +137,7 @@ actor InPlaceRestart: NodeRestarter {
   static func abandon(_ error: any Error, _ logger: Logger) -> Never {
     let reason = (error as? CommandFailure)?.message ?? "\(error)"
     logger.critical("the restart in place has failed; running jobs are killed", metadata: ["reason": "\(reason)"])
+    ProcessLog.flush()
     _exit(1)
   }
 }
