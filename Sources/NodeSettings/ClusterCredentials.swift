@@ -1,5 +1,6 @@
 import ExactText
 import JSONRPC
+import PostgresJobStore
 import SupervisorAPI
 import TLS
 
@@ -33,6 +34,8 @@ package struct ClusterCredentials: Sendable {
   package let authority: CertificateAuthority
   /// The text of each file.
   package var parts: [Part: Secret]
+  /// The value of `store.postgres.lease_seconds`; `nil` for the default. Releases before 0.6.0 ignore it.
+  package var leaseSeconds: Double?
 
   /// Generates the credentials of a new cluster.
   package init(generatingFor name: String) {
@@ -51,6 +54,8 @@ package struct ClusterCredentials: Sendable {
     let secretKeys = try node.loadSecretKeys().keys
     if !secretKeys.isEmpty { parts[.secretKeys] = Secret(secretKeys.map(\.hexadecimal).joined(separator: "\n")) }
     guard case .postgres(let postgres) = node.store else { return }
+    let standard = PostgresJobStore.Options(url: "", node: node.nodeName, instance: "").lease
+    if postgres.options.lease != standard { leaseSeconds = postgres.options.lease / .seconds(1) }
     do throws(SecretReference.Failure) {
       parts[.postgresURL] = try postgres.source.resolve(relativeTo: "/", environment: environment).secrets[0]
     } catch {
@@ -96,6 +101,10 @@ package struct ClusterCredentials: Sendable {
     }
     self.name = name
     self.parts = parts
+    leaseSeconds = json["lease_seconds"]?.doubleValue
+    if leaseSeconds == nil, json["lease_seconds"]?.isNull == false {
+      throw Invalid(description: #""lease_seconds" is not a number"#)
+    }
   }
 
   /// Returns everything in plain text.
@@ -103,6 +112,10 @@ package struct ClusterCredentials: Sendable {
     let members = Part.allCases.compactMap { part in
       parts[part].map { (key: part.rawValue, value: JSON.string($0.reveal())) }
     }
-    return ["format": .int(Self.format), "name": .string(name), "credentials": .object(JSONObject(members: members))]
+    var object: JSONObject = [
+      "format": .int(Self.format), "name": .string(name), "credentials": .object(JSONObject(members: members)),
+    ]
+    if let leaseSeconds { object["lease_seconds"] = .double(leaseSeconds) }
+    return .object(object)
   }
 }

@@ -173,7 +173,7 @@ package struct ConfigurationLoader {
   /// The program itself does not read `HERO_ADMIN`; configurations commonly refer to it as `env:HERO_ADMIN`.
   private static let otherVariables = [
     "HERO_CONFIG", "HERO_DATA_DIR", "HERO_NODE_NAME", "HERO_ENDPOINTS", "HERO_SECRET", "HERO_ADMIN",
-    "HERO_CA_FILE", "HERO_TLS_CERTIFICATE", "HERO_TLS_KEY", "HERO_PROFILE",
+    "HERO_CA_FILE", "HERO_TLS_CERTIFICATE", "HERO_TLS_KEY", "HERO_PROFILE", "HERO_PATIENCE",
     // A node sets these for its jobs, which may run this program too.
     "HERO_JOB_ID", "HERO_RUNNER", "HERO_NODE", "HERO_CALLER_ID", "HERO_CONTEXT_ID", "HERO_INDEX", "HERO_ITEM",
     "HERO_STEP", "HERO_CPUS", "HERO_MEMORY",

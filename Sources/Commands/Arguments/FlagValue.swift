@@ -47,7 +47,7 @@ enum FlagValue {
     text.utf8.split(separator: UInt8(ascii: ",")).map { trimmed(Substring($0)) }
   }
 
-  private static func invalid(_ flag: String, _ text: String, _ expected: String) -> CommandFailure {
+  static func invalid(_ flag: String, _ text: String, _ expected: String) -> CommandFailure {
     .usage("\(flag): expected \(expected), got \(quoted(text))")
   }
 }

@@ -13,20 +13,27 @@ struct ClusterForget: AsyncParsableCommand {
       An active member cannot be forgotten; a forgotten node that returns becomes a
       member again. Requires an admin key.
 
+      With PostgreSQL, the jobs and services of a silent node wait for its lease.
+      --dead ends that lease after 15 s of silence. Use it only if the machine is off:
+      if the node is merely cut off, they run twice at the same time.
+
       EXAMPLES
         hero-supervisor cluster forget node-9 --dry-run
         hero-supervisor cluster forget node-9
+        hero-supervisor cluster forget node-9 --dead
         hero-supervisor cluster forget --gone
       """)
 
   @OptionGroup var client: ClientOptions
   @Argument(help: "The node name.", completion: .nodeName) var node: String?
   @Flag(help: "Forget every member that has failed or left.") var gone = false
+  @Flag(help: "Declare that its machine is off, and end its lease.") var dead = false
   @Flag(name: [.long, .customShort("n")], help: "Only print what would be lost.") var dryRun = false
 
   func validate() throws {
     if node == nil, !gone { throw ValidationError("Missing expected argument '<node>', or --gone") }
     if node != nil, gone { throw ValidationError("pass either a node or --gone, not both") }
+    if dead, gone { throw ValidationError("--dead needs the name of a node, not --gone") }
   }
 
   func run() async throws {
@@ -56,14 +63,26 @@ struct ClusterForget: AsyncParsableCommand {
           status: .refused)
       }
       if !client.json { StandardStreams.out(warning(about: node, status) ?? "forgetting \(node) loses no jobs\n") }
+      if dead { warnOfOverlaps(node) }
       return status
     }
     // An older node lacks the method, and `cluster.forget` reports any other problem.
     let status = try? await connection.silent.call("node.status", params, timeout: .seconds(5))
-    let result = try await connection.call("cluster.forget", params)
+    if dead, status?["state"] != "alive" { warnOfOverlaps(node) }
+    let result =
+      dead
+      // The wait is intended, so the client need not warn of it.
+      ? try await connection.silent.call("cluster.forget", ["node": .string(node), "dead": true])
+      : try await connection.call("cluster.forget", params)
     if let status, let warning = warning(about: node, status) { StandardStreams.error("warning: \(warning)") }
     if !client.json { StandardStreams.out("forgot \(node)\n") }
     return result
+  }
+
+  private func warnOfOverlaps(_ node: String) {
+    StandardStreams.error(
+      "warning: --dead waits for 15 s of silence and ends the lease of \(node.printable()); if that node is still "
+        + "running, its jobs and services will run twice at once\n")
   }
 
   /// Describes what only the node has; `nil` if that is nothing.

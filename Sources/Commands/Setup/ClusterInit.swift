@@ -2,6 +2,7 @@ import ArgumentParser
 import EventLoop
 import JSONRPC
 import NodeSettings
+import Supervisor
 import SupervisorAPI
 import TLS
 import Terminal
@@ -24,12 +25,13 @@ struct ClusterInit: AsyncParsableCommand {
 
       EXAMPLES
         hero-supervisor cluster init
-        hero-supervisor cluster init --postgres file:postgres.url
+        hero-supervisor cluster init --postgres file:postgres.url --node-lease 2m
         hero-supervisor cluster init --recover recovery.json
         hero-supervisor cluster init --adopt
       """)
 
   @OptionGroup var options: SetupOptions
+  @OptionGroup var lease: NodeLeaseOption
   @Option(
     help: ArgumentHelp("Use the credentials in this recovery file instead of new ones.", valueName: "file"),
     completion: .file())
@@ -49,6 +51,7 @@ struct ClusterInit: AsyncParsableCommand {
   }
 
   func run() async throws {
+    let leaseSeconds = try lease.seconds()
     let adopted = try adopt ? AdoptedNode(options, file: config) : nil
     var plan = try options.plan(adopting: adopted)
     let loop = try EventLoop(name: "hero-setup")
@@ -63,6 +66,10 @@ struct ClusterInit: AsyncParsableCommand {
     var credentials = recovered?.credentials ?? ClusterCredentials(generatingFor: plan.node.cluster.options.cluster)
     if let url = plan.postgresURL { credentials.parts[.postgresURL] = url }
     adopted?.keepKeys(in: &credentials)
+    guard leaseSeconds == nil || credentials.parts[.postgresURL] != nil else {
+      throw CommandFailure.usage("--node-lease needs --postgres; SQLite nodes have no lease")
+    }
+    credentials.leaseSeconds = leaseSeconds ?? credentials.leaseSeconds
     let token = JoinToken(addresses: ["\(plan.apiAddress)"], fingerprint: credentials.authority.fingerprint)
     let issued = IssuedToken(token, seconds: JoinToken.defaultSeconds)
     try await NewDataDirectory.fill(plan.node.dataDirectory, adopts: adopt) { directory in
@@ -72,12 +79,28 @@ struct ClusterInit: AsyncParsableCommand {
       try directory.write((adopted?.records ?? []) + [issued.record(by: plan.node.nodeName)])
     }
     for warning in adopted?.warnings ?? [] { StandardStreams.error("warning: \(warning)\n") }
-    report(plan, token, issued, usesSQLite: credentials.parts[.postgresURL] == nil)
+    report(plan, token, issued, credentials)
     plan.warnOfLoopback()
     await plan.warnOfDatabase(in: credentials, isNewCluster: !adopt && recover == nil, on: loop)
   }
 
-  private func report(_ plan: NodePlan, _ token: JoinToken, _ issued: IssuedToken, usesSQLite: Bool) {
+  private static func describe(leaseSeconds: Double?) -> String {
+    guard let leaseSeconds else {
+      return """
+        Running jobs survive a database outage of 7 s, and a silent host's jobs restart after about 15 s. For a managed
+        database, whose failover takes longer, set store.postgres.lease_seconds to 240 on every node; both times then rise
+        to 3 or 4 minutes.
+        """
+    }
+    let lease = Duration.seconds(leaseSeconds)
+    let outage = PeerLease.workingTime(of: lease) - min(lease / 3, PeerLease.longestRenewalInterval)
+    return "Running jobs survive a database outage of \(outage.components.seconds) s, and a silent host's own jobs "
+      + "restart after about \(lease.components.seconds) s."
+  }
+
+  private func report(_ plan: NodePlan, _ token: JoinToken, _ issued: IssuedToken, _ credentials: ClusterCredentials) {
+    let usesSQLite = credentials.parts[.postgresURL] == nil
+    if !usesSQLite, credentials.leaseSeconds == nil { StandardStreams.error(NodeLeaseOption.noteOnDefault) }
     let recoveryFile = "\(plan.node.dataDirectory)/\(NodePlan.recoveryFile)"
     let urlFile = "\(plan.node.dataDirectory)/\(ClusterCredentials.Part.postgresURL.rawValue)"
     let storeNote =
@@ -85,9 +108,7 @@ struct ClusterInit: AsyncParsableCommand {
       ? "With SQLite, a dead node's jobs wait until it returns; with --postgres, its peers take them over.\n"
       : """
       The node connects to the database when it starts, with the connection string in \(urlFile).
-      Running jobs survive a database outage of 7 s, and a silent host's jobs restart after about 15 s. For a managed
-      database, whose failover takes longer, set store.postgres.lease_seconds to 240 on every node; both times then rise
-      to 3 or 4 minutes.
+      \(Self.describe(leaseSeconds: credentials.leaseSeconds))
 
       """
     if options.json {

@@ -88,7 +88,11 @@ struct NodePlan {
     settings["api"] = ["listen": .string("\(node.api.listen)"), "tls": ["certificate": certificate, "key": key]]
     settings["auth"] = ["admin_secrets": [secret(.adminKeys)]]
     if credentials.parts[.secretKeys] != nil { settings["secrets"] = ["keys": [secret(.secretKeys)]] }
-    if credentials.parts[.postgresURL] != nil { settings["store"] = ["postgres": ["url": secret(.postgresURL)]] }
+    if credentials.parts[.postgresURL] != nil {
+      var postgres: JSONObject = ["url": secret(.postgresURL)]
+      if let seconds = credentials.leaseSeconds { postgres["lease_seconds"] = .double(seconds) }
+      settings["store"] = ["postgres": .object(postgres)]
+    }
     if confines { settings["jobs"] = ["confine": true] }
     if let keptSettings { return Self.merged(.object(settings), over: .object(keptSettings)) }
     settings["runners"] = [["name": "default", "workers": "cluster"]]

@@ -16,6 +16,7 @@ final class MoveFollower {
   private let connection: NodeConnection
   private let url: Secret
   private let without: [NodeName]
+  private let leaseSeconds: Double?
   private let table: MoveTable
   /// When to try the database again after a failure.
   private var nextRead = ContinuousClock.now
@@ -30,7 +31,8 @@ final class MoveFollower {
   /// For how long the nodes may take to start once they have copied their stores.
   private static let startTime = Duration.seconds(120)
 
-  init(_ connection: NodeConnection, url: Secret, without: [NodeName]) {
+  init(_ connection: NodeConnection, url: Secret, without: [NodeName], leaseSeconds: Double?) {
+    self.leaseSeconds = leaseSeconds
     (self.connection, self.url, self.without) = (connection.silent, url, without)
     table = MoveTable(url: url.reveal(), node: NodeName(trusted: "command"), on: connection.loop)
   }
@@ -114,6 +116,7 @@ final class MoveFollower {
     var params = fields
     params["postgres"] = .string(url.reveal())
     if !without.isEmpty { params["without"] = JSON(strings: without.map(\.rawValue)) }
+    if let leaseSeconds { params["node_lease_seconds"] = .double(leaseSeconds) }
     return try await respond(to: params)
   }
 

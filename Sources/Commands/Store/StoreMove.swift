@@ -19,7 +19,7 @@ struct StoreMove: AsyncParsableCommand {
       themselves, and repeating the command shows their progress.
 
       EXAMPLES
-        hero-supervisor store move --postgres file:postgres.url
+        hero-supervisor store move --postgres file:postgres.url --node-lease 2m
         hero-supervisor store move --postgres file:postgres.url --without node-3
       """)
 
@@ -29,6 +29,7 @@ struct StoreMove: AsyncParsableCommand {
       "The connection string, file:PATH or env:NAME. (default: that of the move in which the local node takes part)",
       valueName: "url"))
   var postgres: String?
+  @OptionGroup var lease: NodeLeaseOption
   @Option(
     help: ArgumentHelp("Give up the jobs of a node that is down for good; may be repeated.", valueName: "node"),
     completion: .nodeName)
@@ -40,8 +41,14 @@ struct StoreMove: AsyncParsableCommand {
     let omitted = try without.map { name throws(CommandFailure) in
       do throws(InvalidName) { return try NodeName(name) } catch { throw .usage("--without: the name \(error.reason)") }
     }
-    let follower = MoveFollower(try NodeConnection.open(client), url: try url(), without: omitted)
+    let follower = MoveFollower(
+      try NodeConnection.open(client), url: try url(), without: omitted, leaseSeconds: try lease.seconds())
     let plan = try await follower.plan()
+    if plan.state == .planned, lease.nodeLease == nil { StandardStreams.error(NodeLeaseOption.noteOnDefault) }
+    if plan.state != .planned, lease.nodeLease != nil {
+      StandardStreams.error(
+        "note: the nodes keep the lease with which the move began; store.postgres.lease_seconds changes it\n")
+    }
     if dryRun || plan.state == .moved {
       let text = plan.state == .moved ? "the store is in PostgreSQL already\n" : describe(plan)
       return StandardStreams.out(client.json ? plan.json.pretty() : text)

@@ -35,10 +35,13 @@ package actor ClusterMove: NodeActor {
     (([node] + view.ownership.peers).sorted(), view.ownership.absent)
   }
 
-  /// The live members whose release cannot move, each with its version.
-  package var olderMembers: [String] {
-    let older = view.ownership.members.values.filter { $0.isPresent && !$0.supports(.storeMove) }
-    return older.map { "\($0.name) (\($0.profile.version))" }.sorted()
+  /// Throws unless the releases of all live members can make the move.
+  package func requireSupport(settingLease: Bool) throws(SupervisorError) {
+    let feature: ClusterFeature = settingLease ? .leaseOfMove : .storeMove
+    let older = view.ownership.members.values.filter { $0.isPresent && !$0.supports(feature) }
+    if older.isEmpty { return }
+    let names = older.map { "\($0.name) (\($0.profile.version))" }.sorted().joined(separator: ", ")
+    throw .nodeUnavailable(nil, "\(feature) is not supported by \(names); upgrade these members first")
   }
 
   /// The runners that peers own, each with that peer as its `newOwner`.
@@ -49,7 +52,8 @@ package actor ClusterMove: NodeActor {
   /// Carries out a step at a node, which may be this one.
   package func perform(_ call: MoveCall, at node: NodeName) async throws(SupervisorError) -> MoveReport {
     try await router.ask(node, within: .seconds(30), "its part of the move") {
-      try await $0.call(Calls.moveStore, call)
+      guard let seconds = call.leaseSeconds else { return try await $0.call(Calls.moveStore, call) }
+      return try await $0.call(Calls.moveStoreWithLease, (call, seconds))
     }
   }
 

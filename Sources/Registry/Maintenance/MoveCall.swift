@@ -20,6 +20,8 @@ package struct MoveCall: Sendable {
   package let url: String
   /// The attempt's random id; 0 for none.
   package let attempt: Int
+  /// For `bind`. It is not part of this structure's encoding, which older members read.
+  package var leaseSeconds: Double?
 
   package init(_ step: Step, url: String = "", attempt: Int = 0) {
     (self.step, self.url, self.attempt) = (step, url, attempt)

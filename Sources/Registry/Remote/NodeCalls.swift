@@ -22,6 +22,8 @@ extension Calls {
   static let export = Call<ExportCall, WireBytes>("store.export")
   /// Carries out one step of a move to PostgreSQL.
   static let moveStore = Call<MoveCall, MoveReport>("store.move")
+  /// Like `moveStore`, with the node lease to configure.
+  static let moveStoreWithLease = Call<(MoveCall, Double), MoveReport>("store.moveWithLease")
   /// Holds this many connections to the database of a planned move. 0.4.0 does not serve it.
   static let tryMove = Call<(String, Int), MoveTrial>("store.tryMove")
   /// Identifies this process, for an owner that may have leased jobs to an earlier one.
@@ -49,6 +51,11 @@ extension CallTable {
     serve(Calls.adoptWebhooks) { messages in try await maintenance.adopt(messages) }
     serve(Calls.export) { call in try await providers.export(call) }
     serve(Calls.moveStore) { call in try await providers.move(call) }
+    serve(Calls.moveStoreWithLease) { call, seconds in
+      var call = call
+      call.leaseSeconds = seconds
+      return try await providers.move(call)
+    }
     serve(Calls.tryMove) { url, count in try await providers.moveTrials(url, count) }
     serve(Calls.currentRun) {
       guard case let run = clusterWork.run, !run.address.isEmpty else { throw SupervisorError.joining }

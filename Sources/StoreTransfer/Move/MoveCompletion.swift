@@ -92,7 +92,7 @@ package final class MoveCompletion {
 
   private func switchStores(_ ledger: MoveLedger) async throws {
     try await registerOrphans(ledger)
-    let files = StoreSwitch(configuration: configuration, sqlite: note.sqlite)
+    let files = StoreSwitch(configuration: configuration, sqlite: note.sqlite, leaseSeconds: note.leaseSeconds)
     try files.perform(to: note.url)
     try MoveNote.remove(in: configuration.dataDirectory)
     let metadata: Logger.Metadata = ["jobs": "\(ledger[note.node]?.copied ?? 0)", "kept": "\(files.keptPath)"]

@@ -161,7 +161,7 @@ actor MoveMember {
     guard ledger.decision == .open, report.isIdle, members.present == ledger.members.map(\.node) else { return report }
     let note = MoveNote(
       attempt: call.attempt, url: Secret(call.url), node: configuration.nodeName, sqlite: sqlite,
-      runnersOfPeers: await cluster.runnersOfPeers, isDrained: await cluster.isDrained)
+      runnersOfPeers: await cluster.runnersOfPeers, isDrained: await cluster.isDrained, leaseSeconds: call.leaseSeconds)
     do { try await loop.blocking { [configuration] in try note.write(in: configuration.dataDirectory) } } catch {
       throw refusal("\(error)")
     }

@@ -15,6 +15,7 @@ package struct MoveNote: Sendable {
   /// The runners of the peers, in case one of them is given up.
   let runnersOfPeers: [RegisteredRunner]
   package let isDrained: Bool
+  let leaseSeconds: Double?
 
   static func path(in dataDirectory: String) -> String { "\(dataDirectory)/store-move.json" }
 
@@ -35,7 +36,7 @@ package struct MoveNote: Sendable {
         attempt: Int(try fields.integer("attempt")), url: Secret(try fields.text("url")), node: try fields.name("node"),
         sqlite: try fields.text("sqlite"),
         runnersOfPeers: try fields.list("runners").map { runner throws(ExportLineError) in try RegisteredRunner(runner)
-        }, isDrained: json["drained"] == true)
+        }, isDrained: json["drained"] == true, leaseSeconds: json["lease_seconds"]?.doubleValue)
     } catch {
       throw .failed("\(path) \(error.reason)")
     }
@@ -46,7 +47,7 @@ package struct MoveNote: Sendable {
     let json: JSON = [
       "attempt": .int(Int64(attempt)), "url": .string(url.reveal()), "node": .string(node.rawValue),
       "sqlite": .string(sqlite), "runners": .array(runnersOfPeers.map { .exported($0) }),
-      "drained": .bool(isDrained),
+      "drained": .bool(isDrained), "lease_seconds": leaseSeconds.map(JSON.double) ?? .null,
     ]
     try DurableFile.write(Array(json.pretty().utf8), to: Self.path(in: dataDirectory))
   }

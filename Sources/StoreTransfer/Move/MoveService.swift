@@ -120,13 +120,13 @@ package actor MoveService: StoreMover {
       return try await ledger(request.url, of: nil).map { MoveStatus(.moved, $0) } ?? MoveStatus(.moved)
     }
     if request.isDryRun {
-      let checks = try await check(request.url, at: members(without: request.without))
+      let checks = try await check(request.url, at: members(for: request))
       return MoveStatus(.planned, checks: checks, activity: checks.members.map(\.report))
     }
     let previous = checked.take()
     var isUnderWay = previous?.url == request.url && previous.map { $0.until > .now } == true
     do throws(SupervisorError) {
-      let nodes = try await members(without: request.without)
+      let nodes = try await members(for: request)
       var checks = previous?.checks ?? MoveChecks()
       if !isUnderWay || checks.nodes != nodes {
         checks = try await check(request.url, at: nodes)
@@ -136,7 +136,7 @@ package actor MoveService: StoreMover {
       for node in await cluster.members.absent where request.without.contains(node) {
         try await membership.forgetNode(node)
       }
-      let status = try await pauseAndCommit(request.url, checks)
+      let status = try await pauseAndCommit(request, checks)
       if status.state == .waiting { checked = (request.url, checks, .now + Self.patience) }
       return status
     } catch {
@@ -146,7 +146,8 @@ package actor MoveService: StoreMover {
   }
 
   /// Returns the members, if all of them can take part.
-  private func members(without omitted: [NodeName]) async throws(SupervisorError) -> [NodeName] {
+  private func members(for request: MoveRequest) async throws(SupervisorError) -> [NodeName] {
+    let omitted = request.without
     let (present, absent) = await cluster.members
     if let live = omitted.first(where: present.contains) {
       throw .nodeUnavailable(nil, "node \(live) is up; only a node that is down can be left out")
@@ -157,10 +158,7 @@ package actor MoveService: StoreMover {
         nil, "the move would lack the jobs of \(names); start each missing node, or give it up as in --without \(first)"
       )
     }
-    if case let older = await cluster.olderMembers, !older.isEmpty {
-      throw .nodeUnavailable(
-        nil, "a move of the store is not supported by \(older.joined(separator: ", ")); upgrade these members first")
-    }
+    try await cluster.requireSupport(settingLease: request.leaseSeconds != nil)
     return present
   }
 
@@ -194,11 +192,12 @@ package actor MoveService: StoreMover {
         + "(\(shortage)); raise the limit of the role, the pooler or the server")
   }
 
-  private func pauseAndCommit(_ url: String, _ checks: MoveChecks) async throws(SupervisorError) -> MoveStatus {
+  private func pauseAndCommit(_ request: MoveRequest, _ checks: MoveChecks) async throws(SupervisorError) -> MoveStatus
+  {
     let (nodes, deadline) = (checks.nodes, ContinuousClock.now + Self.callTime)
     while true {
       let activity = try await ask(nodes, MoveCall(.pause))
-      if activity.allSatisfy(\.isIdle), let ledger = try await commit(url, checks) {
+      if activity.allSatisfy(\.isIdle), let ledger = try await commit(request, checks) {
         return MoveStatus(.moving, ledger)
       }
       if ContinuousClock.now >= deadline { return MoveStatus(.waiting, checks: checks, activity: activity) }
@@ -208,7 +207,8 @@ package actor MoveService: StoreMover {
 
   /// Makes one attempt.
   /// - Returns: `nil` if a member was not ready after all.
-  private func commit(_ url: String, _ checks: MoveChecks) async throws(SupervisorError) -> MoveLedger? {
+  private func commit(_ request: MoveRequest, _ checks: MoveChecks) async throws(SupervisorError) -> MoveLedger? {
+    let url = request.url
     // A role that cannot create the tables must fail while the move can still be aborted.
     do {
       try await PostgresJobStore.openForMove(Secret(url), by: configuration.nodeName, on: loop, logger: logger).close()
@@ -224,7 +224,9 @@ package actor MoveService: StoreMover {
     }
     MoveCrashPoint.proposed.pass()
     let bound = await Result.of { () async throws(SupervisorError) in
-      try await ask(checks.nodes, MoveCall(.bind, url: url, attempt: attempt)).allSatisfy(\.isBound)
+      var call = MoveCall(.bind, url: url, attempt: attempt)
+      call.leaseSeconds = request.leaseSeconds
+      return try await ask(checks.nodes, call).allSatisfy(\.isBound)
     }
     if bound == .success(true) {
       MoveCrashPoint.allBound.pass()

@@ -8,6 +8,7 @@ import Terminal
 struct StoreSwitch: Sendable {
   let configuration: NodeConfiguration
   let sqlite: String
+  var leaseSeconds: Double?
 
   /// Where the SQLite file stays afterwards.
   var keptPath: String { "\(sqlite).before-postgres" }
@@ -50,7 +51,9 @@ struct StoreSwitch: Sendable {
     if present?.secrets.first != url {
       let isOwnFile = configuration.file.map(DataDirectory.absolute) == DataDirectory.configuration(in: directory)
       let path = isOwnFile || configuration.file == nil ? Self.urlFile : "\(directory)/\(Self.urlFile)"
-      sections["store"] = ["postgres": ["url": .string("file:\(path)")]]
+      var postgres: JSONObject = ["url": .string("file:\(path)")]
+      if let leaseSeconds { postgres["lease_seconds"] = .double(leaseSeconds) }
+      sections["store"] = ["postgres": .object(postgres)]
     }
     // Outside the data directory, the file was hidden from confined jobs only as the configured store.
     var jobs = settings["jobs"]?.objectValue ?? [:]
@@ -71,6 +74,7 @@ struct StoreSwitch: Sendable {
     else { return }
     credentials[Self.urlFile] = .string(url.reveal())
     file["credentials"] = .object(credentials)
+    if let leaseSeconds { file["lease_seconds"] = .double(leaseSeconds) }
     try write(Array(JSON.object(file).pretty().utf8), as: name)
   }
 

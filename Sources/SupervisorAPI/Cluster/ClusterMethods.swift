@@ -66,9 +66,12 @@ extension SupervisorAPI {
         return .null
       },
       "cluster.forget": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        _ = try authenticator.admit(params, call, fields: ["secret", "node"])
+        _ = try authenticator.admit(params, call, fields: ["secret", "node", "dead"])
         let node: NodeName = try params.name("node")
-        try await mapErrors { () async throws(SupervisorError) in try await registry.forgetNode(node) }
+        let isDead = try params.bool("dead", default: false)
+        try await mapErrors { () async throws(SupervisorError) in
+          try await isDead ? registry.membership.forgetDeadNode(node) : registry.forgetNode(node)
+        }
         return .null
       },
       "store.confirm_clock": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in

@@ -10,6 +10,7 @@ package struct MoveRequest: Sendable {
   /// The members that are down, and whose jobs are given up.
   package let without: [NodeName]
   package let isDryRun: Bool
+  package let leaseSeconds: Double?
 }
 
 /// Moves a node and its peers from SQLite to PostgreSQL.
@@ -27,17 +28,19 @@ extension SupervisorAPI {
   var moveMethods: [String: Method<APICall>] {
     [
       "store.move": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        _ = try authenticator.admit(params, call, fields: ["secret", "postgres", "without", "dry_run", "cancel"])
+        _ = try authenticator.admit(
+          params, call, fields: ["secret", "postgres", "without", "dry_run", "cancel", "node_lease_seconds"])
         let url = try params.optionalString("postgres", atMostBytes: MoveRequest.maximumURLBytes)
         let limit = MoveRequest.maximumOmittedNodes
         let without = try params.list("without", count: 0...limit, expected: "at most \(limit) names of nodes") {
           $0.stringValue.flatMap { try? NodeName($0) }
         }
         let isDryRun = try params.bool("dry_run", default: false)
+        let lease = try params.seconds("node_lease_seconds", in: PeerLease.allowedSeconds)
         guard let storeMover else { throw JSONRPCError(.nodeUnavailable(nil, "this node cannot move its store")) }
         let record: @Sendable () -> Void = { audit?.accepted("store.move", params, call, authenticator) }
         if try params.bool("cancel", default: false) {
-          guard url == nil, without == nil, !isDryRun else {
+          guard url == nil, without == nil, lease == nil, !isDryRun else {
             throw params.invalid("cancel", expected: "no other field")
           }
           record()
@@ -45,7 +48,7 @@ extension SupervisorAPI {
         }
         guard let url else { throw params.invalid("postgres", expected: "a connection string") }
         if let problem = storeMover.problem(withURL: url) { throw .invalidField(params.field("postgres"), problem) }
-        let request = MoveRequest(url: url, without: without ?? [], isDryRun: isDryRun)
+        let request = MoveRequest(url: url, without: without ?? [], isDryRun: isDryRun, leaseSeconds: lease)
         return try await mapErrors { () async throws(SupervisorError) in
           try await storeMover.move(request, onStart: record)
         }

@@ -930,9 +930,12 @@ class AsyncClient:
         """Spreads the queues evenly over the nodes. Returns the moves; one that failed has an `error`."""
         return list((await self.call("cluster.rebalance", {"dry_run": dry_run}))["moves"])
 
-    async def forget_node(self, node: str) -> None:
-        """Forgets a node that is gone for good, with the jobs that only it has."""
-        await self.call("cluster.forget", {"node": node})
+    async def forget_node(self, node: str, *, dead: bool = False) -> None:
+        """Forgets a node that is gone for good, with the jobs that only it has.
+
+        :param dead: its machine is off, so end its lease on PostgreSQL. If it still runs, its work runs twice at once.
+        """
+        await self.call("cluster.forget", {"node": node, "dead": True} if dead else {"node": node})
 
     async def export_store(self) -> AsyncIterator[bytes]:
         """Yields a backup of the whole cluster in chunks, which together are a file for `store import`."""
@@ -948,15 +951,20 @@ class AsyncClient:
         """Ends the pause of `store import --paused`. Returns whether there was one."""
         return bool((await self.call("store.resume", {}))["was_paused"])
 
-    async def move_store(self, postgres: str, *, without: Sequence[str] = (), dry_run: bool = False) -> dict[str, Any]:
+    async def move_store(
+        self, postgres: str, *, without: Sequence[str] = (), dry_run: bool = False, node_lease: float | None = None
+    ) -> dict[str, Any]:
         """Moves the cluster from SQLite to an empty PostgreSQL database, and returns the last result of `store.move`.
 
         It waits for the running jobs, and then for as long as the nodes are down to copy their stores.
 
         :param without: members that are down, and whose jobs are given up.
         :param dry_run: only checks the members and returns the plan.
+        :param node_lease: each node's `store.postgres.lease_seconds`.
         """
         params = {"postgres": postgres, "without": list(without), "dry_run": dry_run}
+        if node_lease is not None:
+            params["node_lease_seconds"] = node_lease
         while True:
             try:
                 status = dict(await self.call("store.move", params))

@@ -931,9 +931,12 @@ class Client:
         """Spreads the queues evenly over the nodes. Returns the moves; one that failed has an `error`."""
         return list((self.call("cluster.rebalance", {"dry_run": dry_run}))["moves"])
 
-    def forget_node(self, node: str) -> None:
-        """Forgets a node that is gone for good, with the jobs that only it has."""
-        self.call("cluster.forget", {"node": node})
+    def forget_node(self, node: str, *, dead: bool = False) -> None:
+        """Forgets a node that is gone for good, with the jobs that only it has.
+
+        :param dead: its machine is off, so end its lease on PostgreSQL. If it still runs, its work runs twice at once.
+        """
+        self.call("cluster.forget", {"node": node, "dead": True} if dead else {"node": node})
 
     def export_store(self) -> Iterator[bytes]:
         """Yields a backup of the whole cluster in chunks, which together are a file for `store import`."""
@@ -949,15 +952,20 @@ class Client:
         """Ends the pause of `store import --paused`. Returns whether there was one."""
         return bool((self.call("store.resume", {}))["was_paused"])
 
-    def move_store(self, postgres: str, *, without: Sequence[str] = (), dry_run: bool = False) -> dict[str, Any]:
+    def move_store(
+        self, postgres: str, *, without: Sequence[str] = (), dry_run: bool = False, node_lease: float | None = None
+    ) -> dict[str, Any]:
         """Moves the cluster from SQLite to an empty PostgreSQL database, and returns the last result of `store.move`.
 
         It waits for the running jobs, and then for as long as the nodes are down to copy their stores.
 
         :param without: members that are down, and whose jobs are given up.
         :param dry_run: only checks the members and returns the plan.
+        :param node_lease: each node's `store.postgres.lease_seconds`.
         """
         params = {"postgres": postgres, "without": list(without), "dry_run": dry_run}
+        if node_lease is not None:
+            params["node_lease_seconds"] = node_lease
         while True:
             try:
                 status = dict(self.call("store.move", params))
