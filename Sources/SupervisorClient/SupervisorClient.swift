@@ -34,6 +34,9 @@ public actor SupervisorClient {
     public var checkTime: Duration = .milliseconds(1500)
     /// Returns after how long to repeat a call that a node has refused unread; `nil` to fail. It is asked up to five times.
     package var pauseAfterRefusal: @Sendable (ClientError) -> Duration? = { _ in nil }
+    package var patience: Patience?
+    /// Whether the outage that `jobs.submit` reports for its only job fails the call, so that it tries other endpoints.
+    package var failsOverSingleJobs = false
 
     /// Creates the default limits.
     public init() {}
@@ -47,6 +50,8 @@ public actor SupervisorClient {
   private var lastID: Int64 = 0
   /// The latest result of `node.features`.
   var support = JSON.null
+  /// Since when each method has been failing, so that a caller's own retries do not multiply the patience.
+  var outageStarts: [String: ContinuousClock.Instant] = [:]
 
   /// Creates a client. Connections are opened on demand.
   /// - Parameters:
@@ -104,6 +109,11 @@ public actor SupervisorClient {
   public func answer(
     to method: String, _ params: JSON = .null, timeout: Duration? = nil
   ) async throws(ClientError) -> Answer {
+    if let patience = limits.patience, timeout == nil { return try await answer(to: method, params, with: patience) }
+    return try await answerOnce(to: method, params, timeout: timeout)
+  }
+
+  func answerOnce(to method: String, _ params: JSON, timeout: Duration?) async throws(ClientError) -> Answer {
     try await confirmSupport(for: method, params)
     if let (job, secret) = JobWait.subject(of: method, params) {
       return try await answer(waitingFor: job, method, params, secret: secret, timeout: timeout)
@@ -124,20 +134,25 @@ public actor SupervisorClient {
       request.idleTimeout = idleTimeout + request.wait
     }
     change(&request)
+    let isSingleJob =
+      limits.failsOverSingleJobs && method == "jobs.submit" && params["atomic"]?.boolValue == nil
+      && params["jobs"]?.arrayValue?.count == 1
     for _ in 0..<5 {
-      do throws(ClientError) { return try await send(request, id: id) } catch {
+      do throws(ClientError) { return try await send(request, id: id, isSingleJob: isSingleJob) } catch {
         guard let pause = limits.pauseAfterRefusal(error), (try? await loop.sleep(for: pause)) != nil else {
           throw error
         }
       }
     }
-    return try await send(request, id: id)
+    return try await send(request, id: id, isSingleJob: isSingleJob)
   }
 
-  private func send(_ request: NodeTransport.Request, id: Int64) async throws(ClientError) -> Answer {
+  private func send(_ request: NodeTransport.Request, id: Int64, isSingleJob: Bool) async throws(ClientError) -> Answer
+  {
     try await transport.send(request) { (answer, endpoint) throws(ClientError) in
       let json = try RPCAnswer.json(answer, from: endpoint)
       let result = try RPCAnswer.outcome(json, id: id, status: answer.status, from: endpoint).get()
+      if isSingleJob, let outage = Self.outage(among: result) { throw outage }
       let names = answer.unreachable.split(separator: ",").map { $0.trimming { $0 == " " || $0 == "\t" } }
       return Answer(result: result, unreachable: names.filter { !$0.isEmpty })
     }

@@ -42,11 +42,19 @@ struct ClientOptions: ParsableArguments {
     completion: .profileName)
   var profile: String?
 
+  @Option(
+    help: ArgumentHelp(
+      "While nodes or the database are unavailable, repeat calls for this long where that is safe; then exit with 3. "
+        + "(default: $HERO_PATIENCE, or 0)", valueName: "time"))
+  var patience: String?
+
   @Flag(help: "Print JSON.")
   var json = false
 
   /// The options that take a value.
-  static let optionNames = ["--endpoint", "--secret-file", "--ca-file", "--tls-certificate", "--tls-key", "--profile"]
+  static let optionNames = [
+    "--endpoint", "--secret-file", "--ca-file", "--tls-certificate", "--tls-key", "--profile", "--patience",
+  ]
 
   /// Returns how many words the option that begins with `word` has; 0 if it is none of these options.
   static func wordCount(of word: String) -> Int {
@@ -56,6 +64,17 @@ struct ClientOptions: ParsableArguments {
 
   /// The default API address, used when no endpoint is given and the data directory shows no sign of a node.
   private static let defaultEndpoint = "\(HostPort.defaultAPI)"
+
+  /// Returns `nil` if calls are not to be repeated.
+  func patienceTime(_ environment: [String: String]) throws(CommandFailure) -> Duration? {
+    guard let text = patience ?? environment["HERO_PATIENCE"].flatMap({ $0.isEmpty ? nil : $0 }) else { return nil }
+    let name = patience == nil ? "HERO_PATIENCE" : "--patience"
+    let seconds = try FlagValue.seconds(name, text)
+    guard (0...365 * 86_400).contains(seconds) else {
+      throw FlagValue.invalid(name, text, "a time of at most 365 days")
+    }
+    return seconds > 0 ? .seconds(seconds) : nil
+  }
 
   func namedEndpoints(_ environment: [String: String]) -> [String] {
     if !endpoint.isEmpty { return endpoint }

@@ -15,6 +15,7 @@ struct NodeConnection: Sendable {
   private let quietClient: SupervisorClient
   private let endpoints: [Endpoint]
   private let hasKey: Bool
+  private let isPatient: Bool
   /// Whether all calls wait for the database, as long polls do.
   var waitsForDatabase = false
   /// For how long a command that follows logs or events waits for a failover. It waits for the database without a
@@ -24,7 +25,10 @@ struct NodeConnection: Sendable {
 
   /// Prepares the connection; nothing is sent before the first call.
   /// - Parameter waitsForRateLimit: whether a call waits briefly for the key's rate limit.
-  static func open(_ options: ClientOptions, waitsForRateLimit: Bool = true) throws(CommandFailure) -> NodeConnection {
+  /// - Parameter repeatsCalls: `false` for a command that repeats its calls by itself, whatever the user's patience is.
+  static func open(_ options: ClientOptions, waitsForRateLimit: Bool = true, repeatsCalls: Bool = true)
+    throws(CommandFailure) -> NodeConnection
+  {
     var environment = processEnvironment()
     let profile = try options.selectProfile(&environment)
     var options = options
@@ -47,9 +51,13 @@ struct NodeConnection: Sendable {
     let trace = environment["TRACEPARENT"]
     var (limits, quietLimits) = (SupervisorClient.Limits(), SupervisorClient.Limits())
     if waitsForRateLimit {
+      limits.failsOverSingleJobs = true
       limits.pauseAfterRefusal = { pauseForRateLimit(after: $0) }
       // The command's own call goes before concurrent auxiliary ones.
       quietLimits.pauseAfterRefusal = { pauseForRateLimit(after: $0).map { $0 + .milliseconds(100) } }
+    }
+    if let time = try options.patienceTime(environment), repeatsCalls {
+      limits.patience = SupervisorClient.Patience(time) { warnOfRetry(after: "\($0)") }
     }
     let quietClient = SupervisorClient(
       endpoints: endpoints, secret: secret?.reveal(), tls: tls, loop: loop, limits: quietLimits, traceparent: trace)
@@ -60,7 +68,8 @@ struct NodeConnection: Sendable {
       StandardStreams.error(Array("\(start)warning: \("\(notice)".printable())\n".utf8))
     }
     return NodeConnection(
-      loop: loop, client: client, quietClient: quietClient, endpoints: endpoints, hasKey: secret != nil)
+      loop: loop, client: client, quietClient: quietClient, endpoints: endpoints, hasKey: secret != nil,
+      isPatient: limits.patience != nil)
   }
 
   /// Whether the socket's directory has the same owner as `admin.secret` in `dataDirectory`.
@@ -74,7 +83,9 @@ struct NodeConnection: Sendable {
 
   /// A connection to the same endpoints that does not print the client's warnings, for auxiliary calls such as polling.
   var silent: NodeConnection {
-    NodeConnection(loop: loop, client: quietClient, quietClient: quietClient, endpoints: endpoints, hasKey: hasKey)
+    NodeConnection(
+      loop: loop, client: quietClient, quietClient: quietClient, endpoints: endpoints, hasKey: hasKey,
+      isPatient: isPatient)
   }
 
   /// Calls a method; several calls may be under way. Without a timeout it waits as long as it takes.
@@ -104,18 +115,18 @@ struct NodeConnection: Sendable {
         let outage = failingSince?.duration(to: .now) ?? .zero
         let waits = isLongPoll && failure.isTransient || waitsForDatabase && isUnavailable
         guard waits, timeout == nil, outage < Self.followerPatience else { throw failure }
-        if client !== quietClient { Self.warnOfRetry(after: failure) }
+        if client !== quietClient { Self.warnOfRetry(after: failure.message) }
         try? await Task.sleep(for: .milliseconds(500))
       }
     }
   }
 
   /// Warns once for an outage, although each followed stream meets it.
-  private static func warnOfRetry(after failure: CommandFailure) {
+  private static func warnOfRetry(after failure: String) {
     lastRetryWarning.withLock { last in
       if let last, last.duration(to: .now) < followerPatience { return }
       last = .now
-      StandardStreams.error("warning: \(failure.message.printable()); retrying\n")
+      StandardStreams.error("warning: \(failure.printable()); retrying\n")
     }
   }
 
@@ -137,7 +148,15 @@ struct NodeConnection: Sendable {
 
   /// Translates a client error into a message for the user.
   func failure(_ error: ClientError, calling method: String) -> CommandFailure {
-    CommandFailure(error, calling: method, endpoints: endpoints.map { "\($0)" }, hasKey: hasKey)
+    var failure = CommandFailure(error, calling: method, endpoints: endpoints.map { "\($0)" }, hasKey: hasKey)
+    // A script that waits must be able to tell an outage from a refusal.
+    if isPatient, error.isTransient {
+      failure.status = .unreachable
+      if MethodSets.repeatable.contains(method) {
+        failure.hints.append("the outage has outlasted --patience or HERO_PATIENCE")
+      }
+    }
+    return failure
   }
 
   /// Runs `handler` on the loop when `signal` arrives, instead of terminating. An ignored signal, such as SIGHUP under

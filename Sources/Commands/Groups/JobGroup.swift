@@ -129,19 +129,14 @@ struct JobGroup: Sendable {
 
   private func failure(_ outcome: JSON) -> CommandFailure {
     let error = outcome["error"] ?? JSON.null
-    var (message, data) = (error[cell: "message"], error["data"])
     var step: String?
     if case .file(let file) = source, let name = members.first(where: { $0.id == outcome[cell: "id"] })?.step {
       step = "\(file): steps.\(name)"
     }
-    let code = Int(error["code"]?.intValue ?? 0)
-    if let (field, remark) = JSONRPCError(code: code, message: message, data: data).fault {
-      // The field is `params.jobs[N].NAME` or `params.job.NAME`.
-      let name = field.trimmingPrefix("params.").drop { $0 != "." }
-      if let step { return .usage("\(step)\(name)\(remark)") }
-      (message, data) = ("job\(name)\(remark)", ["field": .string("job\(name)")])
+    if let step, let (name, remark) = NodeConnection.fault(ofSubmitted: error) {
+      return .usage("\(step)\(name)\(remark)")
     }
-    var failure = node.failure(.rpc(code: code, message: message, data: data), calling: "jobs.submit")
+    var failure = node.failure(ofSubmitted: error)
     if let step { failure.message = "\(step): \(failure.message)" }
     if step != nil, ErrorCause(of: error) == .duplicateID { failure.hints = [Self.resumeHint] }
     return failure

@@ -90,7 +90,7 @@ struct JobRun: AsyncParsableCommand {
     var (job, node) = try await fields.prepare(client)
     let earlier = fields.id == nil ? nil : await EarlierRun.note(ofJob: job.id, on: node)
     // If the command is a repeat, its relative times must become those of the existing job.
-    if fields.id != nil, !job.offsets.isEmpty { try await job.create(on: node) }
+    if fields.id != nil, !job.offsets.isEmpty { try await job.create(on: node, starts: true) }
     do {
       try await follow(job.id, "job.run", job.params, artifacts: flags.attachments.artifact, on: node)
     } catch let status as ExitCode {
@@ -153,15 +153,9 @@ extension JobFields {
   fileprivate func submit(_ client: ClientOptions) async throws {
     var (job, node) = try await prepare(client)
     let id = job.id
-    try await job.create(on: node)
-    do throws(CommandFailure) { _ = try await node.call("job.start", ["job_id": .string(id)]) } catch {
-      // With `--id`, the job may exist from an earlier submission and have ended. `job.start` refuses such a job, but
-      // submitting it again is not an error.
-      guard let status = try? await node.silent.call("job.status", [.string(id)]),
-        let note = EarlierRun.note(ofJob: id, status: status)
-      else { throw error }
-      StandardStreams.error(note)
-    }
+    let earlier = self.id == nil ? nil : await EarlierRun.note(ofJob: id, on: node)
+    try await job.create(on: node, starts: true)
+    if let earlier { StandardStreams.error(earlier) }
     client.print(id: .string(id))
     await node.warnOfUnplaceable([(id, job.fields)])
   }

@@ -19,12 +19,24 @@ struct NewJob {
   ///
   /// A relative time resolves differently on each run, which is a conflict to the node. So this takes over the stored
   /// times if their offsets match, and lets the node compare all other fields.
-  mutating func create(on node: NodeConnection) async throws(CommandFailure) {
-    do throws(CommandFailure) { _ = try await node.call("jobs.create", params) } catch {
+  /// - Parameter starts: whether the same write queues it, so that no interruption leaves a job that never starts.
+  mutating func create(on node: NodeConnection, starts: Bool = false) async throws(CommandFailure) {
+    do throws(CommandFailure) { try await send(to: node, starts: starts) } catch {
       guard error.code == ErrorCode.conflict, let notice = await adoptTimes(of: id, on: node) else { throw error }
-      _ = try await node.call("jobs.create", params)
+      try await send(to: node, starts: starts)
       StandardStreams.error(notice)
     }
+  }
+
+  private func send(to node: NodeConnection, starts: Bool) async throws(CommandFailure) {
+    guard starts else {
+      _ = try await node.call("jobs.create", params)
+      return
+    }
+    let result = try await node.call("jobs.submit", ["jobs": [.object(fields)]])
+    guard result.elements.count == 1 else { throw .unexpected("jobs.submit", result) }
+    guard let error = result.elements[0]["error"] else { return }
+    throw node.failure(ofSubmitted: error)
   }
 
   /// Replaces the relative times with those of an existing job, if their offsets match.
@@ -45,5 +57,25 @@ struct NewJob {
 
   private static func milliseconds(_ time: JSON?) -> Int64? {
     time?.stringValue.flatMap { Timestamp(rfc3339: $0) }?.milliseconds
+  }
+}
+
+extension NodeConnection {
+  /// Translates the error that `jobs.submit` returns for one job.
+  func failure(ofSubmitted error: JSON) -> CommandFailure {
+    var (message, data) = (error[cell: "message"], error["data"])
+    if let (name, remark) = Self.fault(ofSubmitted: error) {
+      (message, data) = ("job\(name)\(remark)", ["field": .string("job\(name)")])
+    }
+    return failure(.rpc(code: Int(error["code"]?.intValue ?? 0), message: message, data: data), calling: "jobs.submit")
+  }
+
+  /// Returns the field of the job that such an error is about, as `.NAME`, and what the message says of it.
+  static func fault(ofSubmitted error: JSON) -> (name: String, remark: String)? {
+    JSONRPCError(code: Int(error["code"]?.intValue ?? 0), message: error[cell: "message"], data: error["data"]).fault
+      .map {
+        // The field is `params.jobs[N].NAME` or `params.job.NAME`.
+        (String($0.0.trimmingPrefix("params.").drop { $0 != "." }), String($0.1))
+      }
   }
 }

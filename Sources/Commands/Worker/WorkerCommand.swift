@@ -68,11 +68,11 @@ struct WorkerCommand: AsyncParsableCommand {
         FlagSetting(flag: "--confine", path: "jobs.confine", values: confine ? ["true"] : []),
       ],
       nodeName: worker.rawValue, dataDirectory: directory, missingSecrets: .areWarningsExceptInExecutors)
-    let log = loaded.configuration.log
-    LoggingSystem.bootstrap { LineLogHandler(label: $0, configuration: log) }
+    ProcessLog.start(loaded.configuration.log)
+    defer { ProcessLog.flush() }
     let logger = Logger(label: "worker")
     for warning in loaded.warnings { logger.warning("\(warning)") }
-    let node = try NodeConnection.open(client)
+    let node = try NodeConnection.open(client, repeatsCalls: false)
     let configuration = loaded.configuration
     // The temporary directory holds only workspaces, and hiding it would forbid new files in /tmp.
     let hidden = configuration.privatePaths.filter { !$0.hasPrefix(configuration.dataDirectory) } + keyFiles

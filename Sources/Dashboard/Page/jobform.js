@@ -36,8 +36,8 @@ async function submit(data, kept) {
   const id = data.get("id");
   const job = {...readJob(data), id, ...kept, created_at: "", updated_at: ""};
   try {
-    await connection.call("jobs.create", {job});
-    await connection.call("job.start", {job_id: id});
+    const [{error}] = await connection.call("jobs.submit", {jobs: [job]});
+    if (error) throw new Error(error.message.replace("jobs[0]", "job"));
     location.hash = `#/job/${encodeURIComponent(id)}`;
     return true;
   } catch (error) {
