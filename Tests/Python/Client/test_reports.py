@@ -43,6 +43,12 @@ class ReportTests(unittest.IsolatedAsyncioTestCase):
     async def test_a_long_task_holds_nothing_back(self):
         self.assertEqual(await self.report(2, expected=3), [(True, ["3"]), (True, ["4"])])
 
+    async def test_long_tasks_that_end_together_share_a_batch(self):
+        reports = Reports(self.client, lambda seconds: 3 if seconds > 60 else 0)
+        calls = [{"lease": lease, "success": "", "next": self.request} for lease in self.leases[:2]]
+        receipts = await asyncio.gather(*(reports.finish(call, "", 60) for call in calls))
+        self.assertEqual([is_recorded for is_recorded, _ in receipts], [True, True])
+
     async def test_an_ended_lease_affects_only_its_report(self):
         await self.client.call("work.finish", {"lease": self.leases[0], "error": "ended"})
         self.assertEqual(await self.report(2, expected=2), [(False, []), (True, ["3"])])

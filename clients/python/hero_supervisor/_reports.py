@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
 import time
 from collections.abc import Mapping
 from typing import Any, Callable, Optional
@@ -15,8 +16,8 @@ from .errors import HeroError
 _LINGER_SECONDS, _MAX_LINGER_SECONDS = 0.002, 0.1
 #: A job that arrived within this time may be about to end, so other reports wait briefly for its report.
 _RECENT_SECONDS = 0.01
-#: In a larger pool, the other processes run tasks while a batch is committed.
-_MAX_REPORTS = 8
+#: A node runs this many calls of a batch at a time. Further ones would wait for another commit.
+MAX_REPORTS = 16
 #: Larger tasks are reported singly, to keep requests and responses within the node's limits.
 _MAX_CHARACTERS = 4096
 
@@ -52,8 +53,14 @@ class Reports:
         # Tasks that are shorter than a commit would split into two groups, each waiting for the other's commit.
         # Waiting for the batch in flight joins them.
         linger = self._batch_seconds if seconds < self._batch_seconds else 0
-        if len(self._waiting) >= min(self._count_jobs(max(2 * linger, _RECENT_SECONDS)), _MAX_REPORTS):
+        count, batch = len(self._waiting), self._waiting
+        if count >= self._count_jobs(math.inf) or count >= MAX_REPORTS:
             await self._send(self._take())
+        elif count >= self._count_jobs(max(2 * linger, _RECENT_SECONDS)):
+            # Older jobs are not worth a wait, but those that end in the same turn of the loop can join.
+            await asyncio.sleep(0)
+            if self._waiting is batch:
+                await self._send(self._take())
         elif not self._timer:
             self._timer = loop.call_later(max(linger, _LINGER_SECONDS), self._stop_waiting)
         return await receipt

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
+import itertools
 import logging
 import math
 import os
@@ -23,7 +24,7 @@ from ._execution import Execution
 from ._isolation import STOP_SIGNALS, Threads, detached_forks, run_loop
 from ._masking import Mask, SecretVariables
 from ._output import DEFAULT_LIMIT, Output
-from ._reports import Reports
+from ._reports import MAX_REPORTS, Reports
 from ._rotation import Rotation
 from ._workspace import Workspace
 from .errors import HeroError, InvalidParams, NotFound, OwnerUnreachable, RPCError, WrongState, is_permanent
@@ -126,6 +127,7 @@ class Worker:
         self._concurrency = concurrency
         self._client = AsyncClient(endpoint, key, **options)
         self._executors: dict[str, Executor] = {}
+        #: In the order of their arrival.
         self._jobs: dict[asyncio.Task[None], _Work] = {}
         #: Those of `_jobs` that have ended and outlived their lease, and only wait to be reported.
         self._held: set[_Work] = set()
@@ -277,8 +279,9 @@ class Worker:
         while following := await work.run():
             if self._rotation:
                 self._rotation.note_served(work.next_runner)
-            previous = work
-            work = self._jobs[this] = self._work(*following)
+            previous, work = work, self._work(*following)
+            del self._jobs[this]
+            self._jobs[this] = work
             if previous in self._held:  # The slot was given away while the report was in flight.
                 self._held.remove(previous)
                 work.interrupt()
@@ -293,8 +296,11 @@ class Worker:
         return work
 
     def _count_recent_jobs(self, seconds: float) -> int:
-        since = time.monotonic() - seconds
-        return sum(work.received > since for work in self._jobs.values())
+        """Counts no more than fit into one batch of reports."""
+        since, newest = time.monotonic() - seconds, list(itertools.islice(reversed(self._jobs.values()), MAX_REPORTS))
+        while newest and newest[-1].received <= since:
+            newest.pop()
+        return len(newest)
 
     def _execution(self, executor: str, threads: Threads) -> _Execution:
         return Execution(self._executors[executor], threads)
@@ -418,10 +424,9 @@ class _Work:
             await self._renew()  # The fetch took so long that the lease may have expired.
         job = self.job
         has_files = job.stdin or job.inputs or job.artifacts or job.input_from
-        loop = asyncio.get_running_loop()
-        ended: asyncio.Future[None] = loop.create_future()
+        ended: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         # Most jobs end before their first upload or renewal, and a timer costs less than tasks.
-        timer = loop.call_later(min(self._lease.time_to_renewal, _UPLOAD_SECONDS), self._start_upkeep, ended)
+        self._plan_upkeep(ended)
         try:
             running = self._run_in_workspace() if has_files else self._execute(job)
             outcome = await (self._in_task(running) if self._execution.needs_task else running)
@@ -439,7 +444,7 @@ class _Work:
                 outcome = self._output.with_times(outcome)
             await self._report(outcome and self._output.with_counts(outcome))
         finally:
-            timer.cancel()
+            self._timer.cancel()
             for task in self._renewer, self._uploader:
                 if task:
                     await cancel(task)
@@ -465,9 +470,17 @@ class _Work:
         """After this time, the first call that fails ends the report. A transfer that makes progress continues."""
         self._gives_up_at = min(self._gives_up_at, time.monotonic() + seconds)
 
+    def _plan_upkeep(self, ended: asyncio.Future[None]) -> None:
+        delay = _UPLOAD_SECONDS if self._renewer else min(self._lease.time_to_renewal, _UPLOAD_SECONDS)
+        self._timer = asyncio.get_running_loop().call_later(delay, self._start_upkeep, ended)
+
     def _start_upkeep(self, ended: asyncio.Future[None]) -> None:
-        self._renewer = asyncio.ensure_future(self._keep_renewing())
-        self._uploader = asyncio.ensure_future(self._stream_output(ended))
+        if not self._renewer and self._lease.time_to_renewal < _UPLOAD_SECONDS:
+            self._renewer = asyncio.ensure_future(self._keep_renewing())
+        if not self._uploader and not self._output.is_empty and not ended.done():
+            self._uploader = asyncio.ensure_future(self._stream_output(ended))
+        if not (self._renewer and self._uploader):
+            self._plan_upkeep(ended)
 
     async def _in_task(self, running: Awaitable[Optional[_outcome.Outcome]]) -> Optional[_outcome.Outcome]:
         function = asyncio.ensure_future(running)
