@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from hero_supervisor import App, AsyncClient, Client, HeroError, Job
 
-app = App("outage")
+app = App("outage", patience=60)
 
 
 def calls(endpoint, key, prefix):

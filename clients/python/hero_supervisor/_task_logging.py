@@ -50,7 +50,8 @@ def error_scope() -> contextlib.AbstractContextManager[Any]:
 
 def has_listeners() -> bool:
     """Whether failures reach Sentry or one of the application's own handlers."""
-    handlers = [handler for name in (_LOGGER, __package__, None) for handler in logging.getLogger(name).handlers]
+    loggers = [logging.root, *map(logging.root.manager.loggerDict.get, [_LOGGER, "hero_supervisor"])]
+    handlers = [handler for logger in loggers for handler in getattr(logger, "handlers", ())]
     return "sentry_sdk" in sys.modules or any(handler is not logging.lastResort for handler in handlers)
 
 

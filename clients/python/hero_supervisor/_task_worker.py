@@ -11,6 +11,7 @@ from . import _outcome, _task_json, _task_unset
 from ._isolation import Threads
 from ._outcome import Outcome, log
 from ._sharing.calls import SharedCall
+from ._sharing.transport import PacedTransport
 from ._task_call import make_request
 from ._task_failures import KEY_ADVICE
 from ._task_pool import Pool
@@ -31,6 +32,8 @@ class TaskWorker(Worker):
         super().__init__(runner, **options)
         self.pool, self._unknown_wait, self._handles_failures = pool, unknown_wait, handles_failures
         self._shares = pool.calls_per_process > 1
+        if self._shares:
+            self._client._calls._transport = PacedTransport(self._client._calls._transport)
         #: The unknown tasks that have been logged.
         self._unknown: set[str] = set()
         #: The undone changes that have been logged.

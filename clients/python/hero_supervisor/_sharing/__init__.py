@@ -1,4 +1,4 @@
 """Many `async` calls in one process (`--async-concurrency`).
 
-`pool` and `calls` run in the worker, and the other modules in its children.
+`pool`, `calls` and `transport` run in the worker, and the other modules in its children.
 """
