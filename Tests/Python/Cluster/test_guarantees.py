@@ -10,9 +10,11 @@ from live_nodes import STORES
 
 # These events meet every feature only in the long run, as `STORE/features/EVENT`.
 ONLY_IN_LONG_RUN = {
-    "sqlite": {"broken-link", "hung-disk", "slow-starts"},
-    "postgres": {"broken-link", "hung-disk", "slow-starts", "brief-silence", "failover"},
+    "sqlite": "broken-link drain full-restart hung-disk move rolling-restart slow-starts".split(),
+    "postgres": "broken-link drain failover hung-disk join long-absence restart restart-in-place".split(),
 }
+# These meet the workload of the pairs instead, which also checks their reports and pauses.
+ALONE = ["failover", "lossy-failover", "broken-link", "hung-disk"]
 # Add a pair that has found a fault, unless a cheaper test shows that fault. Each order occurs here.
 PAIRS = [
     "postgres/patient-distant/move,restart-in-place",
@@ -47,9 +49,19 @@ def test_every_feature(sandbox, new_store, plan):
     driver.play(plan, sandbox, new_store)
 
 
+@pytest.mark.parametrize("name", ALONE)
+def test_an_event_alone(sandbox, new_store, name):
+    driver.play(Plan.parse(f"postgres/patient/{name}"), sandbox, new_store)
+
+
 @pytest.mark.parametrize("text", PAIRS)
 def test_a_pair(sandbox, new_store, text):
     driver.play(Plan.parse(text), sandbox, new_store)
+
+
+def test_every_event_is_played_here():
+    played = [*(case.values[0] for case in single_events()), *map(Plan.parse, PAIRS)]
+    assert {step.event for plan in played for step in plan.steps} | set(ALONE) == set(EVENTS)
 
 
 def test_every_possible_pair_has_a_plan_on_each_store_that_its_text_repeats():

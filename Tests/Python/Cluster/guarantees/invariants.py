@@ -11,6 +11,8 @@ from .history import PINNED, SERVICE, Span, clock
 FIRING_SECONDS = 10
 # How long the cluster may take to repair itself after the database has lost commits.
 REPAIR_SECONDS = 20
+# How long after the commit of its start an attempt may write to the ledger.
+LAUNCH_SECONDS = 5
 
 
 def no_job_is_lost(history):
@@ -59,7 +61,8 @@ def firing_times(names):
 
 def every_firing_runs(history):
     runs, entries = firing_times(history.outcomes), history.entries_by_name()
-    lost = history.losses + history.rollbacks
+    # A firing is stored after it is due.
+    lost = history.losses + [Span(start=span.start - history.margin, end=span.end) for span in history.rollbacks]
     for start, end in itertools.pairwise(sorted([history.probed.start, *runs, history.probed.end])):
         if any(part.end - part.start > FIRING_SECONDS for part in Span(start=start, end=end).without(lost)):
             yield f"no firing between {clock(start)} and {clock(end)}"
@@ -87,9 +90,11 @@ def attempts_exclude_each_other(history):
 
 def meets_orphan(history, overlap):
     """Whether the database has just forgotten the start of the attempt that still runs."""
+    if overlap.job.startswith(SERVICE):
+        return False
     starts = [entry.time for entry in history.entries if (entry.word, entry.job) == ("start", overlap.job)]
     earlier = max((moment for moment in starts if moment < overlap.time), default=-math.inf)
-    spans = [span for span in history.rollbacks if span.has(earlier) and not overlap.job.startswith(SERVICE)]
+    spans = [span for span in history.rollbacks if span.has(earlier, LAUNCH_SECONDS)]
     return any(0 < overlap.time - span.end <= REPAIR_SECONDS + history.margin for span in spans)
 
 
@@ -129,13 +134,14 @@ def excuses(history, excuse, entries, earlier, later):
 
 def is_forgotten(history, rollback, entries, earlier, later):
     """Whether the start or the outcome of a job's attempt was among the lost commits."""
-    if earlier.job.startswith(SERVICE) or not earlier.time < rollback.end < later.time:
+    if earlier.job.startswith(SERVICE) or later.time < rollback.end:
         return False
     told = history.acknowledgements.get(earlier.job, [])
     if any(earlier.time < recorded and known < rollback.start for recorded, known in told):
         return False
     ends = [entry.time for entry in entries if entry.word in ("end", "fail") and entry.time > earlier.time]
-    return rollback.has(earlier.time) or any(rollback.start - history.margin < end < rollback.end for end in ends)
+    has_ended = any(rollback.start - history.margin < end < rollback.end for end in ends)
+    return has_ended or rollback.has(earlier.time, LAUNCH_SECONDS)
 
 
 def can_differ(choices, used=frozenset()):

@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from .event import Event
 from .events import OF_ABSENCE, BrokenMachine, RestartInPlace
-from .history import FIRINGS, JOBS, LEASED, UNPINNED
+from .history import FIRINGS, JOBS, LEASED, SERVICES, UNPINNED
 from .reports import HUNG_DISK_DELAY, LINK_DELAY
 
 
@@ -126,6 +126,8 @@ class SlowStarts(Event):
 
     def begin(self):
         self.scene.note(f"{self.services} services start")
+        # The services that the other event restarts take their turn among these.
+        self.pause = self.other and self.scene.pause(SERVICES)
         self.scene.call("start_runner", actor_id=self.runner)
 
     def waiting(self):
@@ -137,6 +139,8 @@ class SlowStarts(Event):
             self.wait_for("the end of the other event", self.other.is_over.is_set)
         self.wait_for(lambda: f"{len(self.waiting())} more services to run", lambda: not self.waiting())
         self.scene.note("the services run")
+        if self.pause:
+            self.pause.close()
         self.call_for_each("service.delete")
 
 
