@@ -83,7 +83,7 @@ def test_values_reach_the_objects(helm):
 
 def test_pods_stay_in_the_service_for_the_node_lease(helm):
     [flag] = re.findall(r"--set (config\S+lease_seconds=120)", (ROOT / "docs/operations/kubernetes.md").read_text())
-    for values, lease in ([], 15), ([f"--set={flag}"], 120):
+    for values, lease in ([], 6), ([f"--set={flag}"], 120):
         [node] = render(helm, REQUIRED, *values)["Deployment/hero"]["spec"]["template"]["spec"]["containers"]
         assert node["readinessProbe"]["periodSeconds"] * node["readinessProbe"]["failureThreshold"] == lease
 

@@ -82,7 +82,8 @@ spec:
             periodSeconds: 3
             timeoutSeconds: 3
             # In a database outage no pod is ready, yet workers must reach one for as long as the node lease lasts.
-            failureThreshold: {{ divf (((.Values.config.store).postgres).lease_seconds | default 15) 3 | ceil | int }}
+            # The default lease is too short for that to matter, so two probes suffice.
+            failureThreshold: {{ divf (((.Values.config.store).postgres).lease_seconds | default 6) 3 | ceil | int }}
           lifecycle:
             # Lets the service stop sending new connections. SIGTERM then drains the node.
             preStop:
