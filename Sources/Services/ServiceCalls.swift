@@ -13,6 +13,8 @@ extension Calls {
   static let hasLeftService = Call<(ServiceName, Int), Bool>("services.left")
   /// Whether this node has a copy of the service, or is about to start one.
   static let occupiesService = Call<ServiceName, Bool>("services.occupied")
+  /// Makes that call to another node, which the caller cannot reach; `nil` if it does not respond.
+  static let relayOccupancy = Call<(NodeName, ServiceName), Bool?>("services.occupiedAt")
   package static let awaitServiceStops = Call<[ServiceName], Void>("services.awaitStops")
   package static let serviceLog = Call<(ServiceName, Int, Int?, Int?, Int), NodeLogPage>("services.log")
 }
@@ -31,6 +33,7 @@ extension ServiceKeeper {
     }
     calls.serve(Calls.hasLeftService) { name, pinID in await self.hasLeft(name, pinID: pinID) }
     calls.serve(Calls.occupiesService) { name in await self.occupies(name) }
+    calls.serve(Calls.relayOccupancy) { node, name in await self.peers.isOccupied(node, by: name) }
     calls.serve(Calls.awaitServiceStops) { names in await self.waitForStops(of: names) }
     calls.serve(Calls.serviceLog) { name, id, replica, after, tail in
       try await self.log(of: name, id: id, replica: replica, after: after, tail: tail)

@@ -12,7 +12,7 @@ package actor ServiceKeeper {
   let node: NodeName
   let local: LocalNode
   let view: ClusterView
-  private let peers: ServicePeers
+  let peers: ServicePeers
   let lifecycle: NodeLifecycle
   private let tasks: BackgroundTasks
   let logger: Logger

@@ -55,14 +55,29 @@ package struct ServicePeers: Sendable {
         return .unknown("an earlier process of a node")
       }
     }
-    let answers = await others.concurrentMap { [peers] peer -> Bool? in
-      try? await peers.ask(peer, within: .seconds(1), "service \(name)") {
-        try await $0.call(Calls.occupiesService, name)
-      }
+    let answers = await others.concurrentMap { peer -> Bool? in
+      if let answer = await isOccupied(peer, by: name) { return answer }
+      return await askThirdNode(about: peer, name)
     }
     if let index = answers.firstIndex(where: { $0 == true }) { return .occupied(others[index]) }
     if let index = answers.firstIndex(where: { $0 == nil }) { return .unknown("node \(others[index])") }
     if await shared?.leaseLoss() != nil { return .unknown("the database") }
     return .vacant
+  }
+
+  func isOccupied(_ peer: NodeName, by name: ServiceName) async -> Bool? {
+    try? await peers.ask(peer, within: .seconds(1), "service \(name)") {
+      try await $0.call(Calls.occupiesService, name)
+    }
+  }
+
+  /// Otherwise no `one` service could start at either end of a broken link. An older member responds with an error.
+  private func askThirdNode(about peer: NodeName, _ name: ServiceName) async -> Bool? {
+    guard view.isPresent(peer.member), let linked = await view.cluster?.linked, !linked.contains(peer.member),
+      let third = linked.randomElement()
+    else { return nil }
+    return try? await peers.ask(third.nodeName, within: .seconds(2), "service \(name)") {
+      try await $0.call(Calls.relayOccupancy, (peer, name))
+    }
   }
 }
