@@ -10,7 +10,8 @@ actor DiskWatch {
   private var spaceFault: String?
   private var writeFault: String?
   /// The probe in flight. Its time is counted by `tick`, so that a pause of this process does not count.
-  private var probe: (directory: String, seconds: Int)?
+  private var probe: (directory: String, seconds: Double)?
+  private var lastTick = ContinuousClock.now
 
   private static let secondsBetweenWrites = 10
   /// A disk that is only busy may take many seconds for a sync.
@@ -24,26 +25,31 @@ actor DiskWatch {
 
   /// Why the disk counts as hung; `nil` if it does not.
   var hang: String? {
-    guard let probe, probe.seconds >= Self.secondsUntilHung else { return nil }
+    guard let probe, Int(probe.seconds) >= Self.secondsUntilHung else { return nil }
     return "the disk of \(probe.directory) has not completed a write for \(Self.secondsUntilHung) s"
   }
 
   var fault: String? { hang ?? spaceFault ?? writeFault }
 
   /// Call it every second.
-  func tick() { probe?.seconds += 1 }
+  func tick() {
+    let elapsed = exchange(&lastTick, with: .now).duration(to: .now)
+    probe?.seconds += min(elapsed / .seconds(1), 5)
+  }
 
   /// Measures the free space now, unless the disk is slow to respond.
   func refresh() async { if probe?.seconds ?? 0 < 2 { spaceFault = await starts.diskFault() } }
 
   /// Runs one probe at a time, until it is cancelled.
   func run() async {
-    var rounds = 0
+    var lastWrite = ContinuousClock.now
     await loop.repeating(every: .seconds(1)) {
       probe = (directories[0], 0)
       await refresh()
-      rounds += 1
-      if rounds.isMultiple(of: Self.secondsBetweenWrites) || writeFault != nil { writeFault = await writeEverywhere() }
+      if lastWrite.duration(to: .now) >= .seconds(Self.secondsBetweenWrites) || writeFault != nil {
+        lastWrite = .now
+        writeFault = await writeEverywhere()
+      }
       probe = nil
     }
   }

@@ -19,8 +19,6 @@ package actor HealthGossip: NodeActor {
   /// Also watches the disk of a store, which may differ from that of the work directory.
   package func watchDisk(of directory: String) async { await disk.add(directory) }
 
-  package var isDiskHung: Bool { get async { await disk.hang != nil } }
-
   private var starts: StartHealth { local.execution.work.execution.health }
 
   package var own: NodeHealth {

@@ -21,6 +21,8 @@ package actor LocalNode {
   package nonisolated let problemList = Mutex(ProblemList())
   package nonisolated let failingJobs: FailingJobs
   package nonisolated let leaseLosses = Mutex(LeaseLosses())
+  /// When this node last took runners whose owner had failed.
+  package nonisolated let lastAdoption = Mutex<ContinuousClock.Instant?>(nil)
   package nonisolated let loop: EventLoop
   private nonisolated let node: NodeName
   private nonisolated let store: any JobStore

@@ -42,6 +42,8 @@ package final class NodeLifecycle: Sendable {
 
   package var isImpaired: Bool { impairments.withLock { !$0.isEmpty } }
 
+  package var hasHungDisk: Bool { impairments.withLock { $0.contains(.hungDisk) } }
+
   /// - Returns: whether that is a change.
   package func set(_ impairment: Impairment, _ applies: Bool) -> Bool {
     impairments.withLock { applies ? $0.insert(impairment).inserted : $0.remove(impairment) != nil }

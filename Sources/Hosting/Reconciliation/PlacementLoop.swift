@@ -227,6 +227,7 @@ package actor PlacementLoop: NodeActor {
 
   private func reportAdoption(_ message: Logger.Message, _ entries: [RegisteredRunner], count: Int) {
     local.measurements.adopted(count)
+    if count > 0 { local.lastAdoption.withLock { $0 = .now } }
     services.logger.notice(
       message, metadata: ["runners": "\(entries.map(\.name.rawValue).sorted().joined(separator: ", "))"])
   }

@@ -272,7 +272,7 @@ package actor RunnerHosting: NodeActor {
     let names = entries.map(\.name)
     // Stop starting jobs here before the target can start them.
     await local.setOpen(names, false)
-    await local.rates?.flush()
+    await flushRates()
     do throws(SupervisorError) {
       try await peers.ask(target, "moving queue \(queue)") { try await $0.call(Calls.takeOver, (entries, from: node)) }
     } catch {

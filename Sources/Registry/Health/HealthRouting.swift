@@ -134,7 +134,7 @@ actor HealthRouting: NodeActor, SiteDirectory {
       let targets = view.ownership.peers.filter { eligible.contains(.peer($0)) && hasExecutor($0, for: work) == true }
       move(runner.queue.name, toOneOf: targets)
     }
-    let mustLeave = await hosting.health.isDiskHung ? true : staysFull()
+    let mustLeave = services.lifecycle.hasHungDisk ? true : await staysFull()
     guard health.grade != .healthy, view.ownership.allPresentSupport(.health) else { return }
     // A full store hands over its jobs with its reserve. One that fails otherwise cannot.
     if !mustLeave, await services.store.unavailability() != nil { return }

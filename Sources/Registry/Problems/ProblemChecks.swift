@@ -67,7 +67,7 @@ package actor ProblemChecks: NodeActor {
     let subjects = announced.subjectsByKind
     let database = await databaseProblems()
     let common = await commonProblems(among: Array(view.ownership.members.values))
-    var findings = await others + unservedQueues() + common
+    var findings = await others + unservedQueues(announced: subjects[.queueUnserved] ?? []) + common
     findings += await services.serviceKeeper.problems(announced: subjects)
     findings += database + local.leaseLosses.withLock { $0.problems(at: .now) }
     findings += await localJobs.missingDependencies() + runProblems + schedules.problemsOfRuns
@@ -108,13 +108,14 @@ package actor ProblemChecks: NodeActor {
     }
   }
 
-  private func unservedQueues() async -> [Problem] {
+  private func unservedQueues(announced: Set<String>) async -> [Problem] {
     checksUntilSearch -= 1
     if checksUntilSearch < 0 {
       let (names, total) = await localJobs.runnersWithReadyJobs()
       (busyRunners, checksUntilSearch) = (names, total / Self.runnersPerCheck)
     }
-    return await localJobs.unservedQueues(among: busyRunners)
+    let known = announced.union(ownProblems.map(\.problem).subjectsByKind[.queueUnserved] ?? [])
+    return await localJobs.unservedQueues(among: busyRunners, known: known)
   }
 
   /// All nodes use one subject, so that an outage is one problem.

@@ -7,7 +7,10 @@ extension LocalJobs {
 
   /// Finds those of these runners whose queue has ready jobs that nothing can execute, however long they wait.
   /// A pause or a stop is deliberate, and so is no problem.
-  func unservedQueues(among names: [RunnerName]) async -> [Problem] {
+  /// - Parameter known: the runners for which this problem is open already.
+  func unservedQueues(among names: [RunnerName], known: Set<String> = []) async -> [Problem] {
+    // A worker's long poll may still hang at the former owner.
+    let awaitsWorkers = local.lastAdoption.withLock { $0 }.map { $0.duration(to: .now) < .seconds(40) } ?? false
     if local.overrides.isHeld || services.lifecycle.isPausedForMove { return [] }
     var problems: [Problem] = []
     let hosted = await local.runners
@@ -25,6 +28,9 @@ extension LocalJobs {
       for needs in await runners[0].queue.waitingNeeds {
         var found: [Problem] = []
         for runner in active {
+          if awaitsWorkers, !known.contains(runner.name.rawValue), await missingWorker(for: needs, runner) != nil {
+            break
+          }
           guard let (reason, remedy) = await obstacle(to: needs, at: runner) else { break }
           let cause = await ownJob(of: runner, with: needs).map { MessageText.naming($0, in: reason) } ?? reason
           found.append(

@@ -35,7 +35,7 @@ struct FormerOwners: NodeComponent {
 
   /// Answers a peer's `survey`.
   func leftovers(of queues: [QueueName], after last: RatedStart.ID?) async throws(SupervisorError) -> QueueLeftovers {
-    await local.rates?.flush()
+    await flushRates()
     let starts = try await mappingStoreErrors(await local.rates?.store.ratedStarts(of: queues, after: last))
     return QueueLeftovers(
       runners: await giver.runners(of: Set(queues)), starts: starts ?? [], now: services.store.time.now)

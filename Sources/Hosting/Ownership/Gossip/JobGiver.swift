@@ -325,6 +325,8 @@ package actor JobGiver: NodeActor {
 
   /// - Parameter movingLeases: whether the offers include `DetachedJobs`.
   func release(_ request: ReleaseRequest, movingLeases: Bool) async throws(SupervisorError) -> LeaseRelease {
+    // This call has no timeout. After errors, the new owner starts later jobs, as if this node were down.
+    if services.lifecycle.hasHungDisk { throw .store(.unavailable("the disk of node \(node) hangs")) }
     try await forgetMoved(request.acknowledged)
     await fail(request.refused, of: request.runner, "its id belongs to another job at \(request.receiver)")
     while true {
