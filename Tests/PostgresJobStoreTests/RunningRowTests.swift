@@ -28,7 +28,8 @@ import Testing
   @Test func `a recorded renewal thwarts a revocation, and a revocation ends the renewals`() async throws {
     try await withLeasedJob { owner, peer, sql in
       let token = WorkLease(job: id, runner: runner, number: lease.number)
-      #expect(try await !peer.recordRenewal(of: token), "the owner is not silent")
+      #expect(try await peer.recordRenewal(of: token), "a live owner may be unreachable")
+      try sql("UPDATE hero_jobs SET start_ticks = NULL")
       // The owner revives a lease that has ended, so the row of a silent one is made up.
       let beat = LeaseKeeper.beatMarker << 32
       func silence(beat: Int64) throws {
@@ -55,6 +56,50 @@ import Testing
       #expect(try await owner.revoke(lease, of: id, known: one) == .revoked)
       try silence(beat: beat)
       #expect(try await !peer.recordRenewal(of: token))
+    }
+  }
+
+  @Test func `a silent owner's job takes output within the limit, and is adopted only with its runner`() async throws {
+    try await withLeasedJob { owner, peer, sql in
+      let (token, silent) = (WorkLease(job: id, runner: runner, number: lease.number), [owner.session])
+      func keep(_ number: Int, for sessions: [Int64]) async throws -> Bool {
+        try await peer.keep(
+          OutputPiece(number: number, output: JobOutput(stdout: [1, 2])), of: token, for: sessions, limit: 5)
+      }
+      #expect(try await !keep(0, for: [7]))
+      for number in [0, 1, 1, 2] { #expect(try await keep(number, for: silent) == (number < 2)) }
+      #expect(try await peer.adopt(ended: token, from: silent) == nil)
+      try sql("UPDATE hero_runners SET session = \(peer.session)")
+      #expect(try await peer.adopt(ended: WorkLease(job: id, runner: runner, number: 1), from: silent) == nil)
+      #expect(try await peer.adopt(ended: token, from: [7]) == nil)
+      #expect(try await peer.adopt(ended: token, from: silent)?.job.id == id)
+      #expect(try await owner.confirmedRows(of: [id]).map(\.session) == [peer.session])
+      await #expect(throws: JobStoreError.fenced(id)) { try await owner.transition(id, .requeue(at: .now)) }
+    }
+  }
+
+  @Test func `runners are released only if the lease was not renewed since, and it stays in force`() async throws {
+    try await withLeasedJob { owner, peer, _ in
+      let stale = try #require(await peer.peerLeases().first)
+      await owner.renew()
+      #expect(try await peer.releaseRunners(of: stale) == 0)
+      #expect(try await eventually { try await peer.releaseRunners(of: peer.peerLeases()[0]) == 1 })
+      #expect(try await peer.ownedRunners().map(\.isAlive) == [false])
+      #expect(try await peer.backlog(of: [runner], limit: 1).running.map(\.isLost) == [false])
+      _ = try await owner.transition(id, .requeue(at: .now))
+      await #expect(throws: JobStoreError.fenced(id)) { try await owner.transition(id, .start(at: .now, lease: nil)) }
+    }
+  }
+
+  @Test func `the end of an attempt does not apply to a job whose start was lost`() async throws {
+    try await withLeasedJob { owner, _, sql in
+      try sql(
+        "UPDATE hero_jobs SET status = 1, attempt = 0, session = NULL, node = NULL, lease = NULL, started_at = NULL")
+      let ending = EndDetails(.exit, isOfAttempt: true)
+      await #expect(throws: JobStoreError.fenced(id)) {
+        try await owner.transition(id, .finish(.failed, .error("no"), nil, at: .now), ending: ending, accepted: nil)
+      }
+      #expect(try await owner.record(id).status == .queued)
     }
   }
 
