@@ -49,6 +49,9 @@ def batch_results(answer: _http.Answer, endpoint: str) -> dict[int, Any]:
 def waiting_time(method: str, params: Any) -> Optional[float]:
     """Returns how many seconds a node may hold the call; `None` if that is unlimited or the method is unknown."""
     seconds = params.get("wait_seconds") if isinstance(params, dict) else None
+    if method == "cluster.forget" and isinstance(params, dict) and params.get("dead"):
+        # The node first makes sure that the lease is no longer renewed.
+        seconds = 25
     is_bounded = method in _methods.PROMPT or method in ("job.run", "job.result") and seconds is not None
     return float(seconds or 0) if is_bounded else None
 
