@@ -9,6 +9,9 @@ from .events import OF_ABSENCE, BrokenMachine, RestartInPlace
 from .history import FIRINGS, JOBS, LEASED, SERVICES, UNPINNED
 from .reports import HUNG_DISK_DELAY, LINK_DELAY
 
+# With SQLite, a disk counts as hung within 40 s, and the new owners then wait 30 s for the former one.
+SQLITE_HUNG_DISK_PAUSE = 70
+
 
 def removes_nodes(event):
     """Whether an overlapping event may take away a node that has a fault, or the means to report it."""
@@ -84,7 +87,7 @@ class HungDisk(BrokenMachine):
         scene = self.scene
         scene.note(f"the disk of {self.target.name} hangs")
         self.breaks("node_unhealthy", HUNG_DISK_DELAY)
-        self.pause = scene.pause(JOBS, HUNG_DISK_DELAY)
+        self.pause = scene.pause(JOBS, HUNG_DISK_DELAY if scene.is_shared else SQLITE_HUNG_DISK_PAUSE)
         self.repair = scene.inject(scene.volumes[self.target.name].frozen())
         if removes_nodes(self.other):
             self.report.close()
