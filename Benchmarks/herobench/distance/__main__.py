@@ -8,7 +8,7 @@ from .. import processes, quick
 from ..command import succeeds
 from ..figures import number
 from ..postgres import Server
-from . import calls, tasks
+from . import calls, tasks, waiting
 from .scene import Figure
 
 PARTS = {
@@ -17,6 +17,7 @@ PARTS = {
     "merge": calls.merge,
     "follow": calls.follow,
     "tasks": tasks.measure,
+    "waiting": waiting.measure,
 }
 
 

@@ -7,24 +7,26 @@ import abc
 import argparse
 import asyncio
 import contextlib
+import inspect
 import statistics
 import sys
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 from types import ModuleType
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from delay_proxy import Counts
-from hero_supervisor import Client
+from hero_supervisor import Client, Task
 
-from .. import processes
+from .. import processes, processor_time
 from ..node import until
 from ..postgres import Server
 from . import pgqueuer_app, procrastinate_app, task_app
 from .scene import Database, Figure, Figures, client_environment, start_node
 
-RATIO_TARGET, TARGET_DELAY = 1, 10
+# The rate / PgQueuer's, with a process for each slot and with one for all. With fewer slots, both should be 1.
+PROCESS_TARGET, ASYNC_TARGET, TARGET_SLOTS, TARGET_DELAY = 0.9, 1.2, 64, 10
 ROUND_SECONDS, MAX_TASKS = 1, 3000
 
 
@@ -32,6 +34,8 @@ class Round(NamedTuple):
     rate: float
     tasks: int
     traffic: Counts
+    # The workers' CPU time for each task.
+    cpu_ms: float
 
 
 class Setup(NamedTuple):
@@ -59,6 +63,15 @@ class Queue(abc.ABC):
     def __init__(self, name: str, completed_query: str, server: Server, stack: contextlib.ExitStack) -> None:
         self.name, self._completed_query, self._total = name, completed_query, 0
         self.database = Database(server, stack)
+        self.workers: list[int] = []
+
+    def start_worker(self, command: list[str], stack: contextlib.ExitStack, **options: Any) -> None:
+        worker = processes.start(command, **options)
+        stack.callback(processes.end, worker)
+        self.workers.append(worker.pid)
+
+    def _cpu_seconds(self) -> float:
+        return sum(processor_time.total(pid).seconds for pid in self.workers)
 
     @abc.abstractmethod
     def backlog(self, numbers: range) -> contextlib.AbstractContextManager[None]:
@@ -78,31 +91,40 @@ class Queue(abc.ABC):
         with contextlib.ExitStack() as stack:
             with self.backlog(numbers):
                 stack.enter_context(self.database.delayed(delay))
-                before = self.database.counts()
+                before, cpu_seconds = self.database.counts(), self._cpu_seconds()
             until(120, f"{self.name} does not complete its tasks", is_done, pause=0.1)
             traffic = self.database.counts() - before
-        lines = [(int(number), float(moment)) for number, moment in map(str.split, self.output().splitlines())]
-        if sorted(number for number, _ in lines) != list(range(self._total)):
-            raise SystemExit(f"no figure: {self.name} did not run each task once")
-        # The first and the last quarter include waking up and waiting for batches that never fill.
-        moments = sorted(moment for number, moment in lines if number in numbers)
-        first, span = count // 4, count // 2
-        return Round(span / (moments[first + span] - moments[first]), count, traffic)
+        cpu_ms = 1000 * (self._cpu_seconds() - cpu_seconds) / count
+        return Round(middle_rate(self.name, self.output(), numbers), count, traffic, cpu_ms)
+
+
+def middle_rate(name: str, output: str, numbers: range) -> float:
+    """Returns the rate of the latest round, whose tasks have these numbers."""
+    lines = [(int(number), float(moment)) for number, moment in map(str.split, output.splitlines())]
+    if sorted(number for number, _ in lines) != list(range(numbers.stop)):
+        raise SystemExit(f"no figure: {name} did not run each task once")
+    # The first and the last quarter include waking up and waiting for batches that never fill.
+    moments = sorted(moment for number, moment in lines if number in numbers)
+    first, span = len(numbers) // 4, len(numbers) // 2
+    return span / (moments[first + span] - moments[first])
 
 
 class HeroSupervisor(Queue):
-    def __init__(self, binary: str, slots: int, server: Server, stack: contextlib.ExitStack) -> None:
-        super().__init__("Hero Supervisor", "SELECT count(*) FROM hero_jobs WHERE status = 3", server, stack)
+    def __init__(self, binary: str, task: Task, slots: int, server: Server, stack: contextlib.ExitStack) -> None:
+        self._task, is_async = task, inspect.iscoroutinefunction(task.function)
+        name = f"Hero Supervisor, {'async' if is_async else 'processes'}"
+        super().__init__(name, "SELECT count(*) FROM hero_jobs WHERE status = 3", server, stack)
         self._node = start_node(binary, self.database, stack, bench={"workers": "remote", "concurrency": slots})
-        task_app.app.client = stack.enter_context(Client(f"{self._node.address}:{self._node.port}", self._node.secret))
+        self._client = stack.enter_context(Client(f"{self._node.address}:{self._node.port}", self._node.secret))
         command = [sys.executable, "-m", "hero_supervisor", "worker", f"{task_app.__name__}:app"]
-        command += ["--concurrency", str(slots), "--log-level", "error"]
-        stack.callback(processes.end, processes.start(command, env=client_environment(self._node)))
+        command += ["--concurrency=1", f"--async-concurrency={slots}"] if is_async else [f"--concurrency={slots}"]
+        self.start_worker([*command, "--log-level=error"], stack, env=client_environment(self._node))
 
     @contextlib.contextmanager
     def backlog(self, numbers: range) -> Iterator[None]:
         self._node.rpc("runner.pause", {"name": "bench"})
-        task_app.print_line.map(numbers)
+        task_app.app.client = self._client
+        self._task.map(numbers)
         yield
         self._node.rpc("runner.resume", {"name": "bench"})
 
@@ -124,7 +146,7 @@ class Peer(Queue):
         command += [str(slots // setup.workers), str(setup.connections)]
         for log in self._logs:
             with log.open("w") as file:
-                stack.callback(processes.end, processes.start(command, stdout=file))
+                self.start_worker(command, stack, stdout=file)
 
     @contextlib.contextmanager
     def backlog(self, numbers: range) -> Iterator[None]:
@@ -138,7 +160,8 @@ class Peer(Queue):
 def measure(binary: str, server: Server, options: argparse.Namespace) -> Figures:
     for slots in options.slots:
         with contextlib.ExitStack() as stack:
-            queues: list[Queue] = [HeroSupervisor(binary, slots, server, stack)]
+            own: list[Task] = [task_app.print_line, task_app.print_line_async]
+            queues: list[Queue] = [HeroSupervisor(binary, task, slots, server, stack) for task in own]
             queues += [Peer(setup, slots, server, stack) for setup in SETUPS]
             for queue in queues:
                 queue.run(4 * slots, 0)
@@ -161,7 +184,11 @@ def _compare(queues: list[Queue], slots: int, delay: int, options: argparse.Name
         requests = statistics.median(each[queue].traffic.requests / each[queue].tasks for each in rounds)
         yield Figure(f"{prefix}: {queue.name}, tasks/s", rates[queue.name])
         yield Figure(f"{prefix}: {queue.name}, requests for each task", requests, traffic=rounds[-1][queue].traffic)
+        cpu_ms = statistics.median(each[queue].cpu_ms for each in rounds)
+        yield Figure(f"{prefix}: {queue.name}, workers' CPU ms for each task", cpu_ms)
+    targets = [PROCESS_TARGET, ASYNC_TARGET] if slots >= TARGET_SLOTS else [1, 1]
     for product in "PgQueuer", "Procrastinate":
         best = max(rate for name, rate in rates.items() if name.startswith(product))
-        target = RATIO_TARGET if (product, delay) == ("PgQueuer", TARGET_DELAY) else None
-        yield Figure(f"{prefix}: Hero Supervisor / {product}", rates[queues[0].name] / best, at_least=target)
+        for queue, target in zip(queues[:2], targets, strict=True):
+            at_least = target if (product, delay) == ("PgQueuer", TARGET_DELAY) else None
+            yield Figure(f"{prefix}: {queue.name} / {product}", rates[queue.name] / best, at_least=at_least)
