@@ -54,11 +54,10 @@ class Reports:
         # Waiting for the batch in flight joins them.
         linger = self._batch_seconds if seconds < self._batch_seconds else 0
         count, batch = len(self._waiting), self._waiting
-        if count >= self._count_jobs(math.inf) or count >= MAX_REPORTS:
-            await self._send(self._take())
-        elif count >= self._count_jobs(max(2 * linger, _RECENT_SECONDS)):
-            # Older jobs are not worth a wait, but those that end in the same turn of the loop can join.
-            await asyncio.sleep(0)
+        if count >= MAX_REPORTS or count >= self._count_jobs(max(2 * linger, _RECENT_SECONDS)):
+            if count < MAX_REPORTS and count < self._count_jobs(math.inf):
+                # Older jobs are not worth a wait, but those that end in the same turn of the loop can join.
+                await asyncio.sleep(0)
             if self._waiting is batch:
                 await self._send(self._take())
         elif not self._timer:

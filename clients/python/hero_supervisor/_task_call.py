@@ -31,6 +31,7 @@ from .types import Job
 
 #: A runner's default.
 DEFAULT_MAX_ATTEMPTS = 3
+_NO_HOOKS = contextlib.nullcontext()
 
 
 def make_request(job: Job, attempt: int, worker: str) -> dict[str, Any]:
@@ -99,7 +100,7 @@ class Call:
         if self._failed_id is None or self._load_failure(context, self._failed_id):
             task = self._find_task(context)
             _task_failures.ensure_dependent(task, context, self._request["env"])
-            with contextlib.ExitStack() as hooks:
+            with self._hook_stack() as hooks:
                 args, kwargs = self._begin(task, context, hooks)
                 try:
                     if inspect.isawaitable(value := task.function(*args, **kwargs)):
@@ -119,7 +120,7 @@ class Call:
             task = self._find_task(context)
             if _task_failures.missing_handler(task, self._request["env"]):
                 await asyncio.to_thread(_task_failures.ensure_dependent, task, context, self._request["env"])
-            with contextlib.ExitStack() as hooks:
+            with self._hook_stack() as hooks:
                 args, kwargs = self._begin(task, context, hooks)
                 try:
                     if inspect.isawaitable(value := task.function(*args, **kwargs)):
@@ -207,12 +208,16 @@ class Call:
             self._is_expired = True
             raise JobFailed(f"expired: it waited {waited:.1f} s for its start, and start_before is {float(limit):g} s")
 
-    def _begin(self, task: Task[Any, Any, Any], context: TaskContext, hooks: contextlib.ExitStack) -> tuple[Any, Any]:
+    def _hook_stack(self) -> contextlib.AbstractContextManager[Any]:
+        """Even an empty stack is a noticeable part of a short task."""
+        return contextlib.ExitStack() if self._app._task_hooks or _task_tracing.is_in_use() else _NO_HOOKS
+
+    def _begin(self, task: Task[Any, Any, Any], context: TaskContext, hooks: Any) -> tuple[Any, Any]:
         """Enters the span and the hooks, and returns the function's arguments."""
         self._check_expiry(context)
-        if _task_tracing.is_in_use():
+        if hooks and _task_tracing.is_in_use():
             hooks.enter_context(_task_tracing.span(context, self._request["env"]))
-        for hook in self._app._task_hooks:
+        for hook in self._app._task_hooks if hooks else ():
             hooks.enter_context(hook(context))
         if self._handled:
             return [self._handled], context.kwargs

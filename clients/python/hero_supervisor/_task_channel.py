@@ -23,6 +23,8 @@ class Decoder:
         self._partial = bytearray()
 
     def feed(self, data: bytes | bytearray) -> list[Message]:
+        if not self._partial and 0 < data.find(b"\n") == len(data) - 1:
+            return [json.loads(data.decode())]
         lines, newline, rest = data.rpartition(b"\n")
         if not newline:
             self._partial += rest

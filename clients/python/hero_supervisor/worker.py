@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
-import itertools
 import logging
 import math
 import os
@@ -297,10 +296,12 @@ class Worker:
 
     def _count_recent_jobs(self, seconds: float) -> int:
         """Counts no more than fit into one batch of reports."""
-        since, newest = time.monotonic() - seconds, list(itertools.islice(reversed(self._jobs.values()), MAX_REPORTS))
-        while newest and newest[-1].received <= since:
-            newest.pop()
-        return len(newest)
+        since, count = time.monotonic() - seconds, 0
+        for work in reversed(self._jobs.values()):
+            if work.received <= since or count == MAX_REPORTS:
+                break
+            count += 1
+        return count
 
     def _execution(self, executor: str, threads: Threads) -> _Execution:
         return Execution(self._executors[executor], threads)
