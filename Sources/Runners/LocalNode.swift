@@ -185,7 +185,10 @@ package actor LocalNode {
 
   /// Returns all effective settings of a hosted runner.
   package func effectiveSettings(of name: RunnerName) throws(SupervisorError) -> RunnerOverrides {
-    RunnerOverrides(try runner(name).settings, isPaused: overrides[name].isPaused)
+    // The runner gets a change in a task of its own, which the response to that change can overtake.
+    let base = settings(for: name, queue: try runner(name).queue.name)
+    let current = overrides[name].applied(to: base, withheld: execution.executors.withheld)
+    return RunnerOverrides(current, isPaused: overrides[name].isPaused)
   }
 
   /// Validates a job against its runner's settings, including those changed at run time.
