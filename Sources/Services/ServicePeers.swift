@@ -73,8 +73,8 @@ package struct ServicePeers: Sendable {
 
   /// Otherwise no `one` service could start at either end of a broken link. An older member responds with an error.
   private func askThirdNode(about peer: NodeName, _ name: ServiceName) async -> Bool? {
-    guard view.isPresent(peer.member), let linked = await view.cluster?.linked, !linked.contains(peer.member),
-      let third = linked.randomElement()
+    guard view.isPresent(peer.member), let linked = await view.cluster?.linked,
+      let third = linked.filter({ $0 != peer.member }).randomElement()
     else { return nil }
     return try? await peers.ask(third.nodeName, within: .seconds(2), "service \(name)") {
       try await $0.call(Calls.relayOccupancy, (peer, name))
