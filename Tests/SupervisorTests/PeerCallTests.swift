@@ -318,6 +318,9 @@ private func callClusterWork(_ node: Peer, _ peer: PeerCallTests.Recorder) async
     try await node.call(Calls.serviceCopies, (of: [service], measuresMemory: true))
   }
   try await peer.returning(true) { try await node.call(Calls.occupiesService, service) }
+  try await peer.returning(Bool?.some(true)) {
+    try await node.call(Calls.relayOccupancy, (NodeName(trusted: "n"), service))
+  }
   try await node.call(Calls.awaitServiceStops, [service])
   var copy = CopyReport(service: service, node: usage.node, replica: 1, revisionID: 7)
   (copy.pid, copy.failures, copy.healthySeconds, copy.isShell) = (9, 2, 1.5, true)
@@ -399,6 +402,7 @@ private func callMove(_ node: Peer, _ peer: PeerCallTests.Recorder) async throws
   (report.bytes, report.running, report.transfers, report.isBound) = (4, 5, 6, true)
   let bind = MoveCall(.bind, url: "u", attempt: 7)
   try await peer.returning(report) { try await node.call(Calls.moveStore, bind) }
+  try await peer.returning(report) { try await node.call(Calls.moveStoreWithLease, (bind, 120)) }
   let request: [any WireValue] = ["bind", "u", 7]
   let response: [any WireValue] = ["d", 1, 2, 3, 4, 5, 6, true]
   let expected: [[UInt8]] = [request, response].map { values in values.flatMap { $0.wireBytes } }
