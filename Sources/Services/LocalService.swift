@@ -266,11 +266,20 @@ actor LocalService {
   private var needsPermit: Bool { count > 0 && service.nodes == .one && permit != .granted }
 
   private func seekPermit() async {
-    var lastAnswer = ContinuousClock.now
+    var lastAnswer: ContinuousClock.Instant?
     while needsPermit {
-      permit = .requested
+      // A service on the node of its pin asks no one.
+      let turns = service.pin.isHeld(by: node, records.directory.site(of: service)) ? nil : peers.turns
+      await turns?.begin()
+      guard needsPermit else {
+        turns?.end()
+        break
+      }
+      let silentSince = lastAnswer ?? .now
+      (permit, lastAnswer) = (.requested, silentSince)
       var vacancy = await peers.vacancy(of: service, site: records.directory.site(of: service))
-      let isOverdue = lastAnswer.duration(to: .now) > Self.patience
+      turns?.end()
+      let isOverdue = silentSince.duration(to: .now) > Self.patience
       permitDelay = nil
       switch vacancy {
       case .vacant: break

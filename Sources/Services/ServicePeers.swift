@@ -16,6 +16,7 @@ package struct ServicePeers: Sendable {
   package let view: ClusterView
   package let peers: Peers
   package let shared: (any SharedJobStore)?
+  let turns = VacancyTurns()
 
   package init(view: ClusterView, peers: Peers, shared: (any SharedJobStore)?) {
     (self.view, self.peers, self.shared) = (view, peers, shared)

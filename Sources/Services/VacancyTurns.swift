@@ -1,0 +1,17 @@
+/// Limits how many services ask the other nodes for a vacancy at once. On a busy node, hundreds of such calls would
+/// all time out, and start again.
+final class VacancyTurns: @unchecked Sendable {
+  // @unchecked: used on the loop's thread only.
+
+  private var free = 8
+  private var waiting: [CheckedContinuation<Void, Never>] = []
+
+  /// Waits for a turn, which the caller must `end`.
+  func begin(isolation: isolated (any Actor)? = #isolation) async {
+    if free > 0 { free -= 1 } else { await withCheckedContinuation { waiting.append($0) } }
+  }
+
+  func end() {
+    if waiting.isEmpty { free += 1 } else { waiting.removeFirst().resume() }
+  }
+}
