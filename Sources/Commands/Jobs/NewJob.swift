@@ -33,7 +33,14 @@ struct NewJob {
       _ = try await node.call("jobs.create", params)
       return
     }
-    let result = try await node.call("jobs.submit", ["jobs": [.object(fields)]])
+    let result: JSON
+    do throws(CommandFailure) { result = try await node.call("jobs.submit", ["jobs": [.object(fields)]]) } catch {
+      guard error.code == ErrorCode.methodNotFound else { throw error }
+      // The node has only the core methods.
+      _ = try await node.call("jobs.create", params)
+      _ = try await node.call("job.start", ["job_id": .string(id)])
+      return
+    }
     guard result.elements.count == 1 else { throw .unexpected("jobs.submit", result) }
     guard let error = result.elements[0]["error"] else { return }
     throw node.failure(ofSubmitted: error)

@@ -267,7 +267,7 @@ struct JobCommandTests {
     let outcome = try await CommandLineTool.run(
       "job", "run", "--detach", "--endpoint", node.endpoint, "-r", "r", "--id", "j1", "sleep 60")
     #expect(outcome.status == 0 && outcome.output == "j1\n", "\(outcome)")
-    #expect(node.calls.map(\.method) == ["jobs.create", "job.start"])
+    #expect(node.calls.map(\.method) == ["job.status", "jobs.submit", "jobs.create", "job.start"])
     await node.stop()
   }
 
