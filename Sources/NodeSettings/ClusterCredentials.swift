@@ -54,13 +54,19 @@ package struct ClusterCredentials: Sendable {
     let secretKeys = try node.loadSecretKeys().keys
     if !secretKeys.isEmpty { parts[.secretKeys] = Secret(secretKeys.map(\.hexadecimal).joined(separator: "\n")) }
     guard case .postgres(let postgres) = node.store else { return }
-    let standard = PostgresJobStore.Options(url: "", node: node.nodeName, instance: "").lease
-    if postgres.options.lease != standard { leaseSeconds = postgres.options.lease / .seconds(1) }
+    keepLease(of: node)
     do throws(SecretReference.Failure) {
       parts[.postgresURL] = try postgres.source.resolve(relativeTo: "/", environment: environment).secrets[0]
     } catch {
       throw Invalid(description: error.reason)
     }
+  }
+
+  /// Takes a node's lease, unless it is the default.
+  package mutating func keepLease(of node: NodeConfiguration) {
+    guard case .postgres(let postgres) = node.store else { return }
+    let standard = PostgresJobStore.Options(url: "", node: node.nodeName, instance: "").lease
+    if postgres.options.lease != standard { leaseSeconds = postgres.options.lease / .seconds(1) }
   }
 
   private init(_ name: String, _ authority: CertificateAuthority, clusterKeys: [[UInt8]], adminKeys: [Secret]) {

@@ -66,6 +66,7 @@ struct ClusterInit: AsyncParsableCommand {
     var credentials = recovered?.credentials ?? ClusterCredentials(generatingFor: plan.node.cluster.options.cluster)
     if let url = plan.postgresURL { credentials.parts[.postgresURL] = url }
     adopted?.keepKeys(in: &credentials)
+    if let adopted { credentials.keepLease(of: adopted.node) }
     guard leaseSeconds == nil || credentials.parts[.postgresURL] != nil else {
       throw CommandFailure.usage("--node-lease needs --postgres; SQLite nodes have no lease")
     }
