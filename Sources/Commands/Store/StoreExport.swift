@@ -50,6 +50,7 @@ struct StoreExport: AsyncParsableCommand {
     let remote = [
       ("endpoint", client.endpoint.first), ("profile", client.profile), ("secret-file", client.secretFile),
       ("ca-file", client.caFile), ("tls-certificate", client.tlsCertificate), ("tls-key", client.tlsKey),
+      ("patience", client.patience),
     ]
     if !cluster, let (flag, _) = remote.first(where: { $0.1 != nil }) {
       throw ValidationError("--\(flag) needs --cluster")

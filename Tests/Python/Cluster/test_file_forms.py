@@ -9,7 +9,7 @@ import pytest
 from live_nodes import BINARY, ENVIRONMENT, ROOT, Node, Sandbox
 
 SECRET = "whsec_" + "c2VjcmV0" * 5
-CONNECTION = {"endpoint", "secret-file", "ca-file", "tls-certificate", "tls-key", "profile", "json", "help", "version"}
+CONNECTION = set("endpoint secret-file ca-file tls-certificate tls-key profile patience json help version".split())
 RETRY = {"max-attempts": "4", "retry-on": "failed,3", "backoff": "30s"}
 PROGRAM = {
     "runner": "other",
