@@ -40,7 +40,7 @@ def test_the_manual_lists_every_feature_and_event(kind):
 def single_events():
     for plan in plans.single_events():
         if (name := plan.steps[0].event) not in ONLY_IN_LONG_RUN[plan.store]:
-            marks = [pytest.mark.timing] if plan.values["profile"] == "lan" else []
+            marks = [pytest.mark.timing] if plan.values["profile"] == "lan" or name == "slow-starts" else []
             yield pytest.param(plan, id=f"{name}-{plan.store}", marks=marks)
 
 

@@ -290,6 +290,9 @@ def commands(node, lines):
         words.insert(words.index("--") if "--" in words else len(words), "--json")
         done = node.cli(*words, check=False)
         yield f"`{line}` exits with {done.returncode}"
+        if line.startswith("service restart clock"):
+            # Otherwise a rollback has a target only if the restart has overtaken the update before it.
+            node.cli("service", "update", "clock", "--stop-grace", "2s", "--no-wait")
         rest = done.stdout.strip()
         while rest:
             try:

@@ -121,7 +121,10 @@ class SlowStarts(Event):
         # The services wait for their runner, so that they all start at the same moment.
         scene.call("stop_runner", actor_id=self.runner)
         self.names = {f"{self.runner}-{number}" for number in range(self.services)}
-        self.call_for_each("service.create", runner=self.runner, payload="exec sleep 9999")
+        self.marks = scene.sandbox.path / self.runner
+        self.marks.mkdir()
+        payload = f": >{self.marks}/$HERO_SERVICE; exec sleep 9999"
+        self.call_for_each("service.create", runner=self.runner, payload=payload)
 
     def call_for_each(self, method, **params):
         with ThreadPoolExecutor(10) as pool:
@@ -134,8 +137,8 @@ class SlowStarts(Event):
         self.scene.call("start_runner", actor_id=self.runner)
 
     def waiting(self):
-        time.sleep(1)
-        return self.names - {each["name"] for each in self.scene.call("service.list") if each["state"] == "running"}
+        """`service.list` would add to the owner's load, and omits the copies of a node that responds late."""
+        return self.names - {mark.name for mark in self.marks.iterdir()}
 
     def recover(self):
         if self.other and self.other.is_outage:
