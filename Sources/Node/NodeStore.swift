@@ -26,6 +26,7 @@ enum NodeStore: Sendable {
       options.node = configuration.nodeName
       options.sweepsWhenOpened = false
       options.keepsReserve = true
+      options.awaitsPeers = true
       do {
         return .sqlite(try await SQLiteJobStore.open(path: path, loop: loop, options: options, logger: logger))
       } catch {

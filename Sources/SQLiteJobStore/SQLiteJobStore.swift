@@ -22,6 +22,8 @@ public actor SQLiteJobStore: JobStore {
     public var cacheBytes = 4 << 20
     /// Whether to set disk space aside, and to refuse new work before the disk is full (`DiskReserve`).
     package var keepsReserve = false
+    /// Whether retention deletes no job before `spareJobs` has been called, however long the node takes to start.
+    package var awaitsPeers = false
     /// Reads the machine's clocks, given its boot ID. Tests substitute their own.
     var reading: @Sendable (_ bootID: String) -> StoreClock.Reading = { .now(bootID: $0) }
 
@@ -175,6 +177,7 @@ public actor SQLiteJobStore: JobStore {
 
   private func sweep() async {
     await sweeper.run { ids in
+      if options.awaitsPeers, peers == nil { throw CancellationError() }
       let elsewhere = try await peers?.dependencies(among: ids) ?? []
       return try await elsewhere + dependencies(among: ids)
     }

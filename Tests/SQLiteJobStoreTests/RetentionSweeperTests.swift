@@ -251,6 +251,22 @@ struct RetentionSweeperTests {
     }
   }
 
+  @Test func `no job is deleted before the peers can be asked`() async throws {
+    struct NeedsFirst: PeerStores {
+      func dependencies(among ids: [JobID]) async throws -> [JobID] { [JobID(trusted: "0")] }
+    }
+    try await StoreFixture.with { fixture in
+      var options = options(days: 1)
+      (options.retention.interval, options.awaitsPeers) = (.milliseconds(5), true)
+      let store = try await fixture.open(options)
+      for id in ["0", "1"] { try await store.make(.sample(id), .completed) }
+      clocks.pass(hours: 25)
+      try await Task.sleep(for: .milliseconds(300))
+      await store.spareJobs(neededBy: NeedsFirst())
+      #expect(try await eventually { try await ids(store) == [0] })
+    }
+  }
+
   @Test("a store that is used heavily keeps its limit")
   func whileUsed() async throws {
     try await StoreFixture.with { fixture in
