@@ -131,6 +131,7 @@ def background():
     pool.shutdown(wait=False)
 
 
+@pytest.mark.timing
 def test_jobs_keep_their_process_output_and_status(sandbox, store, background):
     s, runners = Scene(sandbox, store), ("own", "peer")
     data = "".join(f"{n}\n" for n in range(1, 300_001))
