@@ -22,5 +22,18 @@ import Testing
     }
   }
 
+  @Test func `a burst of services pauses after a slow round, and jobs continue`() async throws {
+    try await withLoop { loop in
+      let (gate, order) = (SpawnGate(on: loop), Order())
+      let lanes: [SpawnGate.Lane] = Array(repeating: .services, count: 9) + [.jobs, .jobs, .jobs]
+      _ = await lanes.concurrentMap(on: loop) { lane in
+        await gate.waitForTurn(in: lane)
+        _ = try? gate.spawn { () throws(UVError) in usleep(order.text.withLock { $0.isEmpty } ? 300_000 : 0) }
+        order.text.withLock { $0 += lane == .jobs ? "j" : "s" }
+      }
+      #expect(order.text.withLock { $0 } == "sjjjssssssss")
+    }
+  }
+
   private final class Order: Sendable { let text = Mutex("") }
 }
