@@ -112,7 +112,11 @@ final class LeaseKeeper {
     let pause = min(context.options.lease / 3, PeerLease.longestRenewalInterval)
     let pauseAfterFailure = min(context.options.lease / 15, .seconds(1))
     var next = pause
-    await context.loop.repeating(every: next) { next = await renew() ? pause : pauseAfterFailure }
+    await context.loop.repeating(every: next) {
+      // The lease counts from the request, so a slow response must not delay the next one.
+      let due = ContinuousClock.now + pause
+      next = await renew() ? max(due - .now, pauseAfterFailure) : pauseAfterFailure
+    }
   }
 
   /// The control connection, or any other that is free.
