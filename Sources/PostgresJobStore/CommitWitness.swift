@@ -1,3 +1,4 @@
+import EventLoop
 import JobModel
 import Logging
 
@@ -43,8 +44,10 @@ final class CommitWitness {
     if let time = due, time <= .now, !pool.isClosed {
       due = nil
       context.spawnBackground {
-        // The pool logs an outage, and the rows stay expected.
-        try? await self.check()
+        do throws(JobStoreError) { try await self.check() } catch {
+          // The rows stay expected. A failure that lasts becomes a problem, unless an outage explains it.
+          self.context.loop.taskFailures.noteRetry(to: "check the database for lost commits", "\(error)")
+        }
         self.due = .now + Self.interval
       }
     }

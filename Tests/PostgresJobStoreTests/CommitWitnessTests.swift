@@ -1,3 +1,4 @@
+import EventLoop
 import JobModel
 import JobStoreConformance
 import Testing
@@ -26,8 +27,26 @@ import Testing
       }
     }
   }
+
+  @Test func `a check that keeps failing is reported`() async throws {
+    try await StoreFixture.with { fixture in
+      let (store, purpose) = (try await fixture.open(), "check the database for lost commits")
+      let failures = await store.taskFailures
+      // Only a failure that began minutes ago is listed.
+      for age in stride(from: 600, through: 0, by: -10) {
+        failures.noteRetry(to: purpose, "", at: .now - .seconds(age))
+      }
+      _ = try await fixture.sql("ALTER TABLE hero_log_pruned RENAME TO renamed")
+      while failures.lasting().first?.reason == "" {
+        _ = await store.lostPeriod()
+        try await Task.sleep(for: .milliseconds(20))
+      }
+      #expect(failures.lasting().first?.reason.contains("hero_log_pruned") == true)
+    }
+  }
 }
 
 extension PostgresJobStore {
+  fileprivate var taskFailures: TaskFailures { loop.taskFailures }
   fileprivate func checkCommits() async throws { try await witness.check() }
 }
