@@ -270,7 +270,9 @@ actor LocalService {
     while needsPermit {
       // A service on the node of its pin asks no one.
       let turns = service.pin.isHeld(by: node, records.directory.site(of: service)) ? nil : peers.turns
-      await turns?.begin()
+      let waited = await turns?.begin() ?? .zero
+      // Without leases, a peer's silence lets the copy start. No peer was asked during this wait.
+      if peers.shared == nil { lastAnswer? += waited }
       guard needsPermit else {
         turns?.end()
         break

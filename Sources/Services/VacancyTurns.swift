@@ -6,9 +6,11 @@ final class VacancyTurns: @unchecked Sendable {
   private var free = 8
   private var waiting: [CheckedContinuation<Void, Never>] = []
 
-  /// Waits for a turn, which the caller must `end`.
-  func begin(isolation: isolated (any Actor)? = #isolation) async {
+  /// Waits for a turn, which the caller must `end`, and returns how long that took.
+  func begin(isolation: isolated (any Actor)? = #isolation) async -> Duration {
+    let begun = ContinuousClock.now
     if free > 0 { free -= 1 } else { await withCheckedContinuation { waiting.append($0) } }
+    return begun.duration(to: .now)
   }
 
   func end() {
