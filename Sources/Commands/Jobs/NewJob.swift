@@ -38,7 +38,10 @@ struct NewJob {
       guard error.code == ErrorCode.methodNotFound else { throw error }
       // The node has only the core methods.
       _ = try await node.call("jobs.create", params)
-      _ = try await node.call("job.start", ["job_id": .string(id)])
+      do throws(CommandFailure) { _ = try await node.call("job.start", ["job_id": .string(id)]) } catch {
+        // `job.start` refuses a job that has ended, but submitting it again is no error.
+        if await EarlierRun.note(ofJob: id, on: node) == nil { throw error }
+      }
       return
     }
     guard result.elements.count == 1 else { throw .unexpected("jobs.submit", result) }

@@ -271,6 +271,22 @@ struct JobCommandTests {
     await node.stop()
   }
 
+  @Test("job submit repeats an ended job's id at a node with only the core methods", arguments: [true, false])
+  func repeatedAtCoreNode(hasEnded: Bool) async throws {
+    let node = try await FakeNode { call throws(JSONRPCError) in
+      switch call.method {
+      case "jobs.create": "j1"
+      case "job.status": ["completed_at": hasEnded ? "2026-01-01T00:00:00Z" : .null]
+      case "job.start": throw JSONRPCError(code: ErrorCode.wrongState, message: "refused")
+      default: throw .methodNotFound(call.method)
+      }
+    }
+    let outcome = try await CommandLineTool.run(
+      "job", "submit", "--endpoint", node.endpoint, "-r", "r", "--id", "j1", "true")
+    #expect((outcome.status == 0) == hasEnded && (outcome.output == "j1\n") == hasEnded, "\(outcome)")
+    await node.stop()
+  }
+
   @Test("job wait prints each of several jobs as it ends, and tells whether all completed")
   func wait() async throws {
     let first = Gate()
