@@ -30,6 +30,11 @@ let compactLinking: [LinkerSetting] = [
     .when(configuration: .release))
 ]
 
+// See Sources/C/CSpawn/validate_once.c.
+let validateOnce = LinkerSetting.unsafeFlags(
+  ["-Xlinker", "--wrap=$s14ArgumentParser17ParsableArgumentsPAAE9_validate6parentyAA8InputKeyVSg_tKFZ"],
+  .when(configuration: .debug))
+
 // The launcher's C library (docs/internals/dependencies.md): its files, headers and the kernel's headers.
 #if arch(arm64)
   let architecture = "aarch64"
@@ -292,7 +297,7 @@ let package = Package(
       name: "hero-supervisor",
       dependencies: [
         "Commands", "Supervisor", "Terminal", .product(name: "ArgumentParser", package: "swift-argument-parser"),
-      ], swiftSettings: swift, linkerSettings: compactLinking),
+      ], swiftSettings: swift, linkerSettings: compactLinking + [validateOnce]),
 
     // What the tests of several targets share.
     .target(name: "TestKit", dependencies: ["EventLoop"], path: "Tests/TestKit", swiftSettings: swift),
