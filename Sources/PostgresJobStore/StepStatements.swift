@@ -442,7 +442,7 @@ struct StepStatements {
       sql: """
         WITH changed AS (
           SELECT j.id, j.runner, j.caller_id, j.updated_at AS at,
-            CASE WHEN x.is_new THEN j.history ELSE x.cause || substring(j.history from '[^\n]*\n$') END AS events,
+            CASE WHEN x.is_new THEN j.history ELSE x.cause || split_part(j.history, '\n', -2) || '\n' END AS events,
             j.options
           FROM unnest($2::text[], $3::bigint[], $4::boolean[], $5::boolean[], $6::text[]) WITH ORDINALITY
             AS x(id, step, is_new, is_in_doubt, cause, place)
