@@ -12,6 +12,7 @@ import subprocess
 import sys
 import time
 import weakref
+from concurrent.futures import ThreadPoolExecutor
 
 from hero_supervisor import App, Retry, current_task
 
@@ -19,6 +20,7 @@ app = App("shared", patience=60)
 hooked = contextvars.ContextVar("hooked")
 tracked = weakref.WeakSet()
 arrivals, background = {}, set()
+threads = ThreadPoolExecutor(1)
 
 
 @app.around_task
@@ -137,7 +139,15 @@ async def leave_writers(gate):
         print("coroutine", token)
 
     background.add(asyncio.ensure_future(write(os.environ["TOKEN"])))
+    threads.submit(asyncio.run, write(os.environ["TOKEN"]))
+    await asyncio.to_thread(time.sleep, 0)
     subprocess.Popen(f"until [ -e {gate} ]; do sleep 0.05; done; echo subprocess $TOKEN", shell=True)
+
+
+@app.task
+async def print_in_threads():
+    threads.submit(print, "own thread", os.environ["TOKEN"]).result()
+    await asyncio.to_thread(print, "to_thread")
 
 
 class Large:

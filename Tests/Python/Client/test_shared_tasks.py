@@ -174,10 +174,14 @@ class SharingTests(TaskCase):
         self.on(tasks.leave_writers, secret_env={"TOKEN": "a"}).submit("late").result(60)
         later = self.waiting(args=["alone"])
         (self.directory / "late").touch()
-        eventually(lambda: self.worker.log().count("***") == 2, "both have written")
+        eventually(lambda: self.worker.log().count("***") == 3, "all have written")
         self.gate.touch()
         later.result(60)
         self.assertEqual(later.logs(), "started\n")
+        last = self.on(tasks.print_in_threads, args=["alone"], secret_env={"TOKEN": "b"}).submit()
+        last.result(60)
+        self.assertEqual(last.logs(), "to_thread\n")
+        eventually(lambda: "own thread ***" in self.worker.log(), "the old thread's line is masked")
 
     def test_limits_replace_a_process(self):
         self.serve("--max-tasks-per-child", "3")

@@ -96,6 +96,8 @@ class TaskProcess(asyncio.BufferedProtocol):
 
     def run(self, request: Mapping[str, Any], output: Optional[Output]) -> asyncio.Future[Outcome]:
         self._output, self._response = output, self._loop.create_future()
+        if output and "stray" in self._pipes:  # The call may use a thread that a shared one has started.
+            self.shared.add_secrets(output)
         self._send(request)
         return self._response
 
@@ -171,7 +173,7 @@ class TaskProcess(asyncio.BufferedProtocol):
             self.undone += message["undone_after_sharing"]
             return
         self.resident_bytes = message.pop("resident_bytes", 0)
-        self.is_spent = message.pop("is_spent", False)
+        self.is_spent = message.pop("is_spent", False) or self.shared.has_too_many_secrets
         self.tasks_run += self._output is not None and "is_unknown" not in message
         self._respond(message)
 

@@ -53,9 +53,13 @@ class SharedCalls:
     def start(self, request: Mapping[str, Any], variables: Mapping[str, str], output: Output) -> SharedCall:
         number = next(self._numbers)
         call = self._running[number] = SharedCall(self, number, request["identity"]["HERO_JOB_ID"], output)
-        self._mask.patterns |= output.mask.patterns
+        self.add_secrets(output)
         self.send({**request, "call": number, "variables": variables})
         return call
+
+    def add_secrets(self, output: Output) -> None:
+        """Masks a call's secrets in all later stray output."""
+        self._mask.patterns |= output.mask.patterns
 
     def write(self, number: int, stream: str, data: bytes) -> Output | None:
         """Returns the output that has received the data, unless the call has ended."""

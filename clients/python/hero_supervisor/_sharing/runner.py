@@ -14,6 +14,7 @@ from .._task_finality import Finality
 from .._task_state import ProcessState
 from ..tasks import App
 from .attempt import Attempt
+from .scope import diverting_new_threads
 from .watchdog import Watchdog
 
 
@@ -24,7 +25,8 @@ def _output_to(descriptor: int) -> Iterator[None]:
     for number in saved:
         os.dup2(descriptor, number)
     try:
-        yield
+        with diverting_new_threads(descriptor):
+            yield
     finally:
         for number, original in saved.items():
             os.dup2(original, number)

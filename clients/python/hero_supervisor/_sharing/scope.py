@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 import contextvars
 import io
 import os
 import sys
 import threading
+import weakref
+from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any, Callable, Optional, TypeVar
 
@@ -16,6 +19,10 @@ from .._task_channel import Channel
 T = TypeVar("T")
 
 _CHUNK_BYTES = 16 << 10
+#: The names of the default executor's threads begin with this. Their work carries its own scope.
+EXECUTOR_THREADS = "asyncio"
+#: The threads that have outlived shared calls, and the descriptor to which they write.
+_diverted: weakref.WeakKeyDictionary[threading.Thread, int] = weakref.WeakKeyDictionary()
 
 
 class Scope:
@@ -54,6 +61,18 @@ def _current() -> Optional[Scope]:
     return scope if scope and scope.pid == os.getpid() else None  # A fork must not write to the channel.
 
 
+@contextlib.contextmanager
+def diverting_new_threads(descriptor: int) -> Iterator[None]:
+    """Keeps the threads that begin in this block from printing to the log of a later call that runs alone."""
+    earlier = set(threading.enumerate())
+    try:
+        yield
+    finally:
+        for thread in set(threading.enumerate()) - earlier:
+            if not thread.name.startswith(EXECUTOR_THREADS):
+                _diverted[thread] = descriptor
+
+
 class _Stream(io.FileIO):
     def __init__(self, stream: str, descriptor: int) -> None:
         super().__init__(descriptor, "w", closefd=False)
@@ -61,7 +80,8 @@ class _Stream(io.FileIO):
 
     def write(self, data: Any) -> int:
         if not (scope := _current()):
-            return super().write(data)
+            descriptor = _diverted.get(threading.current_thread()) if _diverted else None
+            return os.write(descriptor, data) if descriptor else super().write(data)
         data = data if type(data) is bytes else memoryview(data).tobytes()
         scope.write(self._stream, data)
         return len(data)
