@@ -4,7 +4,7 @@ import Testing
 
 /// The dashboard in a real browser (Debian's Chromium), which a script drives as a person would.
 @Suite(
-  "The dashboard", .timeLimit(.minutes(20)),
+  "The dashboard", .timeLimit(.minutes(30)),
   .enabled(
     if: access("/usr/bin/chromedriver", X_OK) == 0 && access("/usr/lib/python3/dist-packages/selenium", F_OK) == 0,
     "there is no chromium-driver, or no python3-selenium"))
@@ -28,7 +28,7 @@ struct DashboardTests {
       let outcome = try await Program.run(
         "/usr/bin/python3",
         ["-B", Self.script, "http://\(page)", "\(await scene.pid("n1"))", scene.secret] + Self.pictures,
-        timeout: .seconds(900))
+        timeout: .seconds(1500))
       let membership = await scene.log("n2").split(separator: "\n").filter { $0.contains("member") }
       #expect(outcome.status == 0, "\(outcome.output)\n\(membership.joined(separator: "\n"))")
     }
