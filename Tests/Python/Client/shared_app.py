@@ -20,7 +20,12 @@ app = App("shared", patience=60)
 hooked = contextvars.ContextVar("hooked")
 tracked = weakref.WeakSet()
 arrivals, background = {}, set()
-threads = ThreadPoolExecutor(1)
+threads, early_threads = ThreadPoolExecutor(1), ThreadPoolExecutor(1)
+
+
+@app.on_process_start
+def start_a_thread():
+    early_threads.submit(int).result()
 
 
 @app.around_task
@@ -139,15 +144,28 @@ async def leave_writers(gate):
         print("coroutine", token)
 
     background.add(asyncio.ensure_future(write(os.environ["TOKEN"])))
-    threads.submit(asyncio.run, write(os.environ["TOKEN"]))
+    for pool in threads, early_threads:
+        pool.submit(asyncio.run, write(os.environ["TOKEN"]))
     await asyncio.to_thread(time.sleep, 0)
     subprocess.Popen(f"until [ -e {gate} ]; do sleep 0.05; done; echo subprocess $TOKEN", shell=True)
 
 
 @app.task
+async def leave_descriptor_writer(gate):
+    async def write(token):
+        await opened(gate)
+        os.write(1, f"descriptor {token}\n".encode())
+
+    threads.submit(asyncio.run, write(os.environ["TOKEN"]))
+
+
+@app.task
 async def print_in_threads():
     threads.submit(print, "own thread", os.environ["TOKEN"]).result()
-    await asyncio.to_thread(print, "to_thread")
+    threads.submit(contextvars.copy_context().run, print, "with context").result()
+    await asyncio.get_running_loop().run_in_executor(None, print, "executor")
+    with ThreadPoolExecutor(1) as new:
+        new.submit(print, "new thread")
 
 
 class Large:

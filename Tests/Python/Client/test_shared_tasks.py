@@ -174,14 +174,25 @@ class SharingTests(TaskCase):
         self.on(tasks.leave_writers, secret_env={"TOKEN": "a"}).submit("late").result(60)
         later = self.waiting(args=["alone"])
         (self.directory / "late").touch()
-        eventually(lambda: self.worker.log().count("***") == 3, "all have written")
+        eventually(lambda: self.worker.log().count("***") == 4, "all have written")
         self.gate.touch()
         later.result(60)
         self.assertEqual(later.logs(), "started\n")
         last = self.on(tasks.print_in_threads, args=["alone"], secret_env={"TOKEN": "b"}).submit()
         last.result(60)
-        self.assertEqual(last.logs(), "to_thread\n")
+        self.assertEqual(last.logs(), "with context\nexecutor\nnew thread\n")
         eventually(lambda: "own thread ***" in self.worker.log(), "the old thread's line is masked")
+
+    def test_a_later_log_masks_what_a_thread_writes_to_the_descriptor(self):
+        self.serve()
+        gate = uuid.uuid4().hex
+        self.on(tasks.leave_descriptor_writer, secret_env={"TOKEN": "a"}).submit(gate).result(60)
+        later = self.waiting(args=["alone"])
+        (self.directory / gate).touch()
+        eventually(lambda: "descriptor" in later.logs(), "the thread has written")
+        self.gate.touch()
+        later.result(60)
+        self.assertEqual(later.logs(), "started\ndescriptor ***\n")
 
     def test_limits_replace_a_process(self):
         self.serve("--max-tasks-per-child", "3")

@@ -51,7 +51,7 @@ class Output:
 
     def __init__(self, limit: int = DEFAULT_LIMIT, mask: Optional[Mask] = None) -> None:
         self.mask = mask or Mask()
-        self._filters = {"stdout": MaskedStream(self.mask), "stderr": MaskedStream(self.mask)}
+        self.mask_streams_with(self.mask)
         self._streams = {"stdout": _Stream(limit), "stderr": _Stream(limit)}
         self._clock = OutputClock()
         self._lock = threading.Lock()
@@ -64,6 +64,10 @@ class Output:
         #: The unacknowledged chunk, and how many bytes of each head it holds.
         self._pending: Optional[dict[str, Any]] = None
         self._pending_sizes: dict[str, int] = {}
+
+    def mask_streams_with(self, mask: Mask) -> None:
+        """Call it before the first write. The result keeps `self.mask`."""
+        self._filters = {"stdout": MaskedStream(mask), "stderr": MaskedStream(mask)}
 
     def write(self, name: str, data: bytes) -> None:
         if name not in self._streams:

@@ -18,7 +18,7 @@ from . import _django_db, _task_connection, _task_entry, _task_failures, _task_l
 from ._isolation import detached_forks
 from ._outcome import Outcome
 from ._sharing.runner import SharedRunner
-from ._sharing.scope import EXECUTOR_THREADS, ScopedExecutor, replace_streams
+from ._sharing.scope import ScopedExecutor, replace_streams
 from ._task_call import Call, run_start_hooks
 from ._task_channel import Channel
 from ._task_finality import Finality
@@ -189,7 +189,7 @@ def _serve(settings: Mapping[str, Any], channel: Channel, loop: asyncio.Abstract
         loop = loop if is_usable(loop) else _new_loop()
         if "stray" in settings:
             # Threads start on demand. With fewer, calls that wait in them would hold up the DNS lookups of all others.
-            loop.set_default_executor(ScopedExecutor(settings["async_concurrency"] + 32, EXECUTOR_THREADS))
+            loop.set_default_executor(ScopedExecutor(settings["async_concurrency"] + 32, "asyncio"))
         run_start_hooks(app, loop.run_until_complete)
     _Runner(app, channel, loop if is_usable(loop) else _new_loop(), settings).serve()
 

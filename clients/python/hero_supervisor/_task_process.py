@@ -96,8 +96,8 @@ class TaskProcess(asyncio.BufferedProtocol):
 
     def run(self, request: Mapping[str, Any], output: Optional[Output]) -> asyncio.Future[Outcome]:
         self._output, self._response = output, self._loop.create_future()
-        if output and "stray" in self._pipes:  # The call may use a thread that a shared one has started.
-            self.shared.add_secrets(output)
+        if output and "stray" in self._pipes:
+            self.shared.admit_alone(output)
         self._send(request)
         return self._response
 

@@ -53,13 +53,14 @@ class SharedCalls:
     def start(self, request: Mapping[str, Any], variables: Mapping[str, str], output: Output) -> SharedCall:
         number = next(self._numbers)
         call = self._running[number] = SharedCall(self, number, request["identity"]["HERO_JOB_ID"], output)
-        self.add_secrets(output)
+        self._mask.patterns |= output.mask.patterns
         self.send({**request, "call": number, "variables": variables})
         return call
 
-    def add_secrets(self, output: Output) -> None:
-        """Masks a call's secrets in all later stray output."""
+    def admit_alone(self, output: Output) -> None:
+        """Such a call's log receives the process's descriptors, and it may print through an earlier call's thread."""
         self._mask.patterns |= output.mask.patterns
+        output.mask_streams_with(self._mask)
 
     def write(self, number: int, stream: str, data: bytes) -> Output | None:
         """Returns the output that has received the data, unless the call has ended."""

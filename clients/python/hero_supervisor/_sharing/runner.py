@@ -14,7 +14,7 @@ from .._task_finality import Finality
 from .._task_state import ProcessState
 from ..tasks import App
 from .attempt import Attempt
-from .scope import diverting_new_threads
+from .scope import divert_threads
 from .watchdog import Watchdog
 
 
@@ -25,9 +25,9 @@ def _output_to(descriptor: int) -> Iterator[None]:
     for number in saved:
         os.dup2(descriptor, number)
     try:
-        with diverting_new_threads(descriptor):
-            yield
+        yield
     finally:
+        divert_threads(descriptor)
         for number, original in saved.items():
             os.dup2(original, number)
             os.close(original)

@@ -2,26 +2,23 @@
 
 from __future__ import annotations
 
-import contextlib
 import contextvars
 import io
 import os
 import sys
 import threading
 import weakref
-from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any, Callable, Optional, TypeVar
 
+from .._patience import RUNNING
 from .._task_call import Call
 from .._task_channel import Channel
 
 T = TypeVar("T")
 
 _CHUNK_BYTES = 16 << 10
-#: The names of the default executor's threads begin with this. Their work carries its own scope.
-EXECUTOR_THREADS = "asyncio"
-#: The threads that have outlived shared calls, and the descriptor to which they write.
+#: The threads that may still hold work of shared calls, and the descriptor to which they write.
 _diverted: weakref.WeakKeyDictionary[threading.Thread, int] = weakref.WeakKeyDictionary()
 
 
@@ -61,16 +58,14 @@ def _current() -> Optional[Scope]:
     return scope if scope and scope.pid == os.getpid() else None  # A fork must not write to the channel.
 
 
-@contextlib.contextmanager
-def diverting_new_threads(descriptor: int) -> Iterator[None]:
-    """Keeps the threads that begin in this block from printing to the log of a later call that runs alone."""
-    earlier = set(threading.enumerate())
-    try:
-        yield
-    finally:
-        for thread in set(threading.enumerate()) - earlier:
-            if not thread.name.startswith(EXECUTOR_THREADS):
-                _diverted[thread] = descriptor
+def divert_threads(descriptor: int) -> None:
+    """Keeps the other threads from printing to the log of a later call that runs alone, except in its context."""
+    _diverted.update(dict.fromkeys(set(threading.enumerate()) - {threading.current_thread()}, descriptor))
+
+
+def _diversion() -> Optional[int]:
+    task = RUNNING.get()
+    return None if task and not task.has_ended else _diverted.get(threading.current_thread())
 
 
 class _Stream(io.FileIO):
@@ -80,7 +75,7 @@ class _Stream(io.FileIO):
 
     def write(self, data: Any) -> int:
         if not (scope := _current()):
-            descriptor = _diverted.get(threading.current_thread()) if _diverted else None
+            descriptor = _diversion() if _diverted else None
             return os.write(descriptor, data) if descriptor else super().write(data)
         data = data if type(data) is bytes else memoryview(data).tobytes()
         scope.write(self._stream, data)
@@ -109,10 +104,9 @@ class ScopedExecutor(ThreadPoolExecutor):
     """The event loop's default executor. By itself, `run_in_executor` passes no context on."""
 
     def submit(self, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
-        if not (scope := _current()):
-            return super().submit(function, *args, **kwargs)
         context = contextvars.copy_context()
         future = super().submit(lambda: context.run(function, *args, **kwargs))
-        scope.threads.add(future)
-        future.add_done_callback(scope.threads.discard)
+        if scope := _current():
+            scope.threads.add(future)
+            future.add_done_callback(scope.threads.discard)
         return future
