@@ -125,4 +125,10 @@ def test_forwards_jobs_files_and_the_dashboard(kind, sandbox, node):
 
 def test_rejects_a_node_of_another_ca(kind, sandbox, node):
     proxy = Proxy(kind, sandbox, node, node.sandbox.path / "public/ca.pem")
-    assert proxy.status("/ready") in (502, 503)
+
+    def status():
+        # HAProxy closes the connections in flight when its first check marks the node down.
+        with contextlib.suppress(ConnectionError, ssl.SSLEOFError):
+            return proxy.status("/ready")
+
+    assert wait_for("a response", status) in (502, 503)
