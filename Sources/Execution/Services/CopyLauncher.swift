@@ -139,16 +139,17 @@ struct CopyLauncher: Sendable {
   }
 
   /// Runs a check, which cancellation kills.
+  /// - Parameter owner: identifies the check while it waits in the `SpawnGate`.
   /// - Returns: `nil` if the runner's executors forbid it.
-  func run(_ check: CopyProgram.Check, _ setup: Setup) async -> CopyEnd? {
+  func run(_ check: CopyProgram.Check, _ setup: Setup, as owner: ObjectIdentifier) async -> CopyEnd? {
     var program = setup.program
     let job = program.job
     guard let executor = executors.checker(of: job, allowed: program.allowedExecutors()) else { return nil }
-    if executor == job.executor { return await execute(check, setup) }
+    if executor == job.executor { return await execute(check, setup, as: owner) }
     program.job = job.with(payload: "", executor: executor)
     do throws(Failure) {
       let separate = try await prepare(program, credentials: nil, holding: nil)
-      let end = await execute(check, separate)
+      let end = await execute(check, separate, as: owner)
       await separate.workspace.remove(separate.group)
       return end
     } catch {
@@ -156,7 +157,7 @@ struct CopyLauncher: Sendable {
     }
   }
 
-  private func execute(_ check: CopyProgram.Check, _ setup: Setup) async -> CopyEnd {
+  private func execute(_ check: CopyProgram.Check, _ setup: Setup, as owner: ObjectIdentifier) async -> CopyEnd {
     var order = setup.order
     order.command = ["/bin/sh", "-c", check.command]
     var group: ControlGroups.Group?
@@ -166,8 +167,9 @@ struct CopyLauncher: Sendable {
       group = try await workspaces.changes.run { () throws(UVError) -> ControlGroups.Group? in
         try groups?.make(.random(), limits: setup.executor.configuration.limits.group)
       }
-      await processes.gate.waitForTurn(in: .services)
-      if Task.isCancelled { throw UVError(code: UVError.cancelled, operation: "start the check") }
+      guard !Task.isCancelled, await processes.gate.waitForTurn(in: .checks, as: owner), !Task.isCancelled else {
+        throw UVError(code: UVError.cancelled, operation: "start the check")
+      }
       let process = try spawn(order, setup, in: group, readsInput: false, grace: .zero)
       let loop = workspaces.loop
       let running = Task(executorPreference: loop) { await wait(for: process, setup, timeout: check.timeout) }

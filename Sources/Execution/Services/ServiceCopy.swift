@@ -64,6 +64,7 @@ package actor ServiceCopy {
   package func stop(force: Bool = false) async {
     if !exchange(&isStopping, with: true) { enter(keeping == nil ? .stopped : .stopping) }
     changes.resumeAll()
+    launcher.processes.gate.dismiss(ObjectIdentifier(self))
     if !force {
       await process?.stop("stopped")
     } else if !exchange(&isKilled, with: true) {
@@ -178,7 +179,8 @@ package actor ServiceCopy {
   }
 
   private func supervise(_ setup: CopyLauncher.Setup) async -> CopyEnd {
-    if process == nil, !isStopping { await launcher.processes.gate.waitForTurn(in: .services) }
+    let (gate, owner) = (launcher.processes.gate, ObjectIdentifier(self))
+    if process == nil, !isStopping { await gate.waitForTurn(in: .services, as: owner) }
     if process == nil, !isStopping {
       do throws(UVError) {
         process = try launcher.launch(current(setup)) { self.assumeIsolated { $0.noteExec() } }
@@ -206,6 +208,7 @@ package actor ServiceCopy {
     log(stdout.finish(), .stdout)
     log(stderr.finish(), .stderr)
     watching.cancel()
+    gate.dismiss(owner)
     access?.cancel()
     await watching.value
     await access?.value
@@ -263,7 +266,7 @@ package actor ServiceCopy {
     var (hasSkipped, hasAdvised) = (false, false)
     while await survives(delay) {
       let uptime = facts.uptime ?? .zero
-      guard let end = await launcher.run(check, current(setup)) else {
+      guard let end = await launcher.run(check, current(setup), as: ObjectIdentifier(self)) else {
         if !exchange(&hasSkipped, with: true) {
           note("the check is skipped, as the runner may run only fixed programs")
         }

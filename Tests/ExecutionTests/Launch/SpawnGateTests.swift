@@ -22,16 +22,37 @@ import Testing
     }
   }
 
-  @Test func `a burst of services pauses after a slow round, and jobs continue`() async throws {
+  @Test(arguments: [
+    (SpawnGate.Lane.services, SpawnGate.Lane.jobs), (.services, .checks), (.checks, .services), (.checks, .jobs),
+  ])
+  func `a burst pauses after a slow round, and the other lanes continue`(burst: SpawnGate.Lane, other: SpawnGate.Lane)
+    async throws
+  {
     try await withLoop { loop in
       let (gate, order) = (SpawnGate(on: loop), Order())
-      let lanes: [SpawnGate.Lane] = Array(repeating: .services, count: 9) + [.jobs, .jobs, .jobs]
+      let lanes = Array(repeating: burst, count: 9) + [other, other, other]
       _ = await lanes.concurrentMap(on: loop) { lane in
         await gate.waitForTurn(in: lane)
         _ = try? gate.spawn { () throws(UVError) in usleep(order.text.withLock { $0.isEmpty } ? 300_000 : 0) }
-        order.text.withLock { $0 += lane == .jobs ? "j" : "s" }
+        order.text.withLock { $0 += lane == burst ? "b" : "o" }
       }
-      #expect(order.text.withLock { $0 } == "sjjjssssssss")
+      #expect(order.text.withLock { $0 } == "booobbbbbbbb")
+    }
+  }
+
+  @Test func `dismissed waiters leave a pause without a turn, and the last one ends it`() async throws {
+    try await withLoop { loop in
+      let (gate, owners) = (SpawnGate(on: loop), (0..<10).map { _ in Order() })
+      let turns = await Array(owners.indices).concurrentMap(on: loop) { index in
+        let hasTurn = await gate.waitForTurn(in: index < 9 ? .services : .jobs, as: ObjectIdentifier(owners[index]))
+        if index == 0 { _ = try? gate.spawn { () throws(UVError) in usleep(300_000) } }
+        if index == 9 { for owner in owners { gate.dismiss(ObjectIdentifier(owner)) } }
+        return hasTurn
+      }
+      #expect(turns == [true] + Array(repeating: false, count: 8) + [true])
+      // Only a caller that waits can be dismissed.
+      loop.execute { gate.dismiss(ObjectIdentifier(gate)) }
+      #expect(await gate.waitForTurn(in: .services, as: ObjectIdentifier(gate)))
     }
   }
 
