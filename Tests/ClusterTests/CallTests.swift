@@ -37,15 +37,18 @@ import Testing
     of remote: Greeter, while isArriving: @escaping @Sendable () async -> Bool,
     during big: @escaping @Sendable (Greeter) async throws -> Int
   ) async throws -> Int {
-    let call = Task { try await big(remote) }
-    try await eventually { await isArriving() }
-    var answered = 0
-    repeat {
-      #expect(try await remote.greet("x", times: 1) == "hello x ")
-      if await isArriving() { answered += 1 }
-    } while await isArriving()
-    #expect(try await call.value == 64 << 20)
-    return answered
+    // The verdict is the order of the responses. How long 64 MiB take depends on the machine.
+    try await ClusterSystem.$limit.withValue(nil) {
+      let call = Task { try await big(remote) }
+      try await eventually { await isArriving() }
+      var answered = 0
+      repeat {
+        #expect(try await remote.greet("x", times: 1) == "hello x ")
+        if await isArriving() { answered += 1 }
+      } while await isArriving()
+      #expect(try await call.value == 64 << 20)
+      return answered
+    }
   }
 
   @Test func `64 MiB arguments do not stall other calls`() async throws {
