@@ -1,3 +1,4 @@
+import Synchronization
 import Testing
 
 @testable import ArgumentParser
@@ -8,6 +9,19 @@ import Testing
   struct Ambiguous: ParsableArguments {
     @OptionGroup var valid: Valid
     @Flag(name: .short) var quick = false
+  }
+
+  struct Counted: ParsableArguments {
+    static let instances = Atomic(0)
+
+    init() { Self.instances.add(1, ordering: .relaxed) }
+  }
+
+  @Test func `the debug build validates an option group once`() throws {
+    try Counted._validate(parent: nil)
+    let instances = Counted.instances.load(ordering: .relaxed)
+    try Counted._validate(parent: nil)
+    #expect(instances > 0 && Counted.instances.load(ordering: .relaxed) == instances)
   }
 
   @Test func `the debug build skips only the option groups that it has found valid`() throws {
