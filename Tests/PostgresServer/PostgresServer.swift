@@ -18,7 +18,8 @@ package final class PostgresServer: Sendable {
     directory = "\(NSTemporaryDirectory())/hero-postgres-\(getpid())-\(UUID().uuidString.prefix(8))"
     port = try Self.freePort()
     // Many tests at once; and no test of this server pulls its plug.
-    try Self.run(["start", directory, "\(port)", "max_connections = 700", "fsync = off"])
+    // Autovacuum would otherwise visit the database of every earlier test once a minute.
+    try Self.run(["start", directory, "\(port)", "max_connections = 700", "fsync = off", "autovacuum_naptime = 3600"])
   }
 
   /// A server with a life of its own; `remove` ends it.
@@ -42,6 +43,11 @@ package final class PostgresServer: Sendable {
 
   /// Whether this machine has the server's programs.
   package static let isInstalled = (try? FileManager.default.contentsOfDirectory(atPath: "/usr/lib/postgresql")) != nil
+
+  /// The `psql` in PATH is a much slower Perl script.
+  private static let psql =
+    (try? FileManager.default.contentsOfDirectory(atPath: "/usr/lib/postgresql"))?.compactMap { Int($0) }.max()
+    .map { "/usr/lib/postgresql/\($0)/bin/psql" } ?? "psql"
 
   package func start() throws { try Self.run(["start", directory, "\(port)"]) }
   package func stop() throws { try Self.run(["stop", directory]) }
@@ -76,7 +82,7 @@ package final class PostgresServer: Sendable {
   @discardableResult
   package func sql(_ statement: String, database: String = "hero") throws -> String {
     try Self.output(
-      "timeout", ["300", "psql", "-X", "-A", "-t", "-q", "-v", "ON_ERROR_STOP=1", "-c", statement, url(database)])
+      "timeout", ["300", Self.psql, "-X", "-A", "-t", "-q", "-v", "ON_ERROR_STOP=1", "-c", statement, url(database)])
   }
 
   private static func run(_ arguments: [String], environment: [String: String] = [:]) throws {

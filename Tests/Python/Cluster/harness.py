@@ -71,7 +71,8 @@ class Stores:
     def __call__(self, kind):
         if kind == "sqlite":
             return self.sandbox.store(kind)
-        self.server = self.server or self.sandbox.store(kind)["postgres"]["url"]
+        # Otherwise autovacuum would visit the database of every earlier test once a minute.
+        self.server = self.server or self.sandbox.store(kind, "autovacuum_naptime=3600")["postgres"]["url"]
         number = next(self.numbers)
         sql(self.server, f"CREATE DATABASE hero{number}")
         return patient({"postgres": {"url": f"{self.server}{number}"}})
@@ -294,7 +295,7 @@ class Gates:
         self.log.touch()
 
     def job(self, job_id, runner, held=True, **fields):
-        wait = f"until [ -e {self.path}/{job_id}.open ]; do sleep 0.2; done; " if held else ""
+        wait = f"until [ -e {self.path}/{job_id}.open ]; do sleep 0.5; done; " if held else ""
         return job(job_id, runner, f"echo {job_id} >>{self.log}; {wait}echo {job_id}", **fields)
 
     def open(self, *job_ids):
