@@ -1,8 +1,13 @@
 """Selects, groups and orders the tests for pytest-xdist."""
 
+import sys
+
 import pytest
 from parts import ROOT, SWIFT_TABLE, is_listed, is_selected, part_of
 from swift_tests import SwiftTest, SwiftTests
+
+# Without its cache of rewritten assertions, each worker takes seconds longer to collect the tests.
+sys.dont_write_bytecode = False
 
 
 def pytest_addoption(parser):
