@@ -38,7 +38,13 @@ public enum ProcessTable {
   /// Whether the environment that the process was started with contains exactly this `NAME=value`.
   package static func environment(of pid: Int32, contains assignment: String) -> Bool {
     guard let bytes = KernelFiles.read("/proc/\(pid)/environ", limit: 4 << 20) else { return false }
-    return bytes.split(separator: 0).contains { $0.elementsEqual(assignment.utf8) }
+    // A scan reads every process of the machine, and `split` would take most of its time in a debug build.
+    return (bytes + [0]).withUnsafeBytes { buffer in
+      let entries = buffer.assumingMemoryBound(to: CChar.self).baseAddress!
+      var start = 0
+      while start < bytes.count, strcmp(entries + start, assignment) != 0 { start += strlen(entries + start) + 1 }
+      return start < bytes.count
+    }
   }
 
   /// The children of a process, including zombies; of this process if `pid` is `nil`.
