@@ -15,8 +15,8 @@ let chained = swift + [.unsafeFlags(["-disable-cmo"], .when(configuration: .rele
 // Code off the hot paths compiles faster when it is optimised for size.
 let compact = chained + [.unsafeFlags(["-Osize"], .when(configuration: .release))]
 
-// Unoptimised, the simulated clusters of the tests would compute for five minutes. Assertions stay on.
-let simulated = swift + [.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))]
+// For the small, stable targets in which the tests would otherwise spend most of their CPU time. Assertions stay on.
+let hot: [SwiftSetting] = [.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))]
 
 // The compiler's checks of its own output take a seventh of the time for the code that test macros expand to.
 let unverified = ["-sil-verify-none", "-disable-llvm-verify", "-disable-round-trip-debug-types"]
@@ -108,16 +108,16 @@ let package = Package(
         ])
       ]),
     // Bytewise string comparison, used for all untrusted text.
-    .target(name: "ExactText", swiftSettings: swift),
+    .target(name: "ExactText", swiftSettings: swift + hot),
 
     .target(
       name: "EventLoop",
       dependencies: [
         "CLibUV", "CSpawn", .product(name: "DequeModule", package: "swift-collections"),
         .product(name: "Logging", package: "swift-log"),
-      ], swiftSettings: generic),
-    .target(name: "JSON", dependencies: ["CJansson", "CSimdJSON", "ExactText"], swiftSettings: generic),
-    .target(name: "JSONRPC", dependencies: ["ExactText", "JSON"], swiftSettings: generic),
+      ], swiftSettings: generic + hot),
+    .target(name: "JSON", dependencies: ["CJansson", "CSimdJSON", "ExactText"], swiftSettings: generic + hot),
+    .target(name: "JSONRPC", dependencies: ["ExactText", "JSON"], swiftSettings: generic + hot),
     .target(name: "TLS", dependencies: ["COpenSSL", "EventLoop"], swiftSettings: swift),
     // The gossip protocol as pure state machines, and a thin shell that does the I/O.
     .target(
@@ -125,22 +125,22 @@ let package = Package(
       dependencies: [
         "COpenSSL", "EventLoop", "ExactText", .product(name: "HeapModule", package: "swift-collections"),
         .product(name: "HashTreeCollections", package: "swift-collections"),
-      ], swiftSettings: simulated),
+      ], swiftSettings: swift + hot),
     // The encodings of values, and the calls that carry them between nodes. It knows no socket.
-    .target(name: "Wire", dependencies: ["EventLoop", "ExactText", "Gossip"], swiftSettings: swift),
+    .target(name: "Wire", dependencies: ["EventLoop", "ExactText", "Gossip"], swiftSettings: swift + hot),
     .target(
       name: "Cluster",
       dependencies: [
         "CDirectories", "COpenSSL", "EventLoop", "ExactText", "Gossip", "TLS", "Wire",
         .product(name: "Logging", package: "swift-log"),
-      ], swiftSettings: swift),
+      ], swiftSettings: swift + hot),
     .target(
       name: "HTTPServer",
       dependencies: [
         "EventLoop", "ExactText", "CLLHTTP", "COpenSSL", "CWslay", "TLS",
         .product(name: "Logging", package: "swift-log"), .product(name: "DequeModule", package: "swift-collections"),
       ],
-      swiftSettings: swift),
+      swiftSettings: swift + hot),
     .target(name: "JobFiles", dependencies: ["EventLoop", "ExactText", "JSON", "TLS"], swiftSettings: swift),
     // Jobs, runner settings, events, their wire encodings, and the store protocols.
     .target(
@@ -160,7 +160,7 @@ let package = Package(
         "EventLoop", "ExactText", "JobModel", "JSON", .product(name: "Logging", package: "swift-log"),
         .product(name: "HeapModule", package: "swift-collections"),
         .product(name: "DequeModule", package: "swift-collections"),
-      ], swiftSettings: swift),
+      ], swiftSettings: swift + hot),
     // What users define. It knows no API method, registry, queue or process.
     .target(
       name: "Catalog",
@@ -178,7 +178,8 @@ let package = Package(
         .product(name: "Logging", package: "swift-log"),
       ], swiftSettings: chained),
     // Who owns what, and how to call a peer.
-    .target(name: "Placement", dependencies: ["Cluster", "EventLoop", "Gossip", "Runners"], swiftSettings: chained),
+    .target(
+      name: "Placement", dependencies: ["Cluster", "EventLoop", "Gossip", "Runners"], swiftSettings: chained + hot),
     // Keeps a node's copies of services.
     .target(
       name: "Services",
@@ -306,7 +307,7 @@ let package = Package(
     // Clusters in virtual time, for the tests and the simulator.
     .target(
       name: "GossipSimulator", dependencies: ["Gossip", .product(name: "HeapModule", package: "swift-collections")],
-      path: "Tests/GossipSimulator", swiftSettings: simulated),
+      path: "Tests/GossipSimulator", swiftSettings: swift + hot),
     .executableTarget(
       name: "gossip-simulator", dependencies: ["Gossip", "GossipSimulator"], path: "Benchmarks/gossip-simulator",
       swiftSettings: swift),
