@@ -28,6 +28,8 @@ final class SpawnGate: @unchecked Sendable {
   private let loop: EventLoop
   /// The time that starts have taken since the gate last let the loop poll.
   private var spent = Duration.zero
+  /// The lanes that have had a turn since then. Only these can pause, or slow starts in another could starve them.
+  private var served: Set<Lane> = []
   private var waiting = Lane.allCases.map { _ in Deque<Waiter>() }
   /// The lanes, beginning with the one whose turn was longest ago.
   private var rotation = Lane.allCases
@@ -42,7 +44,10 @@ final class SpawnGate: @unchecked Sendable {
   func waitForTurn(in lane: Lane, as owner: ObjectIdentifier? = nil, isolation: isolated (any Actor)? = #isolation)
     async -> Bool
   {
-    guard isAdmitting || spent >= Self.slice || pauses[lane] != nil else { return true }
+    guard isAdmitting || spent >= Self.slice || pauses[lane] != nil else {
+      served.insert(lane)
+      return true
+    }
     let hasTurn = await withCheckedContinuation { caller in
       waiting[lane.rawValue].append(Waiter(owner: owner, hasTurn: caller))
       if !isAdmitting { admitNext() }
@@ -76,19 +81,20 @@ final class SpawnGate: @unchecked Sendable {
     guard spent >= Self.slice else {
       let lane = rotation.remove(at: next)
       rotation.append(lane)
+      served.insert(lane)
       return waiting[lane.rawValue].removeFirst().hasTurn.resume(returning: true)
     }
     let begun = ContinuousClock.now - spent
     loop.executeAfterPoll {
       self.spent = .zero
       let time = begun.duration(to: .now)
-      for lane in Lane.allCases where lane != .jobs { self.pause(lane, afterRoundOf: time) }
+      for lane in exchange(&self.served, with: []) where lane != .jobs { self.pause(lane, afterRoundOf: time) }
       self.admitNext()
     }
   }
 
   private func pause(_ lane: Lane, afterRoundOf time: Duration) {
-    guard time > Self.slowRound, pauses[lane] == nil, waiting[lane.rawValue].count >= Self.burst else { return }
+    guard time > Self.slowRound, waiting[lane.rawValue].count >= Self.burst else { return }
     let timer = Timer(on: loop)
     pauses[lane] = timer
     timer.schedule(after: min((time - Self.slowRound) * 10, Self.longestPause)) { [self] in

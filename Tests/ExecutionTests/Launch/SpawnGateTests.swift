@@ -40,6 +40,22 @@ import Testing
     }
   }
 
+  @Test func `slow starts of jobs do not keep a burst of services paused`() async throws {
+    try await withLoop { loop in
+      let (gate, order) = (SpawnGate(on: loop), Order())
+      let lanes: [SpawnGate.Lane] = Array(repeating: .services, count: 10) + [.jobs]
+      _ = await lanes.concurrentMap(on: loop) { lane in
+        repeat {
+          await gate.waitForTurn(in: lane)
+          let isSlow = lane == .jobs || order.text.withLock { $0.isEmpty }
+          _ = try? gate.spawn { () throws(UVError) in usleep(isSlow ? 210_000 : 0) }
+          order.text.withLock { $0 += lane == .jobs ? "j" : "s" }
+        } while lane == .jobs && order.text.withLock({ $0.count { $0 == "s" } < 2 && $0.count < 60 })
+      }
+      #expect(order.text.withLock { $0.count { $0 == "j" } } < 59)
+    }
+  }
+
   @Test func `dismissed waiters leave a pause without a turn, and the last one ends it`() async throws {
     try await withLoop { loop in
       let (gate, owners) = (SpawnGate(on: loop), (0..<10).map { _ in Order() })
