@@ -1,9 +1,15 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
+// Swift 6.3.1's optimiser lets a function that throws after an `await` return off its caller's actor, unless the task
+// prefers that executor (https://github.com/swiftlang/swift/issues/88259). Every optimised target needs these flags.
+let keepsHops = ["-Xllvm", "-sil-disable-pass=optimize-hop-to-executor"]
+
 // Every target is Swift 6 with asynchronous functions staying on their caller's executor,
 // so that nothing leaves the event loop by accident (docs/internals/architecture.md).
-let swift: [SwiftSetting] = [.enableUpcomingFeature("NonisolatedNonsendingByDefault")]
+let swift: [SwiftSetting] = [
+  .enableUpcomingFeature("NonisolatedNonsendingByDefault"), .unsafeFlags(keepsHops, .when(configuration: .release)),
+]
 
 // Lets client modules specialize the generic code on the request path.
 let generic = swift + [.unsafeFlags(["-cross-module-optimization"], .when(configuration: .release))]
@@ -16,7 +22,7 @@ let chained = swift + [.unsafeFlags(["-disable-cmo"], .when(configuration: .rele
 let compact = chained + [.unsafeFlags(["-Osize"], .when(configuration: .release))]
 
 // For the small, stable targets in which the tests would otherwise spend most of their CPU time. Assertions stay on.
-let hot: [SwiftSetting] = [.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))]
+let hot: [SwiftSetting] = [.unsafeFlags(["-O", "-assert-config", "Debug"] + keepsHops, .when(configuration: .debug))]
 
 // The compiler's checks of its own output take a seventh of the time for the code that test macros expand to.
 let unverified = ["-sil-verify-none", "-disable-llvm-verify", "-disable-round-trip-debug-types"]
