@@ -7,6 +7,8 @@ import JobModel
 package enum ScriptWarnings {
   private static let maximumWarnings = 20
   private static let workspace = "HERO_WORKSPACE"
+  private static let wordSeparators = Set(" \t\n\"'`<>=;|&(),".utf8)
+  private static let variableMarks = Set("${}".utf8)
 
   /// - Parameter inputs: what the script may call the files that are sent to the job.
   package static func about(_ job: JSONObject, inputs: [String] = []) -> [String] {
@@ -63,7 +65,7 @@ package enum ScriptWarnings {
     let texts = [job["payload"]?.stringValue ?? ""] + (job["args"]?.strings ?? [])
     // The first components of the paths that begin in the workspace, and all other paths.
     var (inside, others) = (Set<ExactText>(), Set<[ExactText]>())
-    for word in texts.flatMap({ $0.utf8.split { " \t\n\"'`<>=;|&(),".utf8.contains($0) } }) {
+    for word in texts.flatMap({ $0.utf8.split(whereSeparator: wordSeparators.contains) }) {
       let path = components(of: word)
       if path.first != ExactText(workspace) {
         others.formUnion((1...4).map { Array(path.prefix($0)) })
@@ -90,7 +92,7 @@ package enum ScriptWarnings {
 
   /// Reduces a variable to its name, so that `$A`, `${A}` and Python's `os.environ["A"]` are alike.
   private static func components(of path: Substring.UTF8View) -> [ExactText] {
-    let plain = String(decoding: path.filter { !"${}".utf8.contains($0) }, as: UTF8.self)
+    let plain = String(decoding: path.filter { !variableMarks.contains($0) }, as: UTF8.self)
     let parts = plain.fields(separatedBy: "/").filter { !$0.isExactly(".") }
     return (plain.utf8.first == UInt8(ascii: "/") ? ["/"] + parts : parts).map { ExactText($0) }
   }
