@@ -55,7 +55,7 @@ def test_large_input_costs_no_more_than_ordinary_jobs_of_its_size(sandbox):
     for label, body in requests:
         loop, total = cost(node, body)
         # Most of `usual` is JSON, which a debug build optimises. The methods that are compared with it are not.
-        assert loop < 20 * usual and total < 40 * usual, f"{label} (HERO_SEED={SEED})"
+        assert loop < 20 * usual and total < 25 * usual, f"{label} (HERO_SEED={SEED})"
         tried.add(json.loads(body)["method"])
     assert tried >= {name for name in METHODS if "properties" in fields(name)}
 
