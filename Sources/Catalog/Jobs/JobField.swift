@@ -53,6 +53,10 @@ package struct JobField: Sendable {
     JobField(name: "strict").rule(\.rules.isStrict),
     JobField(name: "always", contexts: [.step]).rule(\.rules.always),
     JobField(name: "allow_failure", contexts: [.step]).rule(\.rules.allowsFailure),
+    JobField(name: "wait_for", feature: .waitFor).option(\.waitFor, Params.waitFor) { $0.map { .string($0.rawValue) } },
+    JobField(name: "array_size", form: .number, contexts: []).option(\.arraySize, Params.arraySize) {
+      $0.map { .int(Int64($0)) }
+    },
     JobField(name: "limit").option(\.limit, Params.concurrencyLimit) { $0?.json },
     JobField(name: "unique").option(\.unique, Params.uniqueKey) { $0?.json },
     JobField(name: "traceparent", contexts: []).option(\.trace, Params.traceContext) { $0.map { .string($0.text) } },

@@ -8,6 +8,10 @@ extension Params {
   func priority(_ name: String) throws(JSONRPCError) -> Int { try optionalInt(name, in: JobOptions.priorities) ?? 0 }
   func attemptLimit(_ name: String) throws(JSONRPCError) -> Int? { try optionalInt(name, in: JobOptions.attempts) }
   func dependencyPolicy(_ name: String) throws(JSONRPCError) -> DependencyPolicy { try choice(name) ?? .fail }
+  func waitFor(_ name: String) throws(JSONRPCError) -> WaitFor? { try choice(name) }
+  func arraySize(_ name: String) throws(JSONRPCError) -> Int32? {
+    try optionalInt(name, in: 1...Int(Int32.max)).map { Int32($0) }
+  }
 
   func jobResources(_ name: String) throws(JSONRPCError) -> ResourceAmounts { try resources(name) ?? ResourceAmounts() }
   func requiredLabels(_ name: String) throws(JSONRPCError) -> [NodeTerm] { try nodeTerms(name) ?? [] }

@@ -99,10 +99,11 @@ extension JobOptions {
     if let attachments { self.attachments = attachments }
   }
 
-  /// The options without what describes the call: its trace, the runners of its key, and the times of its files.
+  /// The options without what describes the call: its trace, the size of its array, the runners of its key, and the
+  /// times of its files.
   var identifying: JobOptions {
     var options = self
-    options.trace = nil
+    (options.trace, options.arraySize) = (nil, nil)
     options.submittedTimeout = .none
     if var given = rareAttachments.value {
       given.inputRunners = nil

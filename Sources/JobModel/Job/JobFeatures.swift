@@ -12,10 +12,13 @@ package struct JobFeatures: OptionSet, Hashable, Sendable {
   package static let secrets = JobFeatures(rawValue: 4)
   package static let directory = JobFeatures(rawValue: 16)
   package static let strict = JobFeatures(rawValue: 32)
-  package static let all: JobFeatures = [.arguments, .files, .secrets, .directory, .strict]
+  /// `WaitFor.all`.
+  package static let waitForAll = JobFeatures(rawValue: 64)
+  package static let all: JobFeatures = [.arguments, .files, .secrets, .directory, .strict, .waitForAll]
 
   private static let named: [(name: String, feature: JobFeatures)] = [
     ("args", .arguments), ("files", .files), ("secrets", .secrets), ("directory", .directory), ("strict", .strict),
+    ("wait_for", .waitForAll),
   ]
 
   /// Ignores the names that only a newer version knows.
@@ -33,6 +36,7 @@ extension JobOptions {
   package var features: JobFeatures {
     var features: JobFeatures = rules.isStrict ? .strict : []
     if directory != nil { features.insert(.directory) }
+    if waitFor == .all { features.insert(.waitForAll) }
     guard let given = rareAttachments.value else { return features }
     if !given.arguments.isEmpty { features.insert(.arguments) }
     if given.hasInputs || !given.artifacts.isEmpty { features.insert(.files) }

@@ -31,6 +31,10 @@ public struct JobOptions: Hashable, Sendable {
   /// What happens if a job in `after` does not succeed.
   public var onFailure = DependencyPolicy.fail
   package var rules = StepRules()
+  /// Without it, processes that outlive the main one are killed, and a note names them.
+  package var waitFor: WaitFor?
+  /// The number of members that its array had when it was submitted.
+  package var arraySize: Int32?
   /// The concurrency and rate limit shared by the queue's jobs with the same key.
   public var limit: ConcurrencyLimit?
   /// The deduplication key: the job is not created while another job holds it.
@@ -182,6 +186,8 @@ extension JobOptions {
     if !after.isEmpty { words.append("after=\(after.text)") }
     if onFailure != .fail { words.append("on_failure=\(onFailure.rawValue)") }
     if rules != StepRules() { words.append("rules=\(rules.text)") }
+    if let waitFor { words.append("wait_for=\(waitFor.rawValue)") }
+    if let arraySize { words.append("array_size=\(arraySize)") }
     if let limit { words.append("limit=\(limit.concurrency),\(Self.encoded(limit.key.rawValue))") }
     if let rate = limit?.rate { words.append("limit_rate=\(rate.text)") }
     if let shape { words += shape.words }
@@ -240,6 +246,8 @@ extension JobOptions {
       case "after": after = [JobID](text: value)
       case "on_failure": onFailure = DependencyPolicy(exactly: value) ?? .fail
       case "rules": rules = StepRules(text: value)
+      case "wait_for": waitFor = WaitFor(exactly: value)
+      case "array_size": arraySize = Int32(value)
       case "limit":
         let words = value.utf8.split(separator: UInt8(ascii: ","), maxSplits: 1, omittingEmptySubsequences: false)
         guard words.count == 2, let number = Int(String(Substring(words[0]))) else { break }
