@@ -6,7 +6,21 @@ import JobModel
 /// A field of a job, as users write it in submissions, schedules and the steps of pipelines.
 package struct JobField: Sendable {
   /// Where a field is allowed besides a submission.
-  package enum Context: Sendable { case schedule, step }
+  package enum Context: String, Sendable {
+    case schedule, step
+    /// The top level of a pipeline file, which sets it for all steps.
+    case pipeline
+  }
+
+  /// The exceptions to how an option is treated.
+  package enum Trait: Sendable {
+    /// It describes one submission, so a copy of the job does not have it.
+    case notCopied
+    /// It is no use to people, so only the API returns it.
+    case notShown
+    /// It decides only when, where or how often the job runs, so a completed job stays valid if it changes.
+    case keepsResult
+  }
 
   /// What a value in a YAML file becomes.
   package enum Form: Sendable {
@@ -17,13 +31,27 @@ package struct JobField: Sendable {
 
   package let name: String
   package private(set) var form = Form.text
-  package private(set) var contexts: [Context] = [.schedule, .step]
+  package private(set) var contexts: [Context] = [.schedule, .step, .pipeline]
+  private(set) var traits: [Trait] = []
   /// Stands in for an omitted field, except in the contract's methods.
   package private(set) var defaultValue: JSON?
   /// What all members must support, because an older one would ignore the field.
   package private(set) var feature: ClusterFeature?
   private(set) var parse: (@Sendable (Params, String, inout JobOptions) throws(JSONRPCError) -> Void)?
   fileprivate var show: (@Sendable (JobOptions) -> JSON?)?
+  /// Sets the option to its value in other options.
+  private(set) var assign: (@Sendable (inout JobOptions, JobOptions) -> Void)?
+
+  package var isShown: Bool { !traits.contains(.notShown) }
+  var affectsResult: Bool { !traits.contains(.keepsResult) }
+
+  /// Its entry in the result of `node.features`.
+  package var json: JSON {
+    [
+      "name": .string(name), "is_copied": .bool(!traits.contains(.notCopied)), "is_shown": .bool(isShown),
+      "affects_result": .bool(affectsResult), "contexts": JSON(strings: contexts.map(\.rawValue)),
+    ]
+  }
 
   package static let all = contract + options
 
@@ -31,7 +59,7 @@ package struct JobField: Sendable {
   package static let contract = [
     JobField(name: "id", contexts: []),
     JobField(name: "runner"),
-    JobField(name: "payload"),
+    JobField(name: "payload", contexts: [.schedule, .step]),
     JobField(name: "executor", defaultValue: "shell"),
     JobField(name: "timeout", form: .number, defaultValue: 0),
     JobField(name: "env_vars", form: .names, defaultValue: .object([:])),
@@ -43,39 +71,42 @@ package struct JobField: Sendable {
 
   /// The optional fields, in the order in which they are shown.
   package static let options: [JobField] = [
-    JobField(name: "priority", form: .number).option(\.priority, Params.priority) { .int(Int64($0)) },
-    JobField(name: "run_at", contexts: [.step]).option(\.runAt, Params.time) { JSON.time($0) },
-    JobField(name: "start_before", contexts: [.step]).option(\.startBefore, Params.time) { JSON.time($0) },
+    JobField(name: "priority", form: .number, traits: [.keepsResult])
+      .option(\.priority, Params.priority) { .int(Int64($0)) },
+    JobField(name: "run_at", contexts: [.step, .pipeline], traits: [.notCopied, .keepsResult])
+      .option(\.runAt, Params.time) { JSON.time($0) },
+    JobField(name: "start_before", contexts: [.step, .pipeline], traits: [.notCopied, .keepsResult])
+      .option(\.startBefore, Params.time) { JSON.time($0) },
     JobField(name: "after", contexts: [.step]).option(\.after, Params.jobIDs) { JSON(strings: $0.map(\.rawValue)) },
-    JobField(name: "on_failure", contexts: [.step]).option(\.onFailure, Params.dependencyPolicy) {
-      .string($0.rawValue)
-    },
+    JobField(name: "on_failure", contexts: [.step], traits: [.keepsResult])
+      .option(\.onFailure, Params.dependencyPolicy) { .string($0.rawValue) },
     JobField(name: "strict").rule(\.rules.isStrict),
     JobField(name: "always", contexts: [.step]).rule(\.rules.always),
     JobField(name: "allow_failure", contexts: [.step]).rule(\.rules.allowsFailure),
     JobField(name: "wait_for", feature: .waitFor).option(\.waitFor, Params.waitFor) { $0.map { .string($0.rawValue) } },
-    JobField(name: "array_size", form: .number, contexts: []).option(\.arraySize, Params.arraySize) {
-      $0.map { .int(Int64($0)) }
-    },
-    JobField(name: "limit").option(\.limit, Params.concurrencyLimit) { $0?.json },
-    JobField(name: "unique").option(\.unique, Params.uniqueKey) { $0?.json },
-    JobField(name: "traceparent", contexts: []).option(\.trace, Params.traceContext) { $0.map { .string($0.text) } },
-    JobField(name: "max_attempts", form: .number).option(\.retry.maxAttempts, Params.attemptLimit) {
-      $0.map { .int(Int64($0)) }
-    },
-    JobField(name: "retry_on", form: .number).option(\.retry.conditions, Params.retryConditions) { $0?.json },
-    JobField(name: "backoff").option(\.retry.backoff, Params.backoff) { $0?.json },
-    JobField(name: "resources", form: .names, feature: .jobNeeds).option(\.resources, Params.jobResources) { $0.json },
-    JobField(name: "require", feature: .jobNeeds).option(\.required, Params.requiredLabels) {
-      JSON(strings: $0.map(\.text))
-    },
+    JobField(name: "array_size", form: .number, contexts: [], traits: [.notCopied, .notShown, .keepsResult])
+      .option(\.arraySize, Params.arraySize) { $0.map { .int(Int64($0)) } },
+    JobField(name: "limit", traits: [.keepsResult]).option(\.limit, Params.concurrencyLimit) { $0?.json },
+    JobField(name: "unique", contexts: [.schedule, .step], traits: [.keepsResult])
+      .option(\.unique, Params.uniqueKey) { $0?.json },
+    JobField(name: "traceparent", contexts: [], traits: [.notCopied, .notShown, .keepsResult])
+      .option(\.trace, Params.traceContext) { $0.map { .string($0.text) } },
+    JobField(name: "max_attempts", form: .number, traits: [.keepsResult])
+      .option(\.retry.maxAttempts, Params.attemptLimit) { $0.map { .int(Int64($0)) } },
+    JobField(name: "retry_on", form: .number, traits: [.keepsResult])
+      .option(\.retry.conditions, Params.retryConditions) { $0?.json },
+    JobField(name: "backoff", traits: [.keepsResult]).option(\.retry.backoff, Params.backoff) { $0?.json },
+    JobField(name: "resources", form: .names, traits: [.keepsResult], feature: .jobNeeds)
+      .option(\.resources, Params.jobResources) { $0.json },
+    JobField(name: "require", feature: .jobNeeds)
+      .option(\.required, Params.requiredLabels) { JSON(strings: $0.map(\.text)) },
     JobField(name: "directory", feature: .jobNeeds).option(\.directory, Params.directory) { $0.map { .string($0) } },
-    JobField(name: "stdin", contexts: [.step]).attachment(\.attachments.stdin, Params.fileSet),
-    JobField(name: "inputs", contexts: [.step]).attachment(\.attachments.inputs, Params.fileSet),
+    JobField(name: "stdin", contexts: [.step, .pipeline]).attachment(\.attachments.stdin, Params.fileSet),
+    JobField(name: "inputs", contexts: [.step, .pipeline]).attachment(\.attachments.inputs, Params.fileSet),
     JobField(name: "args").attachment(\.attachments.arguments, Params.arguments),
     JobField(name: "artifacts").attachment(\.attachments.artifacts, Params.artifactPaths),
-    JobField(name: "input_from", form: .names, contexts: [.step]).attachment(
-      \.attachments.inputFrom, Params.inputSources),
+    JobField(name: "input_from", form: .names, contexts: [.step])
+      .attachment(\.attachments.inputFrom, Params.inputSources),
     JobField(name: "secret_env", form: .names).attachment(\.attachments.secretEnvironment, Params.secretVariables),
   ]
 
@@ -102,6 +133,7 @@ package struct JobField: Sendable {
     let initial = JobOptions.plain[keyPath: property]
     field.parse = { (job, name, options) throws(JSONRPCError) in options[keyPath: property] = try parser(job)(name) }
     field.show = { $0[keyPath: property] == initial ? Optional.none : printer($0[keyPath: property]) }
+    field.assign = { $0[keyPath: property] = $1[keyPath: property] }
     return field
   }
 

@@ -1,4 +1,5 @@
 import JSONRPC
+import Supervisor
 import Terminal
 
 /// The values of `--unset`: a field, by its own name or its flag's, or one entry of a mapping, as in `env.NAME`.
@@ -7,20 +8,21 @@ struct UnsetFields {
   private(set) var fields: [String] = []
   private var entries: [(field: String, name: String, given: String)] = []
 
-  /// The flags whose names are not those of their fields.
+  /// The flags whose names are not those of their fields. A job's flags are the keys of files.
   private static let flags: [String: [String]] = [
-    "env": ["env_vars"], "arg": ["args"], "artifact": ["artifacts"], "resource": ["resources"], "param": ["params"],
-    "worker_runner": ["worker_runners"], "pin": ["node"], "retries": ["max_attempts", "retry_on"],
+    "param": ["params"], "worker_runner": ["worker_runners"], "pin": ["node"], "retries": ["max_attempts", "retry_on"],
     "jitter": ["jitter_seconds"], "late_after": ["late_after_seconds"], "warn_after": ["warn_after_seconds"],
-    "event": ["events"], "caller": ["caller_id"], "signing_secret_file": ["signing_secret"], "receiver_ca_file": ["ca"],
+    "event": ["events"], "signing_secret_file": ["signing_secret"], "receiver_ca_file": ["ca"],
   ]
-  private static let mappings = ["env_vars", "secret_env", "resources", "params"]
+  private static let mappings = JobField.names(of: .names).union(["params"])
 
   init(_ values: [String], among known: [String]) throws(CommandFailure) {
     for value in values {
       let head = value.utf8.prefix { $0 != UInt8(ascii: ".") }
       let key = String(decoding: head, as: UTF8.self).replacing("-", with: "_")
-      let (names, isEntry) = (Self.flags[key] ?? [key], head.count < value.utf8.count)
+      let (names, isEntry) = (
+        Self.flags[key] ?? [FileSection.scheduledJob[key]?.field ?? key], head.count < value.utf8.count
+      )
       guard names.allSatisfy(known.contains), !isEntry || Self.mappings.contains(names[0]) else {
         throw .usage(
           "--unset: expected one of \(known.joined(separator: ", ")), got \(quoted(value))",

@@ -1,4 +1,5 @@
 import ExactText
+import Supervisor
 import Terminal
 
 /// A key of a YAML file, in all its spellings: a flag's name, the API's field, and other tools' words with that meaning.
@@ -84,32 +85,37 @@ struct FileSection: Sendable {
 }
 
 extension FileSection {
-  private static let retryKeys: [FileKey] = [
-    FileKey("retries", "", .retries), FileKey("max_attempts"), FileKey("retry_on", "", .commas),
-    FileKey("backoff", "", .backoff),
+  /// The keys of the job fields that a file may spell otherwise than the API. Any other field is its own key.
+  private static let jobSpellings: [String: [FileKey]] = [
+    "payload": [FileKey("payload", "command cmd run", .command), FileKey("file")],
+    "timeout": [FileKey("timeout", "", .duration)], "env_vars": [FileKey("env_vars", "env environment", .pairs)],
+    "caller_id": [FileKey("caller_id", "caller_id caller")],
+    "context_id": [FileKey("context_id", "context_id context")],
+    "run_at": [FileKey("run_at", "", .time)], "start_before": [FileKey("start_before", "", .time)],
+    "after": [FileKey("after", "after needs depends_on depends", .listOrText)], "limit": [FileKey("limit", "", .limit)],
+    "unique": [FileKey("unique", "", .unique), FileKey("unique.for", "unique_for", .duration)],
+    "max_attempts": [FileKey("retries", "", .retries), FileKey("max_attempts")],
+    "retry_on": [FileKey("retry_on", "", .commas)], "backoff": [FileKey("backoff", "", .backoff)],
+    "resources": [FileKey("resources", "resources resource", .pairs)], "require": [FileKey("require", "", .commas)],
+    "directory": [FileKey("directory", "directory working_dir workdir")],
+    "inputs": [FileKey("inputs", "inputs input", .listOrText), FileKey("exclude", "", .listOrText)],
+    "args": [FileKey("args", "args arg", .list)], "artifacts": [FileKey("artifacts", "artifacts artifact", .list)],
+    "input_from": [FileKey("input_from", "", .sources)], "secret_env": [FileKey("secret_env", "", .pairs)],
   ]
-  private static let scriptKeys = [FileKey("payload", "command cmd run", .command), FileKey("file")]
-  private static let programKeys: [FileKey] = [
-    FileKey("runner"), FileKey("executor"), FileKey("args", "args arg", .list),
-    FileKey("env_vars", "env environment", .pairs), FileKey("secret_env", "", .pairs),
-    FileKey("directory", "directory working_dir workdir"), FileKey("resources", "resources resource", .pairs),
-  ]
-  /// What every kind of job has, and a pipeline may set for all its steps.
-  private static let optionKeys: [FileKey] =
-    programKeys + retryKeys + [
-      FileKey("timeout", "", .duration), FileKey("strict"), FileKey("priority"), FileKey("limit", "", .limit),
-      FileKey("require", "", .commas), FileKey("caller_id", "caller_id caller"),
-    ]
-  private static let uniqueKeys = [FileKey("unique", "", .unique), FileKey("unique.for", "unique_for", .duration)]
-  private static let artifacts = FileKey("artifacts", "artifacts artifact", .listOrText)
-  private static let submissionKeys: [FileKey] = [
-    FileKey("run_at", "", .time), FileKey("start_before", "", .time), FileKey("inputs", "inputs input", .listOrText),
-    FileKey("exclude", "", .listOrText), FileKey("stdin"),
-  ]
-  private static let scheduledJobKeys: [FileKey] =
-    scriptKeys + optionKeys + uniqueKeys + [
-      FileKey("artifacts", "artifacts artifact", .list), FileKey("context_id", "context_id context"),
-    ]
+
+  private static func jobKeys(_ fields: [String]) -> [FileKey] { fields.flatMap { jobSpellings[$0] ?? [FileKey($0)] } }
+
+  /// The keys of the job fields that are allowed in any of these contexts.
+  private static func jobKeys(in contexts: JobField.Context..., except omitted: String = "") -> [FileKey] {
+    let fields = JobField.all.filter { $0.name != omitted && $0.contexts.contains(where: contexts.contains) }
+    // A template is stored as it is written, and takes a single artifact without a list.
+    return jobKeys(fields.map(\.name)).map {
+      $0.field == "artifacts" ? FileKey("artifacts", "artifacts artifact", .listOrText) : $0
+    }
+  }
+
+  private static let scheduledJobKeys = jobKeys(JobField.names(in: .schedule))
+  private static let stepsKeys = [FileKey("steps", "", .steps)]
 
   private static let commonAdvice: KeyValuePairs<String, String> = [
     "image container containers build volumes":
@@ -138,13 +144,14 @@ extension FileSection {
 
   static let runner = FileSection(
     "runner",
-    ["name", "queue", "node", "concurrency", "workers", "on_node_loss"].map { FileKey($0) } + retryKeys + [
-      FileKey("executors", "", .commas), FileKey("default_timeout_seconds", "default_timeout", .duration),
-      FileKey("lease_seconds", "lease", .duration), FileKey("rate", "rate rate_limit", .rate),
-      FileKey("require", "", .commas),
-      FileKey("prefer", "", .commas), FileKey("resources", "resources resource", .pairs),
-      FileKey("max_resources", "max_resources max_resource", .pairs),
-    ],
+    ["name", "queue", "node", "concurrency", "workers", "on_node_loss"].map { FileKey($0) }
+      + jobKeys(["max_attempts", "retry_on", "backoff"]) + [
+        FileKey("executors", "", .commas), FileKey("default_timeout_seconds", "default_timeout", .duration),
+        FileKey("lease_seconds", "lease", .duration), FileKey("rate", "rate rate_limit", .rate),
+        FileKey("require", "", .commas),
+        FileKey("prefer", "", .commas), FileKey("resources", "resources resource", .pairs),
+        FileKey("max_resources", "max_resources max_resource", .pairs),
+      ],
     advice: ["timeout": "write default_timeout", "parallel parallelism slots max_concurrency": "write concurrency: N"])
 
   static let scheduledJob = FileSection("schedule's job", scheduledJobKeys)
@@ -168,11 +175,7 @@ extension FileSection {
 
   static let step = FileSection(
     "step",
-    scriptKeys + optionKeys + uniqueKeys + submissionKeys + [
-      artifacts, FileKey("after", "after needs depends_on depends", .listOrText), FileKey("on_failure"),
-      FileKey("always"),
-      FileKey("allow_failure"), FileKey("input_from", "", .sources), FileKey("array", "", .listOrText),
-    ],
+    jobKeys(in: .step) + [FileKey("array", "", .listOrText)],
     advice: [
       "id context_id": "a step's id and context follow from the run's --id",
       "if when": "write always: true, or on_failure: run",
@@ -183,7 +186,7 @@ extension FileSection {
     ])
 
   static let pipeline = FileSection(
-    "pipeline", [FileKey("name"), FileKey("steps", "", .steps), artifacts] + optionKeys + submissionKeys,
+    "pipeline", [FileKey("name")] + stepsKeys + jobKeys(in: .pipeline),
     advice: [
       "description": "write it as a # comment",
       "id context_id after on_failure input_from must_exist":
@@ -195,17 +198,12 @@ extension FileSection {
     ])
 
   /// The catalog explains why a template cannot have some of these.
-  static let templateJob = FileSection(
-    "template's job",
-    scriptKeys + optionKeys + uniqueKeys + submissionKeys + [artifacts, FileKey("id"), FileKey("context_id")])
+  static let templateJob = FileSection("template's job", jobKeys(in: .schedule, .pipeline) + [FileKey("id")])
 
   static let template = FileSection(
     "template",
-    [
-      FileKey("name"), FileKey("description"), FileKey("params"), FileKey("job", "", .job),
-      FileKey("steps", "", .steps),
-    ]
-      + scriptKeys + optionKeys + uniqueKeys + [artifacts],
+    [FileKey("name"), FileKey("description"), FileKey("params"), FileKey("job", "", .job)] + stepsKeys
+      + jobKeys(in: .schedule, except: "context_id"),
     advice: [
       "parameters inputs param": "write params: {NAME: {default: VALUE}}",
       "cron schedule every": "define a schedule with template: NAME",
@@ -213,7 +211,7 @@ extension FileSection {
 
   static let service = FileSection(
     "service",
-    [FileKey("name")] + scriptKeys + programKeys + [
+    [FileKey("name")] + jobKeys(JobField.all.map(\.name).filter(Service.fields.contains)) + [
       FileKey("nodes"), FileKey("node"), FileKey("count", "count replicas numprocs"), FileKey("worker"),
       FileKey("worker_runners", "worker_runners worker_runner", .list),
       FileKey("stop_signal", "stop_signal stopsignal"),

@@ -16,8 +16,6 @@ struct AttachmentFlags: ParsableArguments {
   @Option(help: ArgumentHelp("Set a variable to one of the runner's secrets; may be repeated.", valueName: "var=name"))
   var secretEnv: [String] = []
 
-  var isEmpty: Bool { arg.isEmpty && artifact.isEmpty && secretEnv.isEmpty }
-
   func add(to job: inout JSONObject) throws(CommandFailure) {
     for path in artifact {
       let short = RelativePath.normalized(path)

@@ -45,19 +45,9 @@ struct JobFields {
 
   /// A given flag that sets a field which a template defines.
   var definingFlag: String? {
-    let (retry, attached) = (flags.retry, flags.attachments)
-    let values: KeyValuePairs<String, String?> = [
-      "--runner": basics.runner, "--executor": flags.executor, "--timeout": flags.timeout, "--env": flags.env.first,
-      "--context-id": flags.contextID, "--file": flags.file, "--strict": flags.strict?.description,
-      "--limit": flags.limit, "--unique": flags.unique, "--max-attempts": retry.maxAttempts?.description,
-      "--retry-on": retry.retryOn, "--backoff": retry.backoff, "--arg": attached.arg.first,
-      "--artifact": attached.artifact.first, "--secret-env": attached.secretEnv.first,
-      "--start-before": timing.startBefore, "--on-failure": timing.onFailure,
-      "--input": files.input.first, "--exclude": files.exclude.first, "--stdin": files.stdin,
-      "--input-from": files.inputFrom.first, "--resource": flags.resource.first, "--require": flags.require.first,
-      "--directory": flags.directory, "--retries": retry.retries?.description,
-    ]
-    return values.first { $0.value != nil }?.key
+    let allowed = ["--caller-id", "--must-exist"] + RunOptions.fields.map { "--\($0.replacing("_", with: "-"))" }
+    let given = (basics.runner == nil ? [] : ["--runner"]) + flags.givenFlags + timing.givenFlags + files.givenFlags
+    return given.first { !allowed.contains($0) }
   }
 
   /// Builds a single job, resolves its runner and dependencies, and uploads its files.

@@ -68,14 +68,7 @@ struct JobFlags: ParsableArguments {
   @OptionGroup var retry: RetryFlags
   @OptionGroup var attachments: AttachmentFlags
 
-  /// Whether no option was given.
-  var isEmpty: Bool {
-    let texts = [
-      executor, timeout, callerID, contextID, file, limit, unique, resource.first, require.first, directory,
-      strict?.description,
-    ]
-    return env.isEmpty && priority == nil && retry.isEmpty && attachments.isEmpty && texts.allSatisfy { $0 == nil }
-  }
+  var isEmpty: Bool { givenFlags.isEmpty }
 
   func validate() throws {
     if uniqueFor != nil, unique == nil { throw ValidationError("--unique-for requires --unique") }

@@ -100,14 +100,7 @@ struct JobShow: AsyncParsableCommand {
       rows.append((name.replacing("_", with: " "), job[cell: name]))
     }
     if let payload = job["payload"]?.stringValue { rows.append(("payload", summary(payload))) }
-    for name in ["args", "artifacts", "input_from", "secret_env"] {
-      if let value = job[name] { rows.append((name.replacing("_", with: " "), summary(value.text))) }
-    }
-    if let size = job["resources"] { rows.append(("resources", ResourceFlags.text(size))) }
-    if let terms = job["require"]?.strings { rows.append(("require", terms.joined(separator: ", "))) }
-    if let path = job["directory"]?.stringValue { rows.append(("directory", path)) }
-    let rules = ["strict", "always", "allow_failure"].filter { job[$0] == .bool(true) }
-    if !rules.isEmpty { rows.append(("options", rules.joined(separator: ", "))) }
+    rows += options(of: job)
     if let reason = job["allowed_failure"]?.stringValue { rows.append(("allowed failure", summary(reason))) }
     if let output = job["result"]?["success"]?.stringValue { rows.append(("output", summary(output))) }
     let omitted = job["omitted"]?.elements.map(\.cell) ?? []
@@ -123,7 +116,9 @@ struct JobShow: AsyncParsableCommand {
     if let run = job["run"] { rows.append(("template", run[cell: "template"])) }
     if job["run"]?["role"] == "closing" {
       // A closing job executes nothing, and its variables are the run's parameters.
-      rows.removeAll { ["node", "executor", "timeout", "started at", "payload", "output"].contains($0.0) }
+      rows.removeAll {
+        ["node", "executor", "timeout", "started at", "payload", "after", "on failure", "output"].contains($0.0)
+      }
       for value in job["env_vars"]?.objectValue?.members ?? [] {
         rows.append(("parameter", summary("\(value.key)=\(value.value.stringValue ?? "")")))
       }
@@ -144,6 +139,25 @@ struct JobShow: AsyncParsableCommand {
       ["ATTEMPT", "NODE", "STARTED", "ENDED", "CPU", "MEMORY", "OUTCOME"], rightAligned: ["ATTEMPT", "CPU", "MEMORY"],
       rows: history)
     return table.rendered + "\n" + list.rendered(dropping: ["ENDED", "STARTED"])
+  }
+
+  /// A row for each option that has a value, and one for all that are switched on.
+  private static func options(of job: JSON) -> [(String, String)] {
+    let given = JobField.options.filter(\.isShown).compactMap { field in job[field.name].map { (field.name, $0) } }
+    let switches = given.filter { $1 == .bool(true) }.map(\.0)
+    let rows = given.filter { $1.boolValue == nil }.map { ($0.replacing("_", with: " "), text(ofOption: $0, $1)) }
+    return rows + (switches.isEmpty ? [] : [("options", switches.joined(separator: ", "))])
+  }
+
+  private static func text(ofOption name: String, _ value: JSON) -> String {
+    if let text = value.stringValue { return text }
+    switch FileSection.step[name]?.shape {
+    case .pairs where name == "resources": return ResourceFlags.text(value)
+    case .commas: return value.elements.map(\.cell).joined(separator: ", ")
+    case .limit, .unique, .backoff:
+      return (value.objectValue?.members ?? []).map { "\($0.key)=\($0.value.cell)" }.joined(separator: ", ")
+    default: return summary(value.text)
+    }
   }
 
   /// Returns the cells for an attempt's CPU time and peak memory.

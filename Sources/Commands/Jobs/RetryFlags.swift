@@ -25,8 +25,6 @@ struct RetryFlags: ParsableArguments {
       valueName: "duration"))
   var backoff: String?
 
-  var isEmpty: Bool { retries == nil && maxAttempts == nil && retryOn == nil && backoff == nil }
-
   func validate() throws {
     guard let retries else { return }
     if maxAttempts != nil { throw ValidationError("pass either --retries or --max-attempts, not both") }

@@ -18,6 +18,7 @@ extension SupervisorAPI {
           "max_file_bytes": .int(Int64(limits.bytes)),
           "max_files": .int(Int64(limits.count)), "file_metadata": .bool(registry.files.keepsMetadata),
           "retry_timeout": .bool(registry.jobs.raisesTimeouts),
+          "job_options": .array(JobField.options.map(\.json)),
         ]
       },
       "files.put": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
