@@ -8,6 +8,7 @@ extension SupervisorClient {
   static let featuresByField = [
     "args": "args", "stdin": "files", "inputs": "files", "artifacts": "files", "input_from": "files",
     "secret_env": "secrets", "resources": "resources", "require": "resources", "directory": "directory",
+    "wait_for": "wait_for",
     // These came in one release.
     "strict": "strict", "always": "strict", "allow_failure": "strict",
   ]
@@ -67,7 +68,7 @@ extension SupervisorClient {
     if isSupported() { return support }
     try await fetchSupport(secret: secret)
     if isSupported() { return support }
-    let release = ["args", "files", "secrets"].contains(feature) ? "0.2.0" : "0.4.0"
+    let release = ["args", "files", "secrets"].contains(feature) ? "0.2.0" : feature == "wait_for" ? "0.6.0" : "0.4.0"
     throw .rpc(
       code: ErrorCode.wrongState,
       message: "A node is too old for jobs with \(field); upgrade every member to \(release) or later", data: .none)

@@ -44,7 +44,7 @@ struct CatalogTableTests {
       {"priority": 3, "run_at": "2030-01-01T00:00:00.000Z", "start_before": "2031-01-01T00:00:00.000Z",
        "after": ["a"], "on_failure": "\(DependencyPolicy.allCases.last!.rawValue)", "limit": {"key": "k", "concurrency": 2},
        "unique": {"key": "k", "while": ["created", "queued", "running"], "for": 1.5}, "max_attempts": 2,
-       "strict": true, "always": true, "allow_failure": true,
+       "strict": true, "always": true, "allow_failure": true, "wait_for": "all", "array_size": 4,
        "traceparent": "00-\(upload.prefix(32))-\(upload.prefix(16))-01", "retry_on": ["failed", 3],
        "backoff": {"kind": "linear", "seconds": 1.5, "factor": 2.5, "max_seconds": 9.5, "jitter": 0.5},
        "resources": {"cpus": 0.5}, "require": ["a=b c"], "directory": "/a priority=1",

@@ -32,6 +32,12 @@ struct JobFlags: ParsableArguments {
   @Flag(inversion: .prefixedNo, help: "Fail a shell script at its first failed command, also in a pipe. Needs bash.")
   var strict: Bool?
 
+  @Option(
+    help: ArgumentHelp(
+      "all waits for background processes; main kills them without a note. (default: kill them, with a note)",
+      valueName: "main|all"))
+  var waitFor: String?
+
   @Option(parsing: .unconditional, help: "Jobs with a higher priority start first: -100 to 100. (default: 0)")
   var priority: Int?
 
@@ -95,6 +101,7 @@ struct JobFlags: ParsableArguments {
     }
     if !env.isEmpty { job["env_vars"] = .object(try Self.variables(env, over: job["env_vars"]?.objectValue ?? [:])) }
     if let strict { job["strict"] = strict ? JSON.bool(true) : Optional.none }
+    if let waitFor { job["wait_for"] = .string(waitFor) }
     if let priority { job["priority"] = .int(Int64(priority)) }
     if let limit { job["limit"] = try FlagValue.limit(limit) }
     if let unique {
