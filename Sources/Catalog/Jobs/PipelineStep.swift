@@ -23,8 +23,8 @@ package struct PipelineStep: Sendable {
   private static let ownKeys = ["file", "stdin", "inputs", "exclude", "after", "input_from", "array"]
   private static let jobKeys = JobField.names(in: .step).filter { !ownKeys.contains($0) }
 
-  var dependencies: [String] { after + sources.map(\.step) }
-  var isAlways: Bool { fields["always"] == .bool(true) }
+  package var dependencies: [String] { after + sources.map(\.step) }
+  package var isAlways: Bool { fields["always"] == .bool(true) }
   var jobCount: Int { items?.count ?? 1 }
   /// The step's jobs; at least one.
   package var members: [GraphPosition] {

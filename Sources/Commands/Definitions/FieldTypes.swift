@@ -10,7 +10,7 @@ struct FieldTypes {
   private static let numbers = JobField.names(of: .number).union([
     "concurrency", "starts", "factor", "jitter", "for", "count", "retries",
   ])
-  private static let switches = JobField.names(of: .flag).union(["allow_private", "worker"])
+  private static let switches = JobField.names(of: .flag).union(["allow_private", "worker", "sequential"])
   private static let booleans = ["true": true, "yes": true, "on": true, "false": false, "no": false, "off": false]
   /// The fields whose keys are the user's names, and whose values may be any text.
   private static let namings = JobField.names(of: .names).union(["params"]).subtracting(["resources"])

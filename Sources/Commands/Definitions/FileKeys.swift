@@ -115,7 +115,7 @@ extension FileSection {
   }
 
   private static let scheduledJobKeys = jobKeys(JobField.names(in: .schedule))
-  private static let stepsKeys = [FileKey("steps", "", .steps)]
+  private static let stepsKeys = [FileKey("steps", "", .steps), FileKey("sequential")]
 
   private static let commonAdvice: KeyValuePairs<String, String> = [
     "image container containers build volumes":

@@ -11,6 +11,7 @@ final class FileReport {
 
   let name: String
   private var places: [ExactText: Place] = [:]
+  private var lists: Set<ExactText> = []
   private var errors: [(line: Int, text: String)] = []
   private var seen: Set<ExactText> = []
   /// Follow the errors, if there are any.
@@ -23,6 +24,10 @@ final class FileReport {
   var isEmpty: Bool { errors.isEmpty }
 
   func note(_ field: String, at place: Place) { places[ExactText(field)] = place }
+
+  /// Records that steps are written as a list, which has an order, unlike a mapping.
+  func note(list field: String) { lists.insert(ExactText(field)) }
+  func isList(_ field: String) -> Bool { lists.contains(ExactText(field)) }
 
   /// Returns where a field, such as `schedules[0].every_seconds`, or the nearest one around it was written.
   func place(of field: String) -> Place {

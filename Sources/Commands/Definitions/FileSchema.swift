@@ -17,6 +17,7 @@ struct FileSchema {
     "array": "Ranges such as 1-20, or a list of items; each gets a job.", "after": "The steps to wait for.",
     "input_from": "The steps to wait for, and whose results to provide.", "inputs": "Local files for the workspace.",
     "exclude": "Patterns of files to leave out of inputs.", "stdin": "A local file for standard input.",
+    "sequential": "Whether each step waits for those above it, besides its own dependencies.",
     "ca_file": "A local file with the receiver's CA.",
     "timeout": "The time limit of each attempt, such as 30m, or none.",
     "url": "The receiver's URL, or env:NAME or file:PATH.",
@@ -88,6 +89,7 @@ struct FileSchema {
     let forms: [JSON] =
       switch key.shape {
       case .plain where section == "templates" && key.field == "params": [["type": "object"]]
+      case .plain where key.field == "sequential": [loosened(["type": "boolean"])]
       case .plain, .secretFile: [own]
       case .duration: [["type": ["number", "string"], "pattern": "^(none$|[ .0-9])"]]
       case .retries: [["type": ["integer", "string"], "pattern": "^[0-9]+$", "minimum": 0]]

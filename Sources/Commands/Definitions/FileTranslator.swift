@@ -123,10 +123,7 @@ struct FileTranslator {
   private func steps(_ setting: Setting, path: String) -> JSON {
     var steps = JSONObject()
     let all = entries(setting.value, .step, at: setting.place, path: { "\(path).\($1)" })
-    // A list runs in order, as in other tools, unless it has an order of its own.
-    let isSequence =
-      setting.value.members.isEmpty && all.allSatisfy { $0.fields["after"] == nil && $0.fields["input_from"] == nil }
-    var previous: String?
+    if setting.value.members.isEmpty { report.note(list: path) }
     for (name, given) in all {
       var fields = given
       let field = "\(path).\(name ?? "")"
@@ -140,10 +137,6 @@ struct FileTranslator {
       } catch {
         report.add(field, ": \(error.message)")
         report.dismiss(setting.place.path)
-      }
-      if isSequence, fields["always"] != true {
-        if let previous { fields["after"] = [.string(previous)] }
-        previous = name
       }
       if fields["payload"] == nil, fields["file"] == nil {
         report.add(field, ": expected a mapping with either command or file")

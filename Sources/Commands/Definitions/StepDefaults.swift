@@ -62,7 +62,8 @@ struct StepDefaults {
   }
 
   /// Returns a template as the API takes it. Without a job or steps, its top level is its job.
-  static func resolve(template: JSONObject, at path: String, _ report: FileReport) -> JSONObject {
+  static func resolve(template written: JSONObject, at path: String, _ report: FileReport) -> JSONObject {
+    let template = StepOrder.resolve(written, at: path, subject: "template \(written["name"]?.cell ?? ""): ", report)
     var resolved = JSONObject(members: template.members.filter { ownFields.contains($0.key) })
     var rest = JSONObject(members: template.members.filter { !ownFields.contains($0.key) })
     if template["job"] == nil, template["steps"] == nil {

@@ -120,7 +120,9 @@ struct GroupOptions: ParsableArguments {
       return group
     }
     if eachNode { return try await EachNode.group(fields, client) }
-    let steps = try pipeline.map { (path) throws(CommandFailure) in try Pipeline(DefinitionFile(path, as: .pipeline)) }
+    let steps = try pipeline.map { (path) throws(CommandFailure) in
+      try Pipeline(DefinitionFile(path, as: .pipeline), onFailure: fields.timing.onFailure)
+    }
     let files = try FileItems(eachFile, excluding: fields.files.exclude, allowsEmpty: allowEmpty)
     let items = try eachFile.isEmpty ? self.items() : files.items
     guard steps != nil || items != nil else { return nil }

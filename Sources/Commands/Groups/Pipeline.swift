@@ -18,9 +18,13 @@ struct Pipeline {
   /// Whether a step's field is valid may depend on the command's options, so the node decides.
   private static let dependentFields = [".strict", ".on_failure", ".start_before", ".payload"]
 
-  /// - Parameter isCheckedWhole: whether there are no options and no node, so that everything is checked here.
+  /// - Parameters:
+  ///   - policy: `--on-failure`.
+  ///   - isCheckedWhole: whether there are no options and no node, so that everything is checked here.
   /// - Throws: all errors of the file.
-  init(_ file: DefinitionFile, isCheckedWhole: Bool = false) throws(CommandFailure) {
+  init(_ given: DefinitionFile, onFailure policy: String? = nil, isCheckedWhole: Bool = false) throws(CommandFailure) {
+    var file = given
+    file.fields = StepOrder.resolve(given.fields, at: "", onFailure: policy, given.report)
     self.file = file
     if let strict = file.fields["strict"], strict.boolValue == nil {
       file.report.add("strict", ": expected true or false, got \(quoted(strict.cell))")
@@ -93,7 +97,21 @@ struct Pipeline {
       await node.settingWarnings(.fields) {
         $0.about(.pipeline(complete), over: template.fields, inputs: options.files.paths, variables: variables)
       })
+    warn(warningsAboutPolicy(options))
     return .pipeline(complete)
+  }
+
+  /// With dependencies of the whole run, `--on-failure run` is probably meant only for those.
+  private func warningsAboutPolicy(_ options: JobFields) -> [String] {
+    guard options.timing.onFailure == DependencyPolicy.run.rawValue,
+      !options.timing.after.isEmpty || !options.files.inputFrom.isEmpty
+    else { return [] }
+    let names = steps.filter { !$0.dependencies.isEmpty && !$0.isAlways && $0.fields["on_failure"] == nil }.map(\.name)
+    if names.isEmpty { return [] }
+    return [
+      "--on-failure run also applies between the steps, so \(StepOrder.names(names)) will run after a failed step; "
+        + "give them on_failure: fail to prevent that"
+    ]
   }
 
   /// Prints the warnings that do not depend on a runner or on a command's options.
