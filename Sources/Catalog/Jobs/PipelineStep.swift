@@ -129,7 +129,7 @@ extension JSONObject {
   private static let mergedJobFields = JobField.names(of: .names)
 
   /// Returns this job with more fields. Variables add to its own, and other fields replace them.
-  func overridden(by fields: JSONObject) -> JSONObject {
+  package func overridden(by fields: JSONObject) -> JSONObject {
     var job = self
     for (key, value) in fields.members {
       if Self.mergedJobFields.contains(key), let variables = value.objectValue {

@@ -116,6 +116,21 @@ package struct SettingWarnings {
     return "\(given) retries no failed job, \(cause) \(setting("retry_on")); \(remedy)"
   }
 
+  /// For a job whose `retry_on` is only implied by `retries`: says that this replaces its runner's, if they differ.
+  package func replacedConditions(of job: JSONObject) -> String? {
+    guard job["retry_on"] != nil, job["max_attempts"]?.integerValue != 1 else { return nil }
+    let name = job["runner"]?.stringValue ?? RunnerName.fallback.rawValue
+    return replacedConditions(runner(name)?["retry_on"], of: "runner \(name)", by: job["retry_on"])
+  }
+
+  package func replacedConditions(_ former: JSON?, of owner: String, by implied: JSON?) -> String? {
+    func texts(_ list: JSON?) -> [String] { list?.arrayValue?.map { $0.stringValue ?? $0.text } ?? [] }
+    guard !texts(former).isEmpty, Set(texts(former)) != Set(texts(implied)) else { return nil }
+    let list = texts(former).joined(separator: ",")
+    return "\(setting("retries")) retries every failure, which replaces the retry_on of \(owner) (\(list)); "
+      + "to keep that, add \(setting("retry_on"))\(spelling == .flags ? " \(list)" : ": [\(list)]")"
+  }
+
   private func lease(of settings: JSONObject, _ name: String) -> String? {
     guard settings["lease_seconds"]?.isNull == false, (settings["workers"] ?? runner(name)?["workers"]) == "local"
     else { return nil }

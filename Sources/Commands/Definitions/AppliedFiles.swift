@@ -99,10 +99,22 @@ struct AppliedFiles {
     let isLocalFile = { (path: String) in directories.contains { LocalFileHint.isFile("\($0)/\(path)") } }
     return await SettingWarnings.find(.fields, on: node, runners: given, isLocalFile: isLocalFile) { finder in
       DefinitionKind.all.flatMap { kind in
-        (fields[kind.list]?.elements ?? []).filter { isWanted(kind.noun, $0["name"]) }
-          .flatMap { finder.about($0.objectValue ?? [:], of: kind) }
+        (fields[kind.list]?.elements ?? []).enumerated().filter { isWanted(kind.noun, $1["name"]) }.flatMap {
+          index, entry in
+          let (report, path) = origin(of: "\(kind.list)[\(index)]")
+          let replaced = ImpliedRetries(report: report, path: path).warnings(about: Self.jobs(in: entry), finder)
+          return finder.about(entry.objectValue ?? [:], of: kind)
+            + replaced.map { "\(kind.noun) \(entry[cell: "name"]): \($0)" }
+        }
       }
     }
+  }
+
+  /// Returns the job or the steps of a schedule or template, each with its runner.
+  static func jobs(in entry: JSON) -> [(path: String, fields: JSONObject)] {
+    let steps = entry["steps"]?.objectValue?.members.map { ("steps.\($0.key)", $0.value) } ?? []
+    let runner: JSONObject = ["runner": entry["runner"] ?? .string(RunnerName.fallback.rawValue)]
+    return (entry["job"].map { [("job", $0)] } ?? steps).map { ($0, runner.overridden(by: $1.objectValue ?? [:])) }
   }
 
   /// Says where the files first use a runner or a template, which a node has not found.

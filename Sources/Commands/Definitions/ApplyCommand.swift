@@ -50,7 +50,7 @@ struct ApplyCommand: AsyncParsableCommand {
     for warning in warnings { StandardStreams.error("warning: \(warning.cell)\n") }
     let (shown, updated) = (Set(warnings), Set(changes.map { [$0["kind"], $0["name"]] }))
     let local = await definitions.warnings(on: try NodeConnection.open(client)) {
-      ["schedule", "service"].contains($0) && updated.contains([.string($0), $1])
+      ["schedule", "service", "template"].contains($0) && updated.contains([.string($0), $1])
     }
     StandardStreams.warn(local.filter { !shown.contains(.string($0)) })
     for change in changes where change[cell: "kind"] == "webhook" {

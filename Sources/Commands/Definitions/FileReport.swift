@@ -25,6 +25,9 @@ final class FileReport {
 
   func note(_ field: String, at place: Place) { places[ExactText(field)] = place }
 
+  /// Whether a field has a key of its own, unlike the `retry_on` that `retries` implies.
+  func isWritten(_ field: String) -> Bool { places[ExactText(field)] != nil }
+
   /// Records that steps are written as a list, which has an order, unlike a mapping.
   func note(list field: String) { lists.insert(ExactText(field)) }
   func isList(_ field: String) -> Bool { lists.contains(ExactText(field)) }

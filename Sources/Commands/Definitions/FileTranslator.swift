@@ -31,11 +31,12 @@ struct FileTranslator {
       let fields = translate(setting, path: path)
       for (field, value) in fields {
         let steps = field.split(separator: ".").map(String.init)[...]
+        let isImplied = setting.key.shape == .retries && field.hasSuffix("retry_on")
         if object.value(at: steps) == nil {
           object.set(value, at: steps)
           written[field] = setting.place
-          report.note(Self.join(path, field), at: setting.place)
-        } else if setting.key.shape != .retries || !field.hasSuffix("retry_on") {
+          if !isImplied { report.note(Self.join(path, field), at: setting.place) }
+        } else if !isImplied {
           let other = written[field].map { " \($0.path)" } ?? " another key"
           report.add(setting.place, ": conflicts with\(other); keep one of them")
         }

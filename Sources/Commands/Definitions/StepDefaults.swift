@@ -7,6 +7,7 @@ import Terminal
 /// sees only ordinary steps.
 struct StepDefaults {
   private var fields: JSONObject
+  private let report: FileReport
 
   /// The fields of a pipeline or template that are no defaults, or that the catalog passes on itself.
   private static let ownFields = ["name"] + Template.fields
@@ -17,6 +18,7 @@ struct StepDefaults {
 
   /// Reports the defaults that are invalid, and leaves them out.
   init(of definition: JSONObject, at path: String, _ report: FileReport) {
+    self.report = report
     fields = JSONObject(members: definition.members.filter { !(Self.ownFields + Self.localFields).contains($0.key) })
     if let artifact = fields["artifacts"]?.stringValue { fields["artifacts"] = JSON(strings: [artifact]) }
     for fault in OfflineCheck(job: fields, at: path).faults {
@@ -28,7 +30,11 @@ struct StepDefaults {
 
   /// Adds the fields and variables that neither the step nor the command line sets.
   /// - Parameter options: the fields that the command line sets.
-  func fill(_ step: inout JSONObject, below options: JSONObject = [:]) {
+  func fill(_ step: inout JSONObject, at path: String, below options: JSONObject = [:]) {
+    // The conditions that `retries` implies yield to any others.
+    if !report.isWritten("\(path).retry_on"), options["retry_on"] ?? fields["retry_on"] != nil {
+      step["retry_on"] = Optional.none
+    }
     let isTask = (step["executor"] ?? options["executor"] ?? fields["executor"]) == .string(ExecutorName.task.rawValue)
     for (key, value) in fields.members {
       // Python workers take no job with a directory or labels.
@@ -67,7 +73,9 @@ struct StepDefaults {
     var resolved = JSONObject(members: template.members.filter { ownFields.contains($0.key) })
     var rest = JSONObject(members: template.members.filter { !ownFields.contains($0.key) })
     if template["job"] == nil, template["steps"] == nil {
-      for key in rest.keys { report.note("\(path).job.\(key)", at: report.place(of: "\(path).\(key)")) }
+      for key in rest.keys where key != "retry_on" || report.isWritten("\(path).retry_on") {
+        report.note("\(path).job.\(key)", at: report.place(of: "\(path).\(key)"))
+      }
       if rest["payload"] == nil { report.add(path, ": expected a mapping with command, file or steps") }
       rest["payload"] = rest["payload"] ?? "x"
       resolved["job"] = .object(rest)
@@ -79,14 +87,15 @@ struct StepDefaults {
       rest[key] = nil
     }
     let defaults = StepDefaults(of: rest, at: path, report)
-    func filled(_ step: JSON) -> JSON {
+    func filled(_ step: JSON, at name: String) -> JSON {
       guard var fields = step.objectValue else { return step }
-      defaults.fill(&fields)
+      defaults.fill(&fields, at: "\(path).\(name)")
       return .object(fields)
     }
-    if let job = template["job"] { resolved["job"] = filled(job) }
+    if let job = template["job"] { resolved["job"] = filled(job, at: "job") }
     if let steps = template["steps"]?.objectValue {
-      resolved["steps"] = .object(JSONObject(members: steps.members.map { ($0.key, filled($0.value)) }))
+      resolved["steps"] = .object(
+        JSONObject(members: steps.members.map { ($0.key, filled($0.value, at: "steps.\($0.key)")) }))
     }
     return resolved
   }

@@ -64,9 +64,10 @@ struct Pipeline {
     var given = template.fields
     let flags = [
       ("executor", options.flags.executor), ("timeout", options.flags.timeout), ("caller_id", options.flags.callerID),
+      ("retry_on", options.flags.retry.retryOn),
     ]
     for (field, flag) in flags where flag == nil { given[field] = nil }
-    for index in steps.indices { stepDefaults.fill(&steps[index].fields, below: given) }
+    for index in steps.indices { stepDefaults.fill(&steps[index].fields, at: "steps.\(steps[index].name)", below: given) }
     let variables = (template.fields["env_vars"]?.objectValue?.keys ?? []) + stepDefaults.variables.keys
     let isStrict = options.flags.strict ?? file.fields["strict"]?.boolValue ?? false
     for var step in steps {
@@ -93,9 +94,12 @@ struct Pipeline {
         into: &step.fields)
       complete.append(step)
     }
+    let jobs = complete.map { ("steps.\($0.name)", template.fields.overridden(by: $0.fields)) }
+    let retries = options.flags.retry.retryOn == nil ? ImpliedRetries(report: file.report, path: "") : nil
     warn(
       await node.settingWarnings(.fields) {
         $0.about(.pipeline(complete), over: template.fields, inputs: options.files.paths, variables: variables)
+          + (retries?.warnings(about: jobs, $0) ?? [])
       })
     warn(warningsAboutPolicy(options))
     return .pipeline(complete)
@@ -117,7 +121,7 @@ struct Pipeline {
   /// Prints the warnings that do not depend on a runner or on a command's options.
   func warnWithoutNode() {
     var steps = self.steps
-    for index in steps.indices { stepDefaults.fill(&steps[index].fields) }
+    for index in steps.indices { stepDefaults.fill(&steps[index].fields, at: "steps.\(steps[index].name)") }
     warn(SettingWarnings().about(.pipeline(steps), variables: stepDefaults.variables.keys))
   }
 

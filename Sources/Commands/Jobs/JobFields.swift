@@ -81,6 +81,7 @@ struct JobFields {
   func warn(about job: NewJob, sendsItems: Bool = false, on node: NodeConnection) async {
     let inputs = files.paths + (sendsItems ? ["$HERO_ITEM"] : [])
     StandardStreams.warn(await node.settingWarnings { $0.about(job: job.fields, inputs: inputs) })
+    await flags.retry.warnIfReplacing(.none, of: "", job: job.fields, on: node)
   }
 
   /// 122 random bits as a UUID of version 4 (RFC 9562).

@@ -25,6 +25,9 @@ struct RetryFlags: ParsableArguments {
       valueName: "duration"))
   var backoff: String?
 
+  /// Whether `retry_on` is set only as a consequence of `--retries`.
+  var impliesConditions: Bool { retries != nil && retryOn == nil }
+
   func validate() throws {
     guard let retries else { return }
     if maxAttempts != nil { throw ValidationError("pass either --retries or --max-attempts, not both") }
@@ -36,6 +39,16 @@ struct RetryFlags: ParsableArguments {
   /// The fields of the API that `--retries` and `retries:` stand for.
   static func fields(retries: Int) -> JSONObject {
     ["max_attempts": .int(Int64(retries + 1)), "retry_on": ["failed", "timeout", "signal"]]
+  }
+
+  /// Warns if `--retries` replaces the conditions that are stored for a definition, or else those of a job's runner.
+  func warnIfReplacing(_ stored: JSON?, of owner: String, job: JSONObject? = nil, on node: NodeConnection) async {
+    guard impliesConditions else { return }
+    let warnings = await node.settingWarnings { finder in
+      guard stored?.isNull == false else { return [job.flatMap(finder.replacedConditions)].compactMap(\.self) }
+      return [finder.replacedConditions(stored, of: owner, by: Self.fields(retries: 0)["retry_on"])].compactMap(\.self)
+    }
+    StandardStreams.warn(warnings)
   }
 
   /// Adds a field for each option that was given.

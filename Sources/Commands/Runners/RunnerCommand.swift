@@ -46,7 +46,7 @@ struct RunnerRegister: AsyncParsableCommand {
     let update = params.count > 2 ? await RunnerUpdate(of: name, on: node) : nil
     try await client.perform("register_runner", .object(params), confirmation: "registered \(name)", on: node)
     guard let update, let stored = await node.lookUp("runner.get", name: name) else { return }
-    update.report(params, settings: stored)
+    update.report(params, settings.retry, settings: stored)
     if !client.json { settings.noteSingleNode(name, stored) }
   }
 }

@@ -96,7 +96,7 @@ struct RunnerSet: AsyncParsableCommand {
     // With no parameter besides the name there is nothing to change.
     let update = params.count > 1 ? await RunnerUpdate(of: name, on: node) : nil
     let settings = try await node.call(update == nil ? "runner.get" : "runner.update", .object(params))
-    update?.report(params, settings: settings)
+    update?.report(params, changes.retry, settings: settings)
     if client.json { return StandardStreams.out(json: settings) }
     RunnerShow.print(settings)
     changes.noteSingleNode(name, settings)

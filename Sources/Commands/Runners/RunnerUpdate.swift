@@ -18,9 +18,12 @@ struct RunnerUpdate {
   /// - Parameters:
   ///   - given: the parameters of the change, with the runner's `name`.
   ///   - settings: the result of `runner.get` afterwards.
-  func report(_ given: JSONObject, settings: JSON?) {
+  func report(_ given: JSONObject, _ retry: RetryFlags, settings: JSON?) {
     UpdateReport("runner \(name)").print(from: before, to: settings, fields: RunnerOverrides.fields)
     let finder = SettingWarnings(.flags, runner: { _ in settings?.objectValue })
     StandardStreams.warn(finder.about(given, of: .runner))
+    guard retry.impliesConditions, given["reset"] == nil else { return }
+    let replaced = finder.replacedConditions(before?["retry_on"], of: "runner \(name)", by: given["retry_on"])
+    StandardStreams.warn([replaced].compactMap(\.self))
   }
 }

@@ -72,6 +72,7 @@ struct ScheduleCreate: AsyncParsableCommand {
     let node = try NodeConnection.open(client).silent
     try await node.completeRunner(of: &job)
     try await options.send("schedule.create", name: name, job: job, client)
+    await flags.retry.warnIfReplacing(.none, of: "", job: job, on: node)
     guard !client.json else { return }
     let timeout = await node.timeoutText(of: .object(job), advice: "; change it with --timeout")
     StandardStreams.error("job timeout: \(timeout)\n")
@@ -149,6 +150,7 @@ struct ScheduleUpdate: AsyncParsableCommand {
     }
     try await options.send(
       "schedule.update", name: name, job: job, values: values, over: reset, before: current, client)
+    await flags.retry.warnIfReplacing(current?["job"]?["retry_on"], of: "schedule \(name)", job: job, on: node)
     if let runner { await SchedulePlacement.report(runners: [runner], client) }
   }
 
