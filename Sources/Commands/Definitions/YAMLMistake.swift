@@ -1,6 +1,6 @@
 import Terminal
 
-/// Recognizes valid YAML that loses what its author wrote, because an entry without a value counts as omitted.
+/// Recognizes valid YAML that does not mean what its author wrote, as when an entry without a value counts as omitted.
 enum YAMLMistake {
   /// Explains a key that has no colon, as in `{cpus: 1,5}`.
   /// - Parameters:
@@ -18,6 +18,15 @@ enum YAMLMistake {
     }
     // A parameter's name may stand alone.
     return parent == "params" ? nil : "the key \(quoted(key)) has no value; write KEY: VALUE, with the space"
+  }
+
+  /// Other tools run each item of such a list as a command. An item that is an option shows that it is not meant so.
+  static func warning(aboutBlockList items: [YAMLValue], of key: String?) -> String? {
+    guard let key, FileSection.step[key]?.shape == .command, items.count > 1,
+      items.allSatisfy({ $0.text?.hasPrefix("-") == false })
+    else { return nil }
+    return "\(key) is one command, whose arguments are the further items of the list; for several commands, write "
+      + "\(key): | with one on each line, and strict: true; for one, write [PROGRAM, ARGUMENT]"
   }
 
   /// Explains an entry whose value means something else in a shell.

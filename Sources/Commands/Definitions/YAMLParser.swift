@@ -64,7 +64,8 @@ struct YAMLParser {
 
   private func problem(_ message: String) -> CommandFailure { .usage("\(name): line \(line): \(message)") }
 
-  private mutating func warn(_ message: String?) {
+  private mutating func warn(_ message: String?, at given: Int? = nil) {
+    let line = given ?? line
     if let message, warnings.count < Self.maximumWarnings { warnings.append("\(name): line \(line): \(message)") }
   }
 
@@ -120,6 +121,9 @@ struct YAMLParser {
       try check(tag: event.data.sequence_start.tag, is: "seq")
       var elements: [YAMLValue] = []
       while let element = try next(depth: depth + 1) { elements.append(element) }
+      if event.data.sequence_start.style == YAML_BLOCK_SEQUENCE_STYLE {
+        warn(YAMLMistake.warning(aboutBlockList: elements, of: key), at: event.start_mark.line + 1)
+      }
       value = .list(elements)
       anchor = event.data.sequence_start.anchor
     case YAML_MAPPING_START_EVENT:
