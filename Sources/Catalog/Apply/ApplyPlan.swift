@@ -124,8 +124,10 @@ package struct ApplyPlan: Sendable {
       if present != nil, let former, former != request.owner {
         throw kind.conflict(name, "was applied under the name \"\(former)\"")
       }
-      let (before, after) = (present?.definition, try await writer.check(value, over: present, in: &self).definition)
-      warnings += settingWarnings(about: value, of: kind)
+      let checked = try await writer.check(value, over: present, in: &self)
+      all[name] = writer.outcome(of: value, checked: checked)
+      let (before, after) = (present?.definition, checked.definition)
+      warnings += settingWarnings(about: all[name] ?? value, of: kind)
       guard before != after || former == nil else { continue }
       changes.append(Change(noun: kind.noun, value: value, formerOwner: former, before: before, after: after))
     }

@@ -22,6 +22,8 @@ package struct DefinitionKind: Sendable {
   package var isKnownToAllClients = false
   /// Whether the cluster has only one, which is written as an object without a name instead of a list.
   package var isSingle = false
+  /// Whether a job that exceeds its runner's resources only causes a warning, as in the kind's own methods.
+  var toleratesLargeJobs = false
   /// How many may exist in the cluster.
   var limit = Int.max
   var batchSize = 500
@@ -49,7 +51,8 @@ package struct DefinitionKind: Sendable {
   package static let schedule = DefinitionKind(
     noun: "schedule", fields: ["job"] + Schedule.fields, record: .schedule, ownerRecord: .scheduleOwner,
     scopes: ["user"], feature: .apply,
-    isKnownToAllClients: true, limit: ScheduleWriter.maximumSchedules, parse: { try Schedule(entry: $0, at: $1) },
+    isKnownToAllClients: true, toleratesLargeJobs: true, limit: ScheduleWriter.maximumSchedules,
+    parse: { try Schedule(entry: $0, at: $1) },
     writer: { $0.schedules })
   package static let webhook = DefinitionKind(
     noun: "webhook", fields: StoredWebhook.fields, record: .webhook, ownerRecord: .webhookOwner, scopes: ["admin"],
@@ -113,6 +116,8 @@ protocol DefinitionWriter: Sendable {
   func authorize(_ value: Value, _ access: any CatalogAccess) throws
   /// Throws if the definition cannot be stored. Returns it as it would be.
   func check(_ value: Value, over present: Value?, in plan: inout ApplyPlan) async throws -> Value
+  /// What the definitions of later kinds are checked against.
+  func outcome(of value: Value, checked: Value) -> Value
   /// Throws if these new or changed definitions are too large together.
   func checkRoom(for values: [Value]) async throws
   /// Throws if the definition must stay. Returns the names of the secrets that would be deleted with it.
@@ -129,6 +134,7 @@ protocol DefinitionWriter: Sendable {
 }
 
 extension DefinitionWriter {
+  func outcome(of value: Value, checked: Value) -> Value { value }
   func checkRoom(for values: [Value]) async throws {}
   func checkDeletion(of value: Value, in plan: ApplyPlan) async throws -> [String] { [] }
   func remainder(of value: Value) async throws -> Value? { nil }

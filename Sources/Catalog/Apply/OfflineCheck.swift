@@ -9,11 +9,13 @@ package struct OfflineCheck {
   /// A field's path, and the rest of the sentence about it.
   package typealias Fault = (field: String, remark: String)
 
-  package private(set) var faults: [Fault] = []
+  typealias Entry = (kind: DefinitionKind, path: String, value: any Definition)
+
+  package internal(set) var faults: [Fault] = []
   /// What the definitions refer to, but do not contain.
   package private(set) var foreignRunners: Set<RunnerName> = []
   package private(set) var foreignTemplates: Set<TemplateName> = []
-  package private(set) var warnings: [String] = []
+  package internal(set) var warnings: [String] = []
 
   private static let maximumFaultsPerEntry = 30
   /// Valid values for the fields that an entry cannot lack.
@@ -25,7 +27,7 @@ package struct OfflineCheck {
   /// - Parameter fields: the parameters of `config.apply`.
   package init(applying fields: JSONObject) {
     do throws(JSONRPCError) { let _: ApplyRequest.Owner = try Params(fields).name("name") } catch { note(error) }
-    var valid: [(path: String, value: any Definition)] = []
+    var valid: [Entry] = []
     for kind in DefinitionKind.all {
       let entries = kind.isSingle ? fields[kind.list].map { [$0] } : fields[kind.list]?.arrayValue
       let limit = min(kind.limit, ApplyRequest.maximumEntries)
@@ -40,10 +42,11 @@ package struct OfflineCheck {
         }
         let count = faults.count
         let value = parse(entry.objectValue ?? [:], at: path) { try kind.parse($0, Timestamp.now.milliseconds / 1000) }
-        if let value, faults.count == count { valid.append((path, value)) }
+        if let value, faults.count == count { valid.append((kind, path, value)) }
       }
     }
     checkReferences(among: valid, fields)
+    checkRunners(among: valid)
   }
 
   /// - Parameter steps: the field `steps` of a pipeline.
@@ -64,10 +67,10 @@ package struct OfflineCheck {
     }
   }
 
-  private mutating func checkReferences(among valid: [(path: String, value: any Definition)], _ fields: JSONObject) {
+  private mutating func checkReferences(among valid: [Entry], _ fields: JSONObject) {
     func names(in list: String) -> [String] { fields[list]?.arrayValue?.compactMap { $0["name"]?.stringValue } ?? [] }
     let templates = Dictionary(valid.compactMap { $0.value as? Template }.map { ($0.name, $0) }) { $1 }
-    for (path, value) in valid {
+    for (_, path, value) in valid {
       if case .cron(let cron, _)? = (value as? Schedule)?.timing, let warning = cron.warning {
         warnings.append("schedule \(value.key.rawValue): \(warning)")
       }

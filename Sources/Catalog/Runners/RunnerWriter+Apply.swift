@@ -73,6 +73,11 @@ extension RunnerWriter: DefinitionWriter {
     return RunnerDefinition(runner: value.runner, queue: value.queue, overrides: overrides.using(executors))
   }
 
+  func outcome(of value: RunnerDefinition, checked: RunnerDefinition) -> RunnerDefinition {
+    RunnerDefinition(
+      runner: value.runner, queue: value.queue, overrides: value.overrides.inheriting(checked.overrides.inherited))
+  }
+
   func checkDeletion(of value: RunnerDefinition, in plan: ApplyPlan) async throws -> [String] {
     if let user = plan.users[value.runner] {
       throw DefinitionKind.runner.conflict(value.key, "cannot be pruned, because \(user) uses it")

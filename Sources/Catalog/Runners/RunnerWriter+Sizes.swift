@@ -1,3 +1,4 @@
+import ExactText
 import JSONRPC
 import JobModel
 
@@ -13,27 +14,38 @@ extension RunnerWriter {
       guard let theirs = host.size(of: other, queue: queue, overrides: host.overrides[other]), theirs != size else {
         continue
       }
-      throw Self.unequal(name, other, theirs, advice: "use another queue, or pause both while you change them")
+      throw Self.conflict(name, Self.reason(other, theirs, advice: "pause both while you change them"))
     }
   }
 
   /// Checks the queues that `apply` changes.
   func requireEqualSizes(_ all: [RunnerDefinition], in queues: Set<QueueName>) throws(JSONRPCError) {
-    var first: [QueueName: (runner: RunnerName, size: ResourceAmounts)] = [:]
-    for value in all.filter({ queues.contains($0.queue) }).sorted(by: { $0.runner < $1.runner }) {
-      guard let size = host.size(of: value.runner, queue: value.queue, overrides: value.overrides) else { continue }
-      if let other = first[value.queue], other.size != size {
-        throw Self.unequal(value.runner, other.runner, other.size, advice: "use another queue, or change both")
-      }
-      first[value.queue] = (value.runner, size)
+    let found = Self.unequalSize(among: all.filter { queues.contains($0.queue) }) {
+      host.size(of: $0.runner, queue: $0.queue, overrides: $0.overrides)
     }
+    if let (name, reason) = found { throw Self.conflict(name, reason) }
   }
 
-  private static func unequal(_ name: RunnerName, _ other: RunnerName, _ size: ResourceAmounts, advice: String)
-    -> JSONRPCError
+  /// Returns the first runner whose size differs from another's in its queue. The reason continues its name.
+  static func unequalSize(among runners: [RunnerDefinition], size: (RunnerDefinition) -> ResourceAmounts?)
+    -> (runner: RunnerName, reason: String)?
   {
-    .conflict(
-      "The runner \"\(name)\" needs the same resources as \"\(other)\" (\(size)), whose queue it shares; \(advice)",
-      data: ["runner": .string(name.rawValue)])
+    var first: [QueueName: (runner: RunnerName, size: ResourceAmounts)] = [:]
+    for value in runners.sorted(by: { $0.runner < $1.runner }) {
+      guard let own = size(value) else { continue }
+      if let other = first[value.queue], other.size != own {
+        return (value.runner, reason(other.runner, other.size, advice: "change both"))
+      }
+      first[value.queue] = (value.runner, own)
+    }
+    return nil
+  }
+
+  private static func reason(_ other: RunnerName, _ size: ResourceAmounts, advice: String) -> String {
+    "needs the same resources as \"\(other)\" (\(size)), whose queue it shares; use another queue, or \(advice)"
+  }
+
+  private static func conflict(_ name: RunnerName, _ reason: String) -> JSONRPCError {
+    DefinitionKind.runner.conflict(ExactText(name.rawValue), reason)
   }
 }

@@ -32,30 +32,15 @@ extension ScheduleWriter: DefinitionWriter {
         throw DefinitionKind.schedule.conflict(schedule.key, "cannot run: \(problem)")
       }
     } else {
-      try await checkJob(of: schedule, in: &plan)
+      guard let runner: RunnerDefinition = plan.outcome(.runner, ExactText(schedule.runner.rawValue)) else {
+        throw JSONRPCError.notFound("runner", schedule.runner.rawValue)
+      }
+      plan.warnings += try await DefinitionKind.schedule.doubts(about: schedule.job, of: schedule.key, on: runner, host)
     }
     if case .cron(let cron, _) = schedule.timing, let warning = cron.warning {
       plan.warnings.append("schedule \(schedule.name): \(warning)")
     }
     return schedule.following(present)
-  }
-
-  private func checkJob(of schedule: Schedule, in plan: inout ApplyPlan) async throws {
-    let (kind, job) = (DefinitionKind.schedule, schedule.job)
-    guard let runner: RunnerDefinition = plan.outcome(.runner, ExactText(job.runner.rawValue)) else {
-      throw JSONRPCError.notFound("runner", job.runner.rawValue)
-    }
-    if runner.overrides.executors?.contains(job.executor) == false {
-      throw kind.conflict(schedule.key, "uses executor \"\(job.executor)\", which its runner excludes")
-    }
-    if let warning = await host.missingExecutor(of: job, queue: runner.queue, overrides: runner.overrides) {
-      plan.warnings.append("schedule \(schedule.name): \(warning)")
-    }
-    if let problem = await host.problem(of: job, queue: runner.queue, overrides: runner.overrides) {
-      // Another node may have other executors.
-      guard host.hasPeers else { throw kind.conflict(schedule.key, "cannot run: \(problem)") }
-      plan.warnings.append("schedule \(schedule.name) could not run on this node: \(problem)")
-    }
   }
 
   func apply(_ schedules: [Schedule], _ access: any CatalogAccess) async throws {

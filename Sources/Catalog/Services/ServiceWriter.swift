@@ -229,12 +229,7 @@ package struct ServiceWriter: Sendable {
     -> String?
   {
     let job = value.current.program.job
-    if job.executor.rawValue == "echo" {
-      throw DefinitionKind.service.conflict(value.key, "uses executor \"echo\", which starts no process")
-    }
-    if overrides.executors?.contains(job.executor) == false {
-      throw DefinitionKind.service.conflict(value.key, "uses executor \"\(job.executor)\", which its runner excludes")
-    }
+    if let reason = value.executorRefusal(under: overrides) { throw DefinitionKind.service.conflict(value.key, reason) }
     // A stored check is skipped, and does not stand in the way of other changes.
     if let check = value.current.program.check, directory[value.name]?.current.program.check?.command != check.command,
       let reason = host.checkRefusal(of: job, queue: queue, overrides: overrides)

@@ -117,18 +117,7 @@ package struct TemplateWriter: Sendable {
     for name in value.runners {
       guard let runner = find(name) else { throw JSONRPCError.notFound("runner", name.rawValue) }
       for job in jobs where job.runner == name {
-        if runner.overrides.executors?.contains(job.executor) == false {
-          throw DefinitionKind.template.conflict(
-            value.key, "uses executor \"\(job.executor)\", which runner \"\(name)\" excludes")
-        }
-        if let warning = await host.missingExecutor(of: job, queue: runner.queue, overrides: runner.overrides) {
-          doubt = "template \(value.name): \(warning)"
-        }
-        guard let problem = await host.problem(of: job, queue: runner.queue, overrides: runner.overrides) else {
-          continue
-        }
-        guard host.hasPeers else { throw DefinitionKind.template.conflict(value.key, "cannot run: \(problem)") }
-        doubt = "template \(value.name) could not run on this node: \(problem)"
+        doubt = try await DefinitionKind.template.doubts(about: job, of: value.key, on: runner, host).last ?? doubt
       }
     }
     return doubt

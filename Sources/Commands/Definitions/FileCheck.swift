@@ -11,6 +11,7 @@ enum FileCheck {
     for file in files where file.kind == .pipeline {
       // Its errors are in its report, and are thrown together with the other files'.
       guard let pipeline = try? Pipeline(file, isCheckedWhole: true) else { continue }
+      pipeline.checkLocalFiles()
       pipeline.warnWithoutNode()
       contents.append(counted(pipeline.stepCount, "step"))
       runners.formUnion(pipeline.runners)

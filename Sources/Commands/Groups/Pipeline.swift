@@ -1,4 +1,6 @@
+import Glibc
 import JSONRPC
+import JobFiles
 import Supervisor
 import Terminal
 
@@ -67,7 +69,9 @@ struct Pipeline {
       ("retry_on", options.flags.retry.retryOn),
     ]
     for (field, flag) in flags where flag == nil { given[field] = nil }
-    for index in steps.indices { stepDefaults.fill(&steps[index].fields, at: "steps.\(steps[index].name)", below: given) }
+    for index in steps.indices {
+      stepDefaults.fill(&steps[index].fields, at: "steps.\(steps[index].name)", below: given)
+    }
     let variables = (template.fields["env_vars"]?.objectValue?.keys ?? []) + stepDefaults.variables.keys
     let isStrict = options.flags.strict ?? file.fields["strict"]?.boolValue ?? false
     for var step in steps {
@@ -116,6 +120,29 @@ struct Pipeline {
       "--on-failure run also applies between the steps, so \(StepOrder.names(names)) will run after a failed step; "
         + "give them on_failure: fail to prevent that"
     ]
+  }
+
+  /// Reports the files that could not be uploaded, whatever the cluster's limits are.
+  func checkLocalFiles() {
+    var limits = FileLimits()
+    (limits.bytes, limits.count) = (Int.max / 2, Int.max / 2)
+    // Many steps may inherit the same inputs.
+    var seen: Set<JSON> = []
+    for step in steps {
+      if seen.insert([JSON(strings: step.inputs), JSON(strings: step.exclude)]).inserted {
+        do {
+          var scan = FileScan(limits: limits, excluding: try Exclusions(step.exclude))
+          try scan.add(inputs: step.inputs, relativeTo: directory)
+        } catch {
+          file.report.add("steps.\(step.name).inputs", ": \(error)")
+        }
+      }
+      // Reading it would empty a pipe.
+      if let path = step.stdin, path != "-", access(path.hasPrefix("/") ? path : directory + path, R_OK) != 0 {
+        file.report.add(
+          "steps.\(step.name).stdin", ": cannot open \(quoted(path)): \(String(cString: strerror(errno)))")
+      }
+    }
   }
 
   /// Prints the warnings that do not depend on a runner or on a command's options.

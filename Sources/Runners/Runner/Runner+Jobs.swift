@@ -190,12 +190,7 @@ extension Runner {
     guard mayUse(job.executor), let executor = execution.executors[job.executor] else {
       throw .executorNotAllowed(job.executor, name, allowed: executors)
     }
-    if case .echo = executor, job.features.contains(.directory) {
-      throw .invalidJob(field: "directory", reason: "needs an executor that starts a process, not \"\(job.executor)\"")
-    }
-    if case .echo = executor, !job.features.isSubset(of: .secrets) {
-      throw .invalidJob(field: "executor", reason: "\"\(job.executor)\" takes no arguments or files")
-    }
+    if case .echo = executor, let (field, reason) = job.echoRefusal { throw .invalidJob(field: field, reason: reason) }
     if case .process(let process) = executor {
       try process.check(job, execution.settings.environment(of: job, process, runner: name))
     }
