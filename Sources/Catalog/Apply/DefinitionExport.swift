@@ -33,6 +33,36 @@ package struct DefinitionExport: Sendable {
     }
     let defaults = all.lazy.compactMap { $0 as? RunnerDefaults }.first ?? RunnerDefaults()
     warnings = all.compactMap { Self.warning(about: $0, defaults) }
+    warnings += await Self.warnings(aboutRunnersOf: all, catalog.schedules.host)
+    warnings += await Self.refusals(among: all.compactMap { $0 as? Schedule }, catalog.schedules.host)
+  }
+
+  /// Includes the runners that the definitions only use.
+  private static func warnings(aboutRunnersOf values: [any Definition], _ host: any CatalogHost) async -> [String] {
+    var found: [String] = []
+    for name in Set(values.flatMap { $0.runners }).sorted() {
+      // The hold after a restore pauses every runner.
+      let isPaused = host.overrides[name].isPaused && !host.overrides.isHeld
+      guard let state = await host.isStopped(runner: name) ? "stopped" : isPaused ? "paused" : nil else { continue }
+      found.append("runner \(name) is \(state), but would run jobs on a new cluster")
+    }
+    return found
+  }
+
+  /// `schedule.create` only warns about a job that cannot run.
+  private static func refusals(among schedules: [Schedule], _ host: any CatalogHost) async -> [String] {
+    var (found, pacer): ([String], Pacer) = ([], Pacer(on: host.loop))
+    for schedule in schedules where schedule.template == nil {
+      await pacer.pace()
+      guard let queue = host.queue(of: schedule.runner) else { continue }
+      let runner = RunnerDefinition(runner: schedule.runner, queue: queue, overrides: host.overrides[schedule.runner])
+      do throws(JSONRPCError) {
+        _ = try await DefinitionKind.schedule.doubts(about: schedule.job, of: schedule.key, on: runner, host)
+      } catch {
+        found.append("apply will refuse this file: \(error.message)")
+      }
+    }
+    return found
   }
 
   private mutating func add<Writer: DefinitionWriter>(

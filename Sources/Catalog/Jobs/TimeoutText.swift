@@ -10,6 +10,8 @@ package enum TimeoutText {
 
   package static func isNone(_ text: String) -> Bool { text.isExactly("none") }
 
+  package static func text(_ seconds: Double) -> String { Int(exactly: seconds).map { "\($0) s" } ?? "\(seconds) s" }
+
   package static func seconds(_ text: String) -> Double? {
     isNone(text) ? Job.maximumTimeoutSeconds : DurationText.seconds(text)
   }

@@ -56,7 +56,13 @@ struct ApplyCommand: AsyncParsableCommand {
     for change in changes where change[cell: "kind"] == "webhook" {
       WebhookEntry.warnIfPrivate(change["after"], name: change[cell: "name"], remedy: "set allow_private: true")
     }
-    if client.json { StandardStreams.out(json: result) } else { await report(changes) }
+    if client.json {
+      StandardStreams.out(json: result)
+    } else {
+      await report(changes)
+      let runners = definitions.fields["runners"]?.elements ?? []
+      await DefaultTimeouts.report(changes, runners: runners, on: try NodeConnection.open(client))
+    }
     if dryRun { return }
     let services = (definitions.fields["services"]?.elements ?? []).map { $0[cell: "name"] }
     let changed = changes.filter { $0[cell: "kind"] == "service" }.map { $0[cell: "name"] }

@@ -1,4 +1,5 @@
 import JSONRPC
+import Supervisor
 import Terminal
 
 // What applies to a job that names no runner or no timeout.
@@ -23,10 +24,9 @@ extension NodeConnection {
   /// Describes a job's timeout. The runner may be gone or unreachable, which is no error.
   /// - Parameter advice: added if the runner's default applies.
   func timeoutText(of job: JSON, advice: String = "") async -> String {
-    func text(_ seconds: Double) -> String { Int(exactly: seconds).map { "\($0) s" } ?? "\(seconds) s" }
-    if let own = job["timeout"]?.doubleValue, own > 0 { return text(own) }
+    if let own = job["timeout"]?.doubleValue, own > 0 { return TimeoutText.text(own) }
     let settings = try? await silent.call("runner.get", ["name": .string(job[cell: "runner"])], timeout: .seconds(5))
     guard let seconds = settings?["default_timeout_seconds"]?.doubleValue else { return "runner default" }
-    return "\(seconds > 0 ? text(seconds) : "none") (runner default\(advice))"
+    return "\(seconds > 0 ? TimeoutText.text(seconds) : "none") (runner default\(advice))"
   }
 }
