@@ -97,3 +97,11 @@ class SupportTests(unittest.TestCase):
             self.assertRaises(Unsupported, submissions.encode, call, [Job("r", args=["a"])])
         for _ in range(2):
             self.assertEqual(submissions.encode(call, [Job("r", args=["a"])])[0]["args"], ["a"])
+
+    def test_the_refusal_names_the_release_that_is_needed(self):
+        def call(method, params):
+            return {"features": []}
+
+        for release, fields in ("0.2.0", {"stdin": b""}), ("0.4.0", {"always": True}), ("0.6.0", {"wait_for": "main"}):
+            with self.assertRaisesRegex(Unsupported, f"{next(iter(fields))}; upgrade all nodes to {release}"):
+                Submissions().encode(call, [Job("r", **fields)])

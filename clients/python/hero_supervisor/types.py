@@ -21,10 +21,6 @@ LocalPath = Union[str, os.PathLike[str]]
 #: The states of jobs that have ended.
 ENDED = ("completed", "failed", "timeout")
 Status = Literal["created", "queued", "running", "completed", "failed", "timeout"]
-#: The fields of `Job` that only make sense for a single job, and not for a schedule's.
-SINGLE_JOB_FIELDS = frozenset(
-    "id run_at start_before after on_failure traceparent stdin inputs input_from always allow_failure".split()
-)
 
 
 def _read_time(text: Optional[str]) -> Optional[datetime]:
@@ -39,6 +35,20 @@ def write_time(time: Any) -> Any:
 
 def _time() -> Any:
     return field(default=None, metadata={"read": _read_time})
+
+
+def _option(
+    feature: str = "", *, since: str = "0.2.0", single: bool = False, sends_empty: bool = False, read: Any = None
+) -> Any:
+    """Declares an optional field of `Job`.
+
+    :param feature: what `node.features` must report, as it does `since` that release. An older node would ignore the
+        field. An empty value needs no support, so it is left out unless `sends_empty` is set.
+    :param single: whether the field only makes sense for a single job, and not for a schedule's.
+    :param read: converts its JSON.
+    """
+    traits = {"feature": feature, "since": since, "single": single, "omits_empty": bool(feature) and not sends_empty}
+    return field(default=None, metadata={**traits, "read": read})
 
 
 class Record:
@@ -73,7 +83,7 @@ class _JobBase(Record):
     #: Seconds after which it is stopped; 0 is the runner's default.
     timeout: float = 0
     env_vars: Mapping[str, str] = field(default_factory=dict)
-    id: str = field(default_factory=lambda: str(uuid.uuid4()))
+    id: str = field(default_factory=lambda: str(uuid.uuid4()), metadata={"single": True})
     #: Labels for the submitter and the job's context; `Client.jobs` can filter by them.
     caller_id: str = "python"
     context_id: str = ""
@@ -83,18 +93,18 @@ class _JobBase(Record):
     #: From -100 to 100; queued jobs with a higher priority start first.
     priority: Optional[int] = None
     #: The earliest start time, and the time at which the job fails if it has not started.
-    run_at: Optional[datetime] = _time()
-    start_before: Optional[datetime] = _time()
+    run_at: Optional[datetime] = _option(single=True, read=_read_time)
+    start_before: Optional[datetime] = _option(single=True, read=_read_time)
     #: The IDs of jobs that must end first, and what to do if one of them does not complete: `fail`, `run` or `wait`.
-    after: Optional[Sequence[str]] = None
-    on_failure: Optional[str] = None
+    after: Optional[Sequence[str]] = _option(single=True)
+    on_failure: Optional[str] = _option(single=True)
     #: A limit for the queue's jobs with the same key, on concurrency (`{"key": "customer-7", "concurrency": 2}`) or on
     #: rate (`{"key": "customer-7", "rate": {"starts": 10, "seconds": 60}}`).
     limit: Optional[Mapping[str, Any]] = None
     #: Refused while another job of the runner has this key: `{"key": "sync-7", "for": 3600}`.
     unique: Optional[Mapping[str, Any]] = None
     #: A W3C Trace Context `traceparent` value.
-    traceparent: Optional[str] = None
+    traceparent: Optional[str] = _option(single=True)
     #: The attempt limit, and the outcomes that cause a retry: `failed`, `timeout`, `signal` or exit statuses.
     max_attempts: Optional[int] = None
     retry_on: Optional[Sequence[Union[str, int]]] = None
@@ -108,17 +118,17 @@ class _JobOptions(_JobBase):
     """The options that precede `workspace` in the arguments of `LeasedJob`. Add new ones to `Job`."""
 
     #: The program's arguments. No shell interprets them.
-    args: Optional[Sequence[str]] = None
+    args: Optional[Sequence[str]] = _option("args")
     #: Standard input: bytes, or the path of a file. In a `LeasedJob`, the path of its local copy.
-    stdin: Union[bytes, LocalPath, None] = field(default=None, metadata={"read": FileSet})
+    stdin: Union[bytes, LocalPath, None] = _option("files", single=True, sends_empty=True, read=FileSet)
     #: Local files and directories to place in the workspace, or the result of `Client.upload`.
-    inputs: Union[Sequence[LocalPath], FileSet, None] = field(default=None, metadata={"read": FileSet})
+    inputs: Union[Sequence[LocalPath], FileSet, None] = _option("files", single=True, read=FileSet)
     #: Paths or patterns in the workspace to collect at the end, for `Client.download_artifacts`.
-    artifacts: Optional[Sequence[str]] = None
+    artifacts: Optional[Sequence[str]] = _option("files")
     #: `{NAME: JOB_ID}` waits for that job, and provides `NAME/stdout`, `NAME/artifacts/` and a task's `NAME/result`.
-    input_from: Optional[Mapping[str, str]] = None
+    input_from: Optional[Mapping[str, str]] = _option("files", single=True)
     #: `{VARIABLE: SECRET}` sets a variable to one of the runner's secrets.
-    secret_env: Optional[Mapping[str, str]] = None
+    secret_env: Optional[Mapping[str, str]] = _option("secrets")
 
 
 @dataclass(frozen=True)
@@ -129,26 +139,35 @@ class Job(_JobOptions):
     """
 
     #: Fails a shell script at its first failed command, also in a pipe.
-    strict: Optional[bool] = None
+    strict: Optional[bool] = _option("strict", since="0.4.0")
     #: Runs however the jobs in `after` end, with `HERO_RUN_STATUS` and `HERO_FAILED_STEPS`. `stop_matching` spares it.
-    always: Optional[bool] = None
+    always: Optional[bool] = _option("strict", since="0.4.0", single=True)
     #: Completes with an empty result if its last attempt fails.
-    allow_failure: Optional[bool] = None
+    allow_failure: Optional[bool] = _option("strict", since="0.4.0", single=True)
     #: What the job needs on its node, such as `{"cpus": 4, "memory": "8GiB"}`. Needs `workers="cluster"`.
-    resources: Optional[Mapping[str, Union[float, str]]] = None
+    resources: Optional[Mapping[str, Union[float, str]]] = _option("resources", since="0.4.0")
     #: Labels that its node must have, such as `["gpu", "node=n2"]`. Needs `workers="cluster"`.
-    require: Optional[Sequence[str]] = None
+    require: Optional[Sequence[str]] = _option("resources", since="0.4.0")
     #: The absolute path in which its command starts.
-    directory: Optional[str] = None
+    directory: Optional[str] = _option("directory", since="0.4.0", sends_empty=True)
+    #: `all` waits for the processes that outlive the command, within the timeout. `main` kills them without a note.
+    wait_for: Optional[str] = _option("wait_for", since="0.6.0", sends_empty=True)
 
     def to_json(self) -> dict[str, Any]:
         """Returns the ten required fields, plus the optional ones that are set."""
         given = {name: _plain(value) for name in _readers(Job) if (value := getattr(self, name)) is not None}
-        collections = "args", "inputs", "artifacts", "input_from", "secret_env", "resources", "require"
-        for name in (*collections, "strict", "always", "allow_failure"):
+        for name in _OMITTED_IF_EMPTY:
             if not given.get(name):
-                given.pop(name, None)  # An empty field needs no support from the node.
+                given.pop(name, None)
         return {**given, "env_vars": dict(self.env_vars), "created_at": "", "updated_at": ""}
+
+
+_TRAITS = {column.name: column.metadata for column in fields(Job)}
+_OMITTED_IF_EMPTY = [name for name, traits in _TRAITS.items() if traits.get("omits_empty")]
+#: The fields of `Job` that only make sense for a single job, and not for a schedule's.
+SINGLE_JOB_FIELDS = frozenset(name for name, traits in _TRAITS.items() if traits.get("single"))
+#: For each field of `Job` that an older node would ignore: the feature that it needs, and the release that added it.
+JOB_FEATURES = {name: (traits["feature"], traits["since"]) for name, traits in _TRAITS.items() if traits.get("feature")}
 
 
 def scheduled(job: Union[Job, Mapping[str, Any]]) -> dict[str, Any]:
@@ -246,6 +265,7 @@ class JobDetails(Record):
     resources: Optional[Mapping[str, float]] = None
     require: Optional[Sequence[str]] = None
     directory: Optional[str] = None
+    wait_for: Optional[str] = None
 
 
 @dataclass(frozen=True)

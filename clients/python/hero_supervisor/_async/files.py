@@ -12,19 +12,9 @@ from typing import Any, Optional, Protocol, Union
 
 from .. import _files
 from ..errors import FileError, MethodNotFound, Unsupported
-from ..types import FileSet, Job, LocalPath
+from ..types import JOB_FEATURES, FileSet, Job, LocalPath
 from .streams import Lock, offload, run_copies
 
-#: The feature that each job field needs. A node without it would ignore the field.
-_FEATURES = {
-    "resources": "resources",
-    "require": "resources",
-    "directory": "directory",
-    "args": "args",
-    "secret_env": "secrets",
-    **dict.fromkeys(["stdin", "inputs", "artifacts", "input_from"], "files"),
-    **dict.fromkeys(["strict", "always", "allow_failure"], "strict"),
-}
 #: Chunks can be missing again if the runner moves during an upload.
 _UPLOAD_ROUNDS = 5
 _CONCURRENT_UPLOADS = 16
@@ -134,12 +124,11 @@ class Submissions:
         self._support: Mapping[str, Any] = {"features": ()}
 
     async def confirm(self, call: Caller, job: Mapping[str, Any]) -> None:
-        for field, feature in _FEATURES.items():
+        for field, (feature, release) in JOB_FEATURES.items():
             if field not in job or feature in self._support["features"]:
                 continue
             await self._refresh(call)
             if feature not in self._support["features"]:
-                release = "0.2.0" if feature in ("args", "files", "secrets") else "0.4.0"
                 raise Unsupported(f"the cluster does not support {field}; upgrade all nodes to {release} or later")
 
     async def confirm_retry_timeout(self, call: Caller) -> None:
