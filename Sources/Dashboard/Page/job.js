@@ -12,7 +12,7 @@ import {
 } from "./format.js";
 import {isGrouped, showGroup} from "./group.js";
 import {Output} from "./output.js";
-import {describeOptions, isTimed, timedStart} from "./options.js";
+import {describeOption, isTimed, loadOptions, timedStart} from "./options.js";
 import {keepFresh, REGULARLY} from "./refresh.js";
 import {address} from "./route.js";
 import {session} from "./session.js";
@@ -44,10 +44,14 @@ export function show(main, {name: id}, signal, report) {
   /** The end of the attempt whose artifacts are shown. */
   let collectedAt;
   let runner;
+  let options;
   let refreshGroup;
   let isExplained;
   const refresh = keepFresh(async () => {
-    const [job, history] = await Promise.all([connection.call("job.get", [id]), connection.call("job.history", [id])]);
+    const [job, history, loaded] = await Promise.all([
+      connection.call("job.get", [id]), connection.call("job.history", [id]), options ?? loadOptions(),
+    ]);
+    options = loaded;
     // The runner may have been removed, or be unreachable.
     if (!job.timeout && runner === undefined) runner = await connection.call("runner.get", [job.runner]).catch(() => null);
     if (signal.aborted) return;
@@ -72,7 +76,7 @@ export function show(main, {name: id}, signal, report) {
     reason.className = ENDED.includes(job.status) ? "reason error" : "reason";
     showList(buttons, [{status: job.status, isTimed: isTimed(job), run: job.run}], () => "actions", state =>
       h("p", {class: "actions"}, actions(id, state, refresh)));
-    showList(details, [job], () => "details", () => h("div", {}, describe(job, runner)));
+    showList(details, [job], () => "details", () => h("div", {}, describe(job, runner, options)));
     showList(attempts.tBodies[0], job.attempts, attempt => attempt.attempt, attemptRow);
     showList(events, history.map(step => ({...step, place: placeOf(step, job.attempts)})), step => JSON.stringify(step), stepItem);
     const endedAt = ENDED.includes(job.status) && job.completed_at;
@@ -135,7 +139,7 @@ function describeTimeout(job, runner) {
   return `${runner.default_timeout_seconds ? exactSpan(runner.default_timeout_seconds) : "none"} (runner default)`;
 }
 
-function describe(job, runner) {
+function describe(job, runner, options) {
   const variables = Object.entries(job.env_vars ?? {});
   const schedule = /^(.+)@\d{4}-\d\d-\d\dT[\d:]{8}Z$/.exec(job.run?.id ?? job.id)?.[1];
   const origin = [
@@ -150,7 +154,9 @@ function describe(job, runner) {
     ["Caller", job.caller_id && h("a", {href: address("jobs", {caller_id: job.caller_id})}, job.caller_id)],
     ["Timeout", describeTimeout(job, runner)],
     ["Created", ago(job.created_at)],
-    ...describeOptions(job),
+    ...options.filter(({name, is_shown: isShown}) => isShown && name in job).map(({name}) => describeOption(name, job[name])),
+    ["Dependents", job.dependents?.map(id => [jobLink(id), " "])],
+    ["Allowed failure", job.allowed_failure],
     ["Too large to display", job.omitted?.join(", ")],
   ];
   return [

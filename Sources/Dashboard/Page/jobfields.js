@@ -3,17 +3,33 @@
 import {field} from "./dialog.js";
 import {h} from "./dom.js";
 import {needFields} from "./needs.js";
-import {priorityField, readOptions, retryFields} from "./options.js";
+import {describeOption, priorityField, readOptions, retryFields} from "./options.js";
 
 /** The fields of a job that are taken as they are written. */
 const TEXTS = ["runner", "executor", "payload", "context_id", "caller_id"];
 
+/** The part of a stored job that describes its work: the basic fields, and the options with these names. */
+export const definitionOf = (job, options) =>
+  Object.fromEntries([...TEXTS, "timeout", "env_vars", ...options].filter(name => name in job).map(name => [name, job[name]]));
+
 /**
- * @param job whose fields are copied; may be empty.
+ * @param job whose fields are copied; may be empty. Each that has no control of its own gets a checkbox that keeps it.
  * @param runners their names.
  * @param timing further fields about when it runs.
  */
 export function jobFields(job, runners, timing = []) {
+  const fields = controls(job, runners, timing);
+  const named = fields.flatMap(element => [element, ...element.querySelectorAll("[name]")]).map(({name}) => name);
+  const others = Object.entries(job).filter(([name]) => !named.includes(name));
+  return [...fields, others.length > 0 && h("fieldset", {class: "kept"}, h("legend", {}, "Options to keep"), others.map(keepBox))];
+}
+
+function keepBox([name, value]) {
+  const [label, shown] = describeOption(name, value);
+  return h("label", {}, h("input", {type: "checkbox", name: "kept", value: name, checked: true}), h("span", {}, `${label}: `, shown));
+}
+
+function controls(job, runners, timing) {
   const variables = h("div", {});
   const addVariable = (name = "", value = "") => {
     const line = h("p", {class: "variable"},
@@ -33,7 +49,7 @@ export function jobFields(job, runners, timing = []) {
     field("Payload", h("textarea", {name: "payload", rows: 8, spellcheck: "false"}, job.payload ?? "")),
     h("label", {}, h("input", {type: "checkbox", name: "strict", checked: job.strict === true}),
       " Strict: fail a shell script at its first failed command"),
-    h("fieldset", {}, h("legend", {}, "Environment"), variables,
+    h("fieldset", {name: "env_vars"}, h("legend", {}, "Environment"), variables,
       h("button", {type: "button", onclick: () => addVariable().firstChild.focus()}, "Add a variable")),
     h("fieldset", {class: "pairs"},
       h("legend", {}, timing.length ? "Timing and retries" : "Priority and retries"),
@@ -48,22 +64,18 @@ export function jobFields(job, runners, timing = []) {
   ];
 }
 
-/** Tells which fields of the original job are kept although the form has no controls for them. */
-export const keptNote = kept => Object.keys(kept).length > 0 &&
-  h("p", {class: "none"}, `Kept unchanged: ${Object.keys(kept).join(", ")}.`);
-
-/** The fields of a job that `jobFields` has no controls for. */
-export const otherFields = job => Object.fromEntries(Object.entries(job).filter(([name]) =>
-  ![...TEXTS, "timeout", "env_vars", "priority", "max_attempts", "retry_on", "resources", "require", "directory", "strict"].includes(name)));
-
-/** The job that a form with these fields describes, without its id. */
-export function readJob(data) {
+/**
+ * The job that a form with these fields describes, without its id.
+ * @param original the job that `jobFields` was given.
+ */
+export function readJob(data, original) {
   const names = data.getAll("env_name");
   const values = data.getAll("env_value");
   const variables = names.map((name, index) => [name, values[index]]).filter(([name]) => name);
   return {
     ...Object.fromEntries(TEXTS.map(name => [name, data.get(name)])),
     timeout: Number(data.get("timeout")), env_vars: Object.fromEntries(variables), ...readOptions(data),
+    ...Object.fromEntries(data.getAll("kept").map(name => [name, original[name]])),
   };
 }
 

@@ -1,5 +1,6 @@
-// The form fields and the display of a job's scheduling and retry options.
+// The form fields and the display of a job's options. The node says which options exist.
 
+import {connection} from "./connection.js";
 import {field} from "./dialog.js";
 import {h} from "./dom.js";
 import {jobLink, localTime, until} from "./format.js";
@@ -55,33 +56,54 @@ export function readOptions(data) {
 
 const futureTime = at => new Date(at ?? 0) < Date.now() ? "" : localTime(at);
 
-/** A job's options as names and values for display. */
-export const describeOptions = job => [
-  ["Depends on", job.after?.map(id => [jobLink(id), " "])],
-  ["Dependents", job.dependents?.map(id => [jobLink(id), " "])],
-  ["Arguments", job.args?.map(text => [h("code", {}, JSON.stringify(text)), " "])],
-  ["Secrets", Object.entries(job.secret_env ?? {}).map(([variable, name]) => `${name} as ${variable}`).join(", ")],
-  ["Input from", job.input_from && Object.entries(job.input_from).map(([name, id]) => [`${name}: `, jobLink(id), " "])],
-  ["Priority", job.priority],
-  ["Not before", job.run_at && new Date(job.run_at).toLocaleString()],
-  ["Start deadline", job.start_before && new Date(job.start_before).toLocaleString()],
-  ["Rules", ["strict", "always", "allow_failure"].filter(name => job[name]).join(", ")],
-  ["Allowed failure", job.allowed_failure],
-  ["Resources", resourcesText(job.resources)],
-  ["Required labels", job.require?.join(", ")],
-  ["Directory", job.directory],
-  ["Unique key", job.unique?.key],
-  ["Limit", job.limit && describeLimit(job.limit)],
-  ["Max attempts", job.max_attempts],
-  ["Retry on", conditionsText(job.retry_on)],
-  ["Backoff", job.backoff && describePauses(job.backoff)],
-];
-
 const describeLimit = ({key, concurrency, rate}) =>
   `${key}: ${concurrency} at a time${rate ? `, ${rate.starts} starts in ${rate.seconds} s` : ""}`;
 
 const describePauses = ({kind, seconds, max_seconds: most}) =>
   kind === "constant" ? `${seconds} s` : `${kind} from ${seconds} s to ${most} s`;
+
+const plainly = value => value === true ? "yes" : typeof value === "string" ? value : JSON.stringify(value);
+const commas = words => words.join(", ");
+const dateAndTime = at => new Date(at).toLocaleString();
+const upload = id => `upload ${id.slice(0, 12)}`;
+
+/** Labels and formats. A further option needs no entry: it is then shown by its name, with its plain value. */
+const FORMATS = {
+  priority: ["Priority"],
+  run_at: ["Not before", dateAndTime],
+  start_before: ["Start deadline", dateAndTime],
+  after: ["Depends on", ids => ids.map(id => [jobLink(id), " "])],
+  on_failure: ["If a dependency fails"],
+  strict: ["Strict"],
+  always: ["Always runs"],
+  allow_failure: ["May fail"],
+  limit: ["Limit", describeLimit],
+  unique: ["Unique key", ({key}) => key],
+  max_attempts: ["Max attempts"],
+  retry_on: ["Retry on", conditionsText],
+  backoff: ["Backoff", describePauses],
+  resources: ["Resources", resourcesText],
+  require: ["Required labels", commas],
+  directory: ["Directory"],
+  stdin: ["Standard input", upload],
+  inputs: ["Input files", upload],
+  args: ["Arguments", texts => texts.map(text => [h("code", {}, JSON.stringify(text)), " "])],
+  artifacts: ["Artifacts", commas],
+  input_from: ["Input from", sources => Object.entries(sources).map(([name, id]) => [`${name}: `, jobLink(id), " "])],
+  secret_env: ["Secrets", secrets => commas(Object.entries(secrets).map(([variable, name]) => `${name} as ${variable}`))],
+};
+
+/** Returns the label of an option, and its value for display. */
+export function describeOption(name, value) {
+  const [label = name[0].toUpperCase() + name.slice(1).replaceAll("_", " "), format = plainly] = FORMATS[name] ?? [];
+  return [label, format(value)];
+}
+
+/** Returns the node's table of job options. After a failover, the node may be older than 0.6.0 and have none. */
+export async function loadOptions() {
+  const {job_options: options} = await connection.call("node.features", {});
+  return options ?? Object.keys(FORMATS).map(name => ({name, is_copied: true, is_shown: true}));
+}
 
 /** Whether a job waits for its time, or for its next attempt. */
 export const isTimed = job => job.status === "queued" && new Date(job.not_before ?? 0) > Date.now();

@@ -4,7 +4,7 @@ import {connection} from "./connection.js";
 import {field, notify} from "./dialog.js";
 import {h} from "./dom.js";
 import {applyWarning, templateLink} from "./format.js";
-import {jobFields, keptNote, onSubmit, otherFields, readJob} from "./jobfields.js";
+import {jobFields, onSubmit, readJob} from "./jobfields.js";
 import {parameterFields, readParameters} from "./parameters.js";
 
 /** What becomes of a firing while the job before has not ended. */
@@ -69,14 +69,14 @@ function scheduleForm(runners, schedule, template) {
       h("datalist", {id: "zones"}, Intl.supportedValuesOf("timeZone").map(value => h("option", {value})))),
     template
       ? h("fieldset", {class: "pairs"}, h("legend", {}, "Template ", templateLink(template.name)), parameterFields(template, schedule.params))
-      : [jobFields(schedule.job, runners), keptNote(otherFields(schedule.job))],
+      : jobFields(schedule.job, runners),
     h("p", {class: "buttons"}, h("button", {class: "primary"}, schedule.name ? "Save" : "Create"))), data => save(data, schedule, template));
 }
 
 function readWork(data, schedule, template) {
   if (template) return {template: template.name, params: readParameters(data, template, schedule.params)};
-  const {caller_id: caller, ...job} = readJob(data);
-  return {job: {...otherFields(schedule.job), ...job, ...(caller && {caller_id: caller})}};
+  const {caller_id: caller, ...job} = readJob(data, schedule.job);
+  return {job: {...job, ...(caller && {caller_id: caller})}};
 }
 
 async function save(data, schedule, template) {
