@@ -3,21 +3,26 @@ import JSONRPC
 import JobFiles
 import JobModel
 
-/// Finds the options of a job that would change what its script does, without making it fail.
+/// Finds what would make a job's script do something else than it appears to, without making it fail.
 package enum ScriptWarnings {
   private static let maximumWarnings = 20
+  /// The event loop searches this much of a script for `&`. Beyond it, the job reports the processes that it leaves.
+  private static let backgroundSearchBytes = 32_768
   private static let workspace = "HERO_WORKSPACE"
   private static let wordSeparators = Set(" \t\n\"'`<>=;|&(),".utf8)
   private static let variableMarks = Set("${}".utf8)
 
   /// - Parameter inputs: what the script may call the files that are sent to the job.
   package static func about(_ job: JSONObject, inputs: [String] = []) -> [String] {
-    [escapedEcho(in: job), fileOutsideWorkspace(in: job, inputs: inputs)].compactMap { $0 }
+    [escapedEcho(in: job), unintendedBackground(in: job), fileOutsideWorkspace(in: job, inputs: inputs)].compactMap {
+      $0
+    }
   }
 
   package static func about(_ job: Job) -> [String] {
-    guard let options = job.options, job.rules.isStrict || options.directory != nil else { return [] }
-    var fields = JSONObject(members: options.members)
+    guard job.rules.isStrict || job.options?.directory != nil || mayStartBackground(job.payload) else { return [] }
+    var fields = JSONObject(members: job.options?.members ?? [])
+    fields["executor"] = .string(job.executor.rawValue)
     fields["payload"] = .string(job.payload)
     return about(fields)
   }
@@ -54,6 +59,46 @@ package enum ScriptWarnings {
       }
     }
     return nil
+  }
+
+  /// An `&` that starts a command in the background, although it looks like a part of a redirection or a URL.
+  private static func unintendedBackground(in job: JSONObject) -> String? {
+    guard (job["executor"]?.stringValue ?? "shell").isExactly("shell"), let whole = job["payload"]?.stringValue,
+      mayStartBackground(whole)
+    else { return nil }
+    let script = String(decoding: whole.utf8.prefix(backgroundSearchBytes), as: UTF8.self)
+    let shell = interpreter(of: script)
+    guard ["sh", "dash", "bash"].containsExactly(shell) else { return nil }
+    let commands = ShellCommands(script)
+    if let written = commands.combinedRedirection, !shell.isExactly("bash"), job["strict"] != .bool(true) {
+      return "sh reads \(written) as &, so the command before it runs in the background and its output is not "
+        + "redirected; write \(written.dropFirst())FILE 2>&1, or begin the script with #!/bin/bash"
+    }
+    guard commands.hasUnquotedQuery else { return nil }
+    return "an unquoted & cuts a URL short and runs its command in the background; put the URL in quotes"
+  }
+
+  /// Spares most scripts the parser.
+  private static func mayStartBackground(_ script: String) -> Bool {
+    var (previous, hasQuery) = (0 as UInt8, false)
+    for byte in script.utf8.prefix(backgroundSearchBytes) {
+      if previous == UInt8(ascii: "&"), byte == UInt8(ascii: ">") || hasQuery && LiteralVariables.isNameByte(byte) {
+        return true
+      }
+      if byte == UInt8(ascii: "?") { hasQuery = true } else if byte == UInt8(ascii: "\n") { hasQuery = false }
+      previous = byte
+    }
+    return false
+  }
+
+  /// The name of the program that a script's `#!` line starts, also through `env`.
+  private static func interpreter(of script: String) -> String {
+    guard script.utf8.starts(with: "#!".utf8) else { return "sh" }
+    let line = script.utf8.dropFirst(2).prefix(256).prefix { $0 != UInt8(ascii: "\n") }
+    let names = line.split { $0 <= UInt8(ascii: " ") }
+      .filter { $0.first != UInt8(ascii: "-") && !$0.contains(UInt8(ascii: "=")) }
+      .map { String(decoding: $0, as: UTF8.self).fields(separatedBy: "/").last ?? "" }
+    return names.first { !$0.isExactly("env") } ?? "sh"
   }
 
   /// With `directory`, a relative path no longer leads to the job's inputs and artifacts.

@@ -12,6 +12,10 @@ struct ShellCommands {
   }
 
   private(set) var all: [[Word]] = []
+  /// The first `&>` or `&>>`, which only bash takes as one operator.
+  private(set) var combinedRedirection: String?
+  /// Whether an `&` ends a command in the middle of a URL's query.
+  private(set) var hasUnquotedQuery = false
   private var rest: ArraySlice<UInt8>
   private var level = Level()
   private var outer: [Level] = []
@@ -56,7 +60,10 @@ struct ShellCommands {
       endWord()
       if byte == UInt8(ascii: "<"), skip("<") { awaitsDelimiter = !skip("<") }
       _ = skip(awaitsDelimiter ? "-" : "&")
-    case ";", "&", "|", "`": endCommand()
+    case "&":
+      if !skip("&") { noteBackground() }
+      endCommand()
+    case ";", "|", "`": endCommand()
     case "(":
       endCommand()
       level.openParentheses += 1
@@ -67,6 +74,15 @@ struct ShellCommands {
       endCommand()
       skipHereDocuments()
     default: append([byte])
+    }
+  }
+
+  private mutating func noteBackground() {
+    if rest.first == UInt8(ascii: ">") {
+      if combinedRedirection == nil { combinedRedirection = rest.starts(with: ">>".utf8) ? "&>>" : "&>" }
+    } else if let word = level.word, word.contains(UInt8(ascii: "?")), word.contains(UInt8(ascii: "=")) {
+      let name = rest.prefix(while: LiteralVariables.isNameByte)
+      if !name.isEmpty, rest.dropFirst(name.count).first == UInt8(ascii: "=") { hasUnquotedQuery = true }
     }
   }
 

@@ -148,7 +148,10 @@ struct Pipeline {
   /// Prints the warnings that do not depend on a runner or on a command's options.
   func warnWithoutNode() {
     var steps = self.steps
-    for index in steps.indices { stepDefaults.fill(&steps[index].fields, at: "steps.\(steps[index].name)") }
+    for index in steps.indices {
+      stepDefaults.fill(&steps[index].fields, at: "steps.\(steps[index].name)")
+      if file.fields["strict"] == .bool(true) { steps[index].fields.inheritStrict() }
+    }
     warn(SettingWarnings().about(.pipeline(steps), variables: stepDefaults.variables.keys))
   }
 
