@@ -28,7 +28,7 @@ extension ClusterNode {
 package enum ClusterVersions {
   package static let peerProtocols = SWIM.supportedProtocols
   /// Names the oldest release that may use data with this protocol floor. The store's schema excludes those before 0.3.0.
-  package static func oldestRelease(floor: UInt8) -> String { floor < 8 ? "0.3.0" : "0.4.0" }
+  package static func oldestRelease(floor: UInt8) -> String { floor < 8 ? "0.3.0" : floor < 9 ? "0.4.0" : "0.6.0" }
   /// The format of the `records` file.
   package static let records = 2
 }

@@ -41,7 +41,8 @@ struct ExportHeader: Hashable {
   /// Version 3 adds templates and their runs, services, stored webhooks, resources, `late_after_seconds`, the times and
   /// links of files, and patterns of artifacts.
   /// Version 4 adds the fields that need peer protocol 8; docs/reference/formats.md lists them.
-  static let version: Int64 = 4
+  /// Version 5 adds `wait_for`.
+  static let version: Int64 = 5
   /// The version of an export that has none of the later additions.
   static let baseVersion: Int64 = 2
 
@@ -119,8 +120,17 @@ extension ExportLine {
 extension ExportHeader {
   /// The lowest version whose readers understand all that a source holds.
   static func lowestVersion(for source: any ExportSource) -> Int64 {
+    if source.records.contains(where: needsVersion5) { return 5 }
     if source.records.contains(where: needsVersion4) { return 4 }
     return source.hasNewerFiles || source.records.contains(where: needsVersion3) ? 3 : baseVersion
+  }
+
+  private static func needsVersion5(_ record: Record) -> Bool {
+    if record.kind == .template { return Template(record)?.jobFeatures.contains(.waitFor) == true }
+    if record.kind == .schedule, !record.isRemoved {
+      return Schedule(name: ScheduleName(trusted: record.name.rawValue), body: record.body)?.job.options?.waitFor != nil
+    }
+    return record.subject == .protocolFloor(ClusterFeature.waitFor.version)
   }
 
   private static func needsVersion4(_ record: Record) -> Bool {

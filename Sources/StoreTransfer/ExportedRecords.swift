@@ -31,10 +31,12 @@ extension JSON {
       add("env_vars", .object(JSONObject(members: variables.map { ($0.key.rawValue, .string($0.value)) })))
     }
     // A reader of version 2 would drop the mark, but refuses a list. A resumed export's header may predate the template.
-    // Likewise, a reader of version 3 refuses an object. A node without a cluster has no record that raises its header.
+    // Likewise, a reader of version 3 refuses an object, and one of version 4 an object without "v4". A node without a
+    // cluster has no record that raises its header.
     if let text = job.options?.text {
       let plain = job.runMark == nil ? JSON.string(text) : JSON(strings: [text])
-      add("options", job.needsExportVersion4 ? JSON.object(["v4": .string(text)]) : plain)
+      let key = job.options?.waitFor == nil ? "v4" : "v5"
+      add("options", job.needsExportVersion4 ? JSON.object(JSONObject(members: [(key, .string(text))])) : plain)
     }
     if !job.features.isEmpty { members += job.attachments.storedMembers }
     add("not_before", record.notBefore.map { .string("\($0)") })
@@ -70,8 +72,8 @@ extension RegisteredRunner {
 
 extension WholeJob {
   init(_ fields: ExportFields) throws(ExportLineError) {
-    var options =
-      fields.object["options"]?.strings?.joined(separator: " ") ?? fields.object["options"]?["v4"]?.stringValue
+    let written = fields.object["options"]
+    var options = written?.strings?.joined(separator: " ") ?? (written?["v4"] ?? written?["v5"])?.stringValue
     if options == nil { options = try fields.optional("options", fields.text) }
     let job = Job(
       id: try fields.name("id"), callerID: try fields.text("caller_id"), contextID: try fields.text("context_id"),

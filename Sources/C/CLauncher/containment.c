@@ -131,14 +131,7 @@ static void kill_children(pid_t process, int generations) {
    fork and end faster than they become children of this one. */
 void kill_descendants(int round) { kill_children(getpid(), round < 2 ? 1 : 4); }
 
-struct descendant {
-  pid_t process, parent;
-};
-/* Bounds the search in a job that keeps forking. Processes beyond it are killed after the grace period. */
-enum { MOST_DESCENDANTS = 8192 };
-
-/* Appends the children of all threads of `parent`, and returns the new count. */
-static int list_children(pid_t parent, struct descendant *list, int count) {
+int list_children(pid_t parent, struct descendant *list, int count) {
   char path[64];
   snprintf(path, sizeof path, "/proc/%d/task", parent);
   DIR *threads = opendir(path);

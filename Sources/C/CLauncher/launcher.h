@@ -33,6 +33,8 @@ enum {
   FLAG_DIRECTORY = 1024,      /* the job's first word is a directory, which it enters with its own rights */
   FLAG_STOP_GROUP = 2048,     /* only the main process's group gets the stop signal */
   FLAG_STOP_MAIN = 4096,      /* only the main process gets it, and the others are killed when that exits */
+  FLAG_LEFTOVERS = 8192,      /* after a successful exit, the others get a grace period, and are named (leftovers.c) */
+  FLAG_WAIT_ALL = 16384,      /* the job ends with its last process; excludes FLAG_LEFTOVERS and FLAG_STOP_MAIN */
 };
 
 /* The upper half of `flags` is the signal that asks the job to stop, or 0 for SIGTERM. */
@@ -87,10 +89,20 @@ struct order {
   int64_t deadline; /* the command must not start at or after this CLOCK_BOOTTIME, in milliseconds; 0 for no limit */
   /* The report, zero until the launcher writes it. */
   uint64_t failed_step, error; /* enum step, and errno(3), if the job could not be started */
-  uint64_t has_ended, status;  /* 1 and the status of wait(2), once the job's main process has ended */
+  uint64_t has_ended, status;  /* 1 and the status of wait(2), once the job's main process has ended;
+                                  with FLAG_WAIT_ALL, once all its processes have */
   uint64_t survivors;          /* 1 if a process of the job could not be killed */
   uint64_t main_ended, main_status; /* like `has_ended` and `status`, but written by the sandbox's init */
   uint64_t cpu_microseconds, peak_kibibytes; /* the sum and the maximum over the reaped processes (getrusage(2)) */
+};
+
+enum { MOST_NAMES = 6, NAME_SIZE = 16 };
+
+/* With FLAG_LEFTOVERS, this part of the report follows the order's `size` bytes, unaligned. It is not in the header,
+   because a node reads the reports of the launchers that another release started before a restart in place. */
+struct leftovers {
+  uint64_t count;                    /* the processes that were killed */
+  char names[MOST_NAMES][NAME_SIZE]; /* the first distinct names, padded with NUL */
 };
 
 /* The argv and envp for execve(2). */
@@ -129,8 +141,37 @@ int limit_processes(const struct order *order);
 
 /* Kills this process's children and, from the third round on, deeper descendants too. */
 void kill_descendants(int round);
-/* Sends a signal to this process's descendants outside the process group `group`. */
+/* Sends a signal to this process's descendants outside the process group `group`, or to all of them if that is 0. */
 void terminate_other_groups(pid_t group, int number);
+
+struct descendant {
+  pid_t process, parent;
+};
+/* Bounds the search in a job that keeps forking. Processes beyond it are killed after the grace period. */
+enum { MOST_DESCENDANTS = 8192 };
+
+/* Appends the children of all threads of `parent`, and returns the new count. */
+int list_children(pid_t parent, struct descendant *list, int count);
+
+/* leftovers.c */
+
+/* In milliseconds. */
+enum { SURVEY_INTERVAL = 10 };
+
+/* The progress of the grace period of leftover processes. It starts as zero. */
+struct grace {
+  int64_t started_at, surveyed_at, used;
+  uint64_t cpu_ticks;
+};
+
+/* Call it every SURVEY_INTERVAL while children remain. Returns 0 when they are to be killed, and has then written
+   `struct leftovers`. */
+int extends_grace(struct order *order, struct grace *grace, int must_end);
+
+/* main.c */
+
+/* The time of CLOCK_BOOTTIME. */
+int64_t milliseconds(void);
 
 /* order.c */
 
@@ -175,7 +216,8 @@ enum step enter_sandbox(const struct work *work);
 enum step filter_system_calls(const struct work *work);
 
 /* The main loop of the sandbox's init: waits for the job's main process, records its status and exits, which kills
-   every other process in the sandbox (pid_namespaces(7)). After SIGTERM it waits for those too. */
+   every other process in the sandbox (pid_namespaces(7)). After SIGTERM, or with FLAG_WAIT_ALL, it waits for
+   those too. */
 _Noreturn void run_sandbox_init(struct order *order, pid_t job);
 
 #endif

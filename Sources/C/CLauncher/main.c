@@ -6,7 +6,7 @@
    empty environment, is statically linked, and looks nothing up. It is a subreaper (prctl(2)), so even daemonized
    processes are reparented to it. It kills them when the job's main process exits, on SIGQUIT, and when the node exits
    (LIFE_DESCRIPTOR). It forwards SIGTERM to all of them, and then waits for all, not only for the main process,
-   unless the order has FLAG_STOP_MAIN.
+   unless the order has FLAG_STOP_MAIN. FLAG_LEFTOVERS and FLAG_WAIT_ALL delay the kill after the main process's exit.
 
    A wrapper such as bwrap runs with the job's privileges but the node's environment. It runs the launcher again
    (FLAG_INNER), which executes the command with the job's environment. The launcher's own arguments decide nothing,
@@ -52,6 +52,13 @@ static void on_signal(int number) {
   if (number != SIGCHLD) was_signalled = 1;
   if (number == SIGTERM) got_sigterm = 1;
   if (number == SIGQUIT) must_kill = 1;
+}
+
+/* Returns whether SIGTERM or SIGQUIT has arrived. One that is still pending would hit the next job. */
+static int is_told_to_end(void) {
+  sigset_t pending;
+  sigpending(&pending);
+  return was_signalled || sigismember(&pending, SIGTERM) || sigismember(&pending, SIGQUIT);
 }
 
 /* Executes a command; returns if that failed. A name without a slash is looked up in the PATH of its own environment. */
@@ -109,7 +116,7 @@ static int die_with_parent(pid_t parent) {
   return prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent ? 0 : -1;
 }
 
-static int64_t milliseconds(void) {
+int64_t milliseconds(void) {
   struct timespec time;
   clock_gettime(CLOCK_BOOTTIME, &time);
   return (int64_t)time.tv_sec * 1000 + time.tv_nsec / 1000000;
@@ -238,11 +245,6 @@ static pid_t start(const struct work *work) {
   return child;
 }
 
-/* Signals the job's process group, or its main process if that has not called setsid(2) yet. */
-static void signal_job(pid_t job, int number) {
-  if (kill(-job, number) != 0) kill(job, number);
-}
-
 /* Kills every process in the job's control group atomically, even a fork bomb (cgroup.kill). */
 static void kill_group(void) {
   int file = openat(GROUP_DESCRIPTOR, "cgroup.kill", O_WRONLY | O_CLOEXEC);
@@ -253,13 +255,19 @@ static void kill_group(void) {
   close(file);
 }
 
+/* The job's main process, or the init of its sandbox. */
+struct main_process {
+  pid_t id;
+  int has_ended, status;
+};
+
 /* Reaps exited children. Returns whether any children remain. */
-static int reap(struct order *order, pid_t job, int is_in_grace) {
+static int reap(struct order *order, struct main_process *job, int spares_group) {
   siginfo_t end = {0};
   /* Kill the process group before reaping its leader, while its ID cannot be reused. */
-  if (!is_in_grace && !order->has_ended && waitid(P_PID, job, &end, WEXITED | WNOHANG | WNOWAIT) == 0 &&
-      end.si_pid == job) {
-    kill(-job, SIGKILL);
+  if (!spares_group && !job->has_ended && waitid(P_PID, job->id, &end, WEXITED | WNOHANG | WNOWAIT) == 0 &&
+      end.si_pid == job->id) {
+    kill(-job->id, SIGKILL);
   }
   for (;;) {
     int status;
@@ -270,50 +278,95 @@ static int reap(struct order *order, pid_t job, int is_in_grace) {
     order->cpu_microseconds += (usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) * UINT64_C(1000000);
     order->cpu_microseconds += usage.ru_utime.tv_usec + usage.ru_stime.tv_usec;
     if ((uint64_t)usage.ru_maxrss > order->peak_kibibytes) order->peak_kibibytes = usage.ru_maxrss;
-    if (reaped != job) continue;
+    /* A later process of the job may get the same ID. */
+    if (reaped != job->id || job->has_ended) continue;
     /* In a sandbox, `job` is the init process, so prefer the status that it recorded for the job's main process. */
-    order->status = order->main_ended ? order->main_status : (uint64_t)status;
-    order->has_ended = 1;
+    job->status = order->main_ended ? (int)order->main_status : status;
+    job->has_ended = 1;
   }
 }
 
+/* Returns whether the ID of the job's process group is still the job's: an unreaped member keeps it from being reused. */
+static int holds_group(const struct main_process *job) {
+  siginfo_t end;
+  return !job->has_ended || waitid(P_PGID, job->id, &end, WEXITED | WNOHANG | WNOWAIT) == 0;
+}
+
+/* Signals the job's process group, or its main process if that has not called setsid(2) yet. */
+static void signal_job(const struct main_process *job, int number) {
+  if (holds_group(job) && kill(-job->id, number) != 0 && !job->has_ended) kill(job->id, number);
+}
+
+/* Asks the job's processes to end. Returns whether to wait for all of them. */
+static int forward_stop(const struct order *order, const struct main_process *job) {
+  /* A sandbox's init forwards the signal itself. */
+  int number = order->flags & FLAG_SANDBOX ? SIGTERM : stop_signal(order);
+  if (order->flags & FLAG_STOP_MAIN) {
+    kill(job->id, number);
+    return 0;
+  }
+  if (!(order->flags & (FLAG_SANDBOX | FLAG_STOP_GROUP))) terminate_other_groups(holds_group(job) ? job->id : 0, number);
+  signal_job(job, number);
+  return 1;
+}
+
+static void report_end(struct order *order, const struct main_process *job) {
+  order->status = job->status;
+  order->has_ended = job->has_ended;
+}
+
+/* Kills and reaps the job's remaining processes. */
+static void kill_all(struct order *order, struct main_process *job) {
+  int64_t deadline = milliseconds() / 1000 + kill_seconds;
+  signal_job(job, SIGKILL);
+  if (order->flags & FLAG_GROUP) kill_group();
+  int round = 0;
+  do {
+    report_end(order, job);
+    kill_descendants(round++);
+    if (milliseconds() / 1000 > deadline) {
+      order->survivors = 1;
+      return;
+    }
+    /* Catching a process that keeps forking takes polling faster than it forks. */
+    struct timespec pause = {.tv_nsec = round < 3 ? 1000000 : 20000};
+    ppoll(0, 0, &pause, &waiting_mask);
+  } while (reap(order, job, 0));
+}
+
 /* Forwards signals and reaps children until all the job's processes are gone. */
-static void supervise(struct order *order, pid_t job) {
+static void supervise(struct order *order, struct main_process *job) {
   struct pollfd life = {.fd = LIFE_DESCRIPTOR};
-  int64_t deadline = 0;
+  struct grace grace = {0};
+  /* A sandbox's init implements these flags itself. */
+  uint64_t flags = order->flags & FLAG_SANDBOX ? 0 : order->flags;
+  int waits_for_all = (flags & FLAG_WAIT_ALL) != 0, has_grace = (flags & FLAG_LEFTOVERS) != 0;
   /* A shell dies of SIGTERM immediately, while the program that it started may need the whole grace period. */
-  int is_in_grace = 0;
-  for (int round = 0; reap(order, job, is_in_grace);) {
-    if ((order->has_ended && !is_in_grace) || must_kill) {
-      if (round == 0) {
-        deadline = milliseconds() / 1000 + kill_seconds;
-        if (!order->has_ended) signal_job(job, SIGKILL);
-        if (order->flags & FLAG_GROUP) kill_group();
-      }
-      kill_descendants(round++);
-      if (milliseconds() / 1000 > deadline) {
-        order->survivors = 1;
-        return;
-      }
-      /* Catching a process that keeps forking takes polling faster than it forks. */
-      struct timespec pause = {.tv_nsec = round < 3 ? 1000000 : 20000};
-      ppoll(0, 0, &pause, &waiting_mask);
-      continue;
+  int is_stopping = 0;
+  for (;;) {
+    int has_children = reap(order, job, is_stopping || waits_for_all || has_grace);
+    /* The main process's success must not hide that the rest of the job was ended. */
+    if ((order->flags & FLAG_WAIT_ALL) && job->has_ended && job->status == 0 && (must_kill || is_told_to_end())) {
+      job->status = must_kill ? SIGKILL : stop_signal(order);
     }
-    if (got_sigterm && !order->has_ended && (order->flags & FLAG_STOP_MAIN)) {
-      got_sigterm = 0;
-      kill(job, order->flags & FLAG_SANDBOX ? SIGTERM : stop_signal(order));
-    } else if (got_sigterm && !order->has_ended) {
-      got_sigterm = 0;
-      is_in_grace = 1;
-      /* A sandbox's init forwards the signal itself. */
-      if (!(order->flags & (FLAG_SANDBOX | FLAG_STOP_GROUP))) terminate_other_groups(job, stop_signal(order));
-      signal_job(job, order->flags & FLAG_SANDBOX ? SIGTERM : stop_signal(order));
+    if (!has_children) break;
+    if (!waits_for_all) report_end(order, job);
+    int is_over = job->has_ended && !is_stopping && !waits_for_all;
+    int lingers = is_over && has_grace && job->status == 0 && extends_grace(order, &grace, must_kill || got_sigterm);
+    if (must_kill || (is_over && !lingers)) {
+      kill_all(order, job);
+      break;
     }
-    int events = ppoll(&life, 1, has_rules() ? &(struct timespec){.tv_sec = 1} : 0, &waiting_mask);
-    if (events == 0) forget_rules();
+    if (got_sigterm && (!job->has_ended || (waits_for_all && !is_stopping))) {
+      got_sigterm = 0;
+      is_stopping = forward_stop(order, job);
+    }
+    struct timespec pause = {.tv_sec = !lingers, .tv_nsec = lingers ? SURVEY_INTERVAL * 1000000 : 0};
+    int events = ppoll(&life, 1, lingers || has_rules() ? &pause : 0, &waiting_mask);
+    if (events == 0 && !lingers) forget_rules();
     if (events > 0) must_kill = 1;
   }
+  report_end(order, job);
 }
 
 /* Runs inside a wrapper: executes the command with the job's environment. */
@@ -359,15 +412,8 @@ static int run(struct order *order) {
   if (order->flags & FLAG_BEGIN) close(BEGIN_DESCRIPTOR);
   /* Close these copies of the job's streams, so that the node sees EOF when the job exits. */
   close_range(0, 2, 0);
-  supervise(order, child);
+  supervise(order, &(struct main_process){.id = child});
   return 0;
-}
-
-/* Returns whether SIGTERM or SIGQUIT has arrived. One that is still pending would hit the next job. */
-static int is_told_to_end(void) {
-  sigset_t pending;
-  sigpending(&pending);
-  return was_signalled || sigismember(&pending, SIGTERM) || sigismember(&pending, SIGQUIT);
 }
 
 /* Returns whether the launcher may run another job: only after an ordinary exit that left nothing behind. */

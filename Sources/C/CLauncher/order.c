@@ -12,10 +12,15 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+/* The bytes of an order with its whole report. */
+static uint64_t extent(const struct order *order) {
+  return order->size + (order->flags & FLAG_LEFTOVERS ? sizeof(struct leftovers) : 0);
+}
+
 struct order *map_order(void) {
   static struct order *order;
   static uint64_t mapped;
-  if (!order || order->size > mapped) {
+  if (!order || extent(order) > mapped) {
     struct stat status;
     if (fstat(ORDER_DESCRIPTOR, &status) != 0) return 0;
     if ((uint64_t)status.st_size < sizeof(struct order)) {
@@ -27,7 +32,8 @@ struct order *map_order(void) {
     order = mmap(0, mapped, PROT_READ | PROT_WRITE, MAP_SHARED, ORDER_DESCRIPTOR, 0);
     if (order == MAP_FAILED) return order = 0;
   }
-  if (order->version == ORDER_VERSION && order->size >= sizeof(struct order) && order->size <= mapped) return order;
+  int fits = order->size >= sizeof(struct order) && order->size <= mapped && extent(order) <= mapped;
+  if (order->version == ORDER_VERSION && fits) return order;
   errno = EPROTO;
   return 0;
 }

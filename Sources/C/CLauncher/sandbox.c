@@ -194,22 +194,31 @@ void run_sandbox_init(struct order *order, pid_t job) {
   sigaddset(&awaited, SIGTERM);
   /* Close everything: init must neither keep the job's streams open nor hold host descriptors in the sandbox. */
   close_range(0, ~0U, 0);
-  for (int is_in_grace = 0;;) {
+  struct grace grace = {0};
+  int waits_for_all = (order->flags & FLAG_WAIT_ALL) != 0, has_grace = (order->flags & FLAG_LEFTOVERS) != 0;
+  for (int has_ended = 0, is_stopping = 0, is_cut_short = 0;;) {
     int status;
     pid_t reaped;
     while ((reaped = waitpid(-1, &status, WNOHANG)) > 0) {
-      if (reaped != job) continue;
+      if (reaped != job || has_ended) continue;
       order->main_status = status;
-      order->main_ended = 1;
+      has_ended = 1;
     }
-    if (order->main_ended && (!is_in_grace || reaped < 0)) _exit(0);
+    /* Without this mark, a kill of init counts as the job's. */
+    order->main_ended = has_ended && (!waits_for_all || reaped < 0);
+    if (has_ended && reaped < 0) _exit(0);
+    int is_over = has_ended && !is_stopping && !waits_for_all;
+    if (is_over && !(has_grace && order->main_status == 0 && extends_grace(order, &grace, is_cut_short))) _exit(0);
     /* All signals are blocked, so none is missed. */
-    if (sigwaitinfo(&awaited, 0) != SIGTERM) continue;
-    if (order->flags & FLAG_STOP_MAIN) {
+    struct timespec pause = {.tv_nsec = SURVEY_INTERVAL * 1000000};
+    if (sigtimedwait(&awaited, 0, is_over ? &pause : 0) != SIGTERM) continue;
+    if (is_over) {
+      is_cut_short = 1;
+    } else if (order->flags & FLAG_STOP_MAIN) {
       kill(job, stop_signal(order));
-      continue;
+    } else {
+      is_stopping = 1;
+      if (!(order->flags & FLAG_STOP_GROUP) || kill(-job, stop_signal(order)) != 0) kill(-1, stop_signal(order));
     }
-    is_in_grace = 1;
-    if (!(order->flags & FLAG_STOP_GROUP) || kill(-job, stop_signal(order)) != 0) kill(-1, stop_signal(order));
   }
 }

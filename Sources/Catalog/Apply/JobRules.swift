@@ -19,11 +19,10 @@ extension RunnerSettings {
 extension Job {
   /// What the executor `echo` would refuse, since it starts no process. The reason continues the field's name.
   package var echoRefusal: (field: String, reason: String)? {
-    for (field, feature) in [("directory", JobFeatures.directory), ("wait_for", .waitForAll)]
-    where features.contains(feature) {
-      return (field, "needs an executor that starts a process, not \"\(executor)\"")
+    if features.contains(.directory) {
+      return ("directory", "needs an executor that starts a process, not \"\(executor)\"")
     }
-    return features.isSubset(of: .secrets) ? nil : ("executor", "\"\(executor)\" takes no arguments or files")
+    return features.isSubset(of: .withoutProcess) ? nil : ("executor", "\"\(executor)\" takes no arguments or files")
   }
 }
 

@@ -102,6 +102,7 @@ extension Job {
     var options = JobOptions(text: nil, attachments: JobAttachments { json[$0] }) ?? .plain
     options.rules.isStrict = json["strict"] == .bool(true)
     options.directory = text("directory")
+    options.waitFor = text("wait_for").flatMap { WaitFor(rawValue: $0) }
     self.init(
       id: JobID(trusted: id), callerID: caller, contextID: context, payload: payload,
       runner: RunnerName(trusted: runner), executor: ExecutorName(trusted: executor), timeoutSeconds: timeout,

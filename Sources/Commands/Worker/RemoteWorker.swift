@@ -190,6 +190,7 @@ actor RemoteWorker {
     added["peak_memory_bytes"] = usage?.peakMemoryBytes.map { .int(Int64($0)) }
     added["masked"] = usage?.masked?.json
     added["output_times"] = usage?.times?.json
+    added["leftovers"] = outcome.isSuccess ? usage?.leftovers?.json : nil
     if fetchesWithFinish, stopRequests == 0, !lacksResources, !held.contains(lease) {
       let requestedAt = ContinuousClock.now
       var next = request(for: 1)
@@ -210,6 +211,11 @@ actor RemoteWorker {
   ) async throws(ClientError) -> JSON {
     let extended = JSONObject(members: params.members + fields.members)
     do throws(ClientError) { return try await node.client.call(method, .object(extended)) } catch {
+      if fields["leftovers"] != nil, error.has(ErrorCode.invalidParams) {
+        // Release 0.5.0 knows the others.
+        let rest = JSONObject(members: fields.members.filter { $0.key != "leftovers" })
+        return try await call(method, params, adding: rest)
+      }
       if fields["output_times"] != nil, !error.isTransient, !error.has(ErrorCode.wrongState) {
         // Release 0.3.0 does not know them, and they may have made the request too large.
         let rest = JSONObject(members: fields.members.filter { $0.key != "output_times" })

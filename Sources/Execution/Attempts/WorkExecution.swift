@@ -207,7 +207,7 @@ public actor WorkExecution {
       let reason = "this \(attempt.lease == nil ? "node" : "worker") has no executor \"\(job.executor)\""
       return .notStarted(reason, .machine)
     }
-    guard job.features.isSubset(of: .secrets) else {
+    guard job.features.isSubset(of: .withoutProcess) else {
       let reason = "executor \"\(job.executor)\" takes no arguments or files"
       return AttemptReport(.aborted(reason), summary: reason)
     }
@@ -229,6 +229,7 @@ public actor WorkExecution {
       .map { "\($0.key)=\($0.value)" },
       wrapperEnvironment: { settings.environment(of: executor).map { "\($0.key)=\($0.value)" } }, by: launcher,
       groupBoundsProcesses: groups?.boundsProcesses ?? false)
+    order.leftovers = job.options?.waitFor == .all ? .wait : .report
     // If this process is paused before the spawn, the job may be running elsewhere by the time it resumes.
     let leaseEnd = attempt.deadline
     order.deadline = processes.assumeIsolated { $0.deadlineMilliseconds(orEarlier: leaseEnd) }
@@ -298,7 +299,7 @@ public actor WorkExecution {
       let isFromEnv = message.hasPrefix("/usr/bin/env: ") || message.hasPrefix("env: ")
       if isFromEnv, await health.confirmFault(of: executor, executor.describeLaunchFailure(error)) { throw error }
     }
-    return await process.report(ending, timeoutSeconds: seconds)
+    return await process.report(ending, timeoutSeconds: seconds, notesLeftovers: job.options?.waitFor == nil)
   }
 
   /// Describes a failed launch. A shortage or an expired lease is not the job's fault.

@@ -2,9 +2,14 @@ import JobModel
 
 extension JobProcess {
   /// Describes the attempt, once `run` has returned `ending` and the output is complete.
-  func report(_ ending: JobEnding, timeoutSeconds: Double) -> AttemptReport {
+  func report(_ ending: JobEnding, timeoutSeconds: Double, notesLeftovers: Bool) -> AttemptReport {
     var report = describe(ending, timeoutSeconds: timeoutSeconds)
-    (report.usage, report.isStreamed) = (usage, isStreamed)
+    report.usage = usage
+    if notesLeftovers, report.end.isSuccess, let leftovers {
+      warn(leftovers.note)
+      report.leftovers = leftovers
+    }
+    report.isStreamed = isStreamed
     let (stdout, stderr) = replacements
     report.masked = MaskCounts(stdout: stdout, stderr: stderr, result: report.end.isSuccess ? stdout : 0)
     report.times = clock.times

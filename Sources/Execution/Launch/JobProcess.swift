@@ -56,6 +56,8 @@ package actor JobProcess {
   private var outputHandler: (@Sendable ([UInt8], _ isStderr: Bool) -> Void)?
   /// After `run`: what the job consumed, if its launcher could tell.
   private(set) var usage: ResourceUsage?
+  /// After `run`: the processes that outlived a successful main process, and were killed.
+  private(set) var leftovers: LeftoverProcesses?
   private let oomKills: OOMKillCounter
   private let oomKillsAtStart: Int?
 
@@ -144,6 +146,7 @@ package actor JobProcess {
     if let cause { return cause }
     guard case .ended(let status, let hasSurvivors) = report else { return .lost(signal: launcherSignal) }
     self.hasSurvivors = hasSurvivors
+    if status.signal == 0, status.code == 0 { leftovers = launcher?.leftovers(maskedBy: masks.first?.restarted) }
     // The kernel kills its victim before the rest of the group, so a shell may see that and exit first.
     let mayLackMemory = status.signal == SIGKILL || group?.declaredMemory != nil
     if mayLackMemory, let events = group?.memoryEvents, events["oom_kill", default: 0] > 0 {
@@ -343,8 +346,11 @@ package actor JobProcess {
   /// Before `run`: dates the output from the attempt's start instead of the launch.
   func countTime(from start: ContinuousClock.Instant) { clock.backdate(by: start.duration(to: .now)) }
 
-  /// Before `run`: adds a line to the job's standard error.
-  func warn(_ text: String) { capture(masked: Array("hero-supervisor: warning: \(text)\n".utf8), isStderr: true) }
+  /// Before `run` or after `close`: adds a line to the job's standard error.
+  func warn(_ text: String) {
+    let start = [nil, UInt8(ascii: "\n")].contains(stderr.lastByte) ? "" : "\n"
+    capture(masked: Array("\(start)hero-supervisor: warning: \(text)\n".utf8), isStderr: true)
+  }
 
   /// Copies a file to standard input as fast as the job reads it.
   private func feed(_ file: OpenFile) async {

@@ -1,6 +1,7 @@
 import EventLoop
 import ExactText
 import Glibc
+import JobModel
 
 /// What the launcher is to start, and with which rights; `Sources/C/CLauncher/launcher.h` describes the bytes.
 package struct LaunchOrder: Sendable {
@@ -38,6 +39,15 @@ package struct LaunchOrder: Sendable {
   var stopsOnlyMainGroup = false
   /// Whether only the main process gets it. The others are killed when that exits.
   var stopsOnlyMainProcess = false
+  /// What becomes of the processes that outlive the main one.
+  var leftovers = LeftoverRule.kill
+
+  enum LeftoverRule: Sendable {
+    case kill
+    /// After a successful exit they get a moment to end. The launcher then names and kills them.
+    case report
+    case wait
+  }
 
   package static let version: UInt64 = 8
   /// The header consists of 28 fields of 64 bits.
@@ -46,6 +56,10 @@ package struct LaunchOrder: Sendable {
   static let reportOffset = 19 * 8
   /// The byte offset of the CPU time and the peak memory.
   static let usageOffset = 26 * 8
+  /// The bit of `flags` which says that `struct leftovers` follows the order, and the size of that.
+  static let leftoversFlag: UInt64 = 8192
+  static let leftoversSize = 8 + LeftoverProcesses.maximumNames * processNameSize
+  static let processNameSize = 16
   private static let unsetLimit = UInt64.max
   /// Added to the node's nice value, so that jobs run at a lower priority.
   static let niceIncrement: UInt64 = 5
@@ -74,6 +88,8 @@ package struct LaunchOrder: Sendable {
     if startDirectory != nil { flags |= 1024 }
     if stopsOnlyMainGroup { flags |= 2048 }
     if stopsOnlyMainProcess { flags |= 4096 }
+    if leftovers == .report { flags |= Self.leftoversFlag }
+    if leftovers == .wait { flags |= 16384 }
     if let stopSignal { flags |= UInt64(stopSignal.magnitude) << 32 }
     if let sandbox { flags |= 16 | (sandbox.hasUserNamespace ? 32 : 0) | (sandbox.hasNetwork ? 64 : 0) }
     return flags
@@ -94,7 +110,7 @@ package struct LaunchOrder: Sendable {
     }
     let size = groups.joined().reduce(Self.headerSize + filter.count) { $0 + $1.utf8.count + 1 }
     var bytes: [UInt8] = []
-    bytes.reserveCapacity(size)
+    bytes.reserveCapacity(size + Self.leftoversSize)
     func append(_ number: UInt64) { withUnsafeBytes(of: number) { bytes.append(contentsOf: $0) } }
     append(Self.version)
     append(UInt64(size))
@@ -116,6 +132,7 @@ package struct LaunchOrder: Sendable {
       bytes.append(0)
     }
     bytes.append(contentsOf: filter)
+    if leftovers == .report { bytes.append(contentsOf: repeatElement(0, count: Self.leftoversSize)) }
     return bytes
   }
 }

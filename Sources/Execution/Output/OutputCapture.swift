@@ -58,6 +58,7 @@ package struct OutputCapture {
   package var dropped: Int { max(0, count - limit) }
   /// The retained tail.
   package var end: ArraySlice<UInt8> { tailBuffer.suffix(min(tailLimit, count - headCount)) }
+  var lastByte: UInt8? { tailBuffer.last ?? head.last }
   package var bytes: [UInt8] { end.isEmpty ? head : head + end }
 
   /// The capture as text, with invalid UTF-8 repaired. A marker replaces dropped bytes, at character boundaries.

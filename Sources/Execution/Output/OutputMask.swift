@@ -19,6 +19,9 @@ package struct OutputMask: Sendable {
 
   package init(_ patterns: MaskPatterns) { self.patterns = patterns }
 
+  /// A mask for the same secrets in another stream.
+  var restarted: OutputMask { OutputMask(patterns) }
+
   /// Takes the next chunk, and returns the output that is now safe to show.
   package mutating func pass(_ chunk: UnsafeRawBufferPointer) -> [UInt8] {
     var position = released + held.count

@@ -15,6 +15,8 @@ package struct JobFeatures: OptionSet, Hashable, Sendable {
   /// `WaitFor.all`.
   package static let waitForAll = JobFeatures(rawValue: 64)
   package static let all: JobFeatures = [.arguments, .files, .secrets, .directory, .strict, .waitForAll]
+  /// What a job may use although its executor starts no process.
+  package static let withoutProcess: JobFeatures = [.secrets, .waitForAll]
 
   private static let named: [(name: String, feature: JobFeatures)] = [
     ("args", .arguments), ("files", .files), ("secrets", .secrets), ("directory", .directory), ("strict", .strict),

@@ -8,26 +8,41 @@ package struct ResourceUsage: Hashable, Sendable {
   package let peakMemoryBytes: Int?
   package var masked: MaskCounts? { extras.value?.masked }
   package var times: OutputTimes? { extras.value?.times }
+  /// Not stored: the history has its note as the reason of the attempt's end.
+  package var leftovers: LeftoverProcesses? { extras.value?.leftovers }
   /// Not part of the wire encoding, which is older.
   private let extras: Rare<Extras>
 
   private struct Extras: Hashable, Sendable {
     let masked: MaskCounts?
     let times: OutputTimes?
+    let leftovers: LeftoverProcesses?
   }
 
   /// Fails if nothing is known.
-  package init?(cpuMicroseconds: Int?, peakMemoryBytes: Int?, masked: MaskCounts? = nil, times: OutputTimes? = nil) {
-    if cpuMicroseconds == nil, peakMemoryBytes == nil, masked == nil, times == nil { return nil }
-    extras = Rare(masked == nil && times == nil ? nil : Extras(masked: masked, times: times))
+  package init?(
+    cpuMicroseconds: Int?, peakMemoryBytes: Int?, masked: MaskCounts? = nil, times: OutputTimes? = nil,
+    leftovers: LeftoverProcesses? = nil
+  ) {
+    let hasExtras = masked != nil || times != nil || leftovers != nil
+    if cpuMicroseconds == nil, peakMemoryBytes == nil, !hasExtras { return nil }
+    extras = Rare(hasExtras ? Extras(masked: masked, times: times, leftovers: leftovers) : nil)
     self.cpuMicroseconds = cpuMicroseconds
     self.peakMemoryBytes = peakMemoryBytes
   }
 
-  /// Takes the CPU time and the memory from `base`.
+  /// Takes everything else from `base`.
   init?(_ base: ResourceUsage?, masked: MaskCounts?, times: OutputTimes?) {
     self.init(
-      cpuMicroseconds: base?.cpuMicroseconds, peakMemoryBytes: base?.peakMemoryBytes, masked: masked, times: times)
+      cpuMicroseconds: base?.cpuMicroseconds, peakMemoryBytes: base?.peakMemoryBytes, masked: masked, times: times,
+      leftovers: base?.leftovers)
+  }
+
+  /// Takes everything else from `base`.
+  init?(_ base: ResourceUsage?, leftovers: LeftoverProcesses?) {
+    self.init(
+      cpuMicroseconds: base?.cpuMicroseconds, peakMemoryBytes: base?.peakMemoryBytes, masked: base?.masked,
+      times: base?.times, leftovers: leftovers)
   }
 
   package var cpuSeconds: Double? { cpuMicroseconds.map { Double($0) / 1e6 } }

@@ -61,7 +61,8 @@ extension AttemptReport {
     case (.detached, _): return nil
     case (.finished(let outcome), _):
       guard case .error(let text) = outcome.result else {
-        return AttemptVerdict(step: .finish(.completed, outcome.result, output, at: now), cause: nil)
+        return AttemptVerdict(
+          step: .finish(.completed, outcome.result, output, at: now), cause: nil, reason: leftovers?.note)
       }
       let cause = outcome.condition.cause
       let next = settings.nextAttempt(

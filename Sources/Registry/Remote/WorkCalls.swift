@@ -41,6 +41,9 @@ extension Calls {
   static let reportAdvised = Call<(WorkLease, AttemptReport, FailureAdvice, MaskCounts?), Void>("work.reportAdvised")
   /// Like `reportWork`, with the times of the output and all else that the report's encoding lacks.
   static let reportTimedWork = Call<(WorkLease, TimedReport, WorkOrder?), [LeasedJob]>("work.reportTimed")
+  /// Like `reportTimedWork`, for an attempt whose leftover processes were killed.
+  static let reportLeftovers = Call<(WorkLease, TimedReport, LeftoverProcesses, WorkOrder?), [LeasedJob]>(
+    "work.reportLeftovers")
   /// Tells what keeps a claim from starting on this node. A node of 0.4.0 responds with an error.
   static let shortfall = Call<SlotClaim, Shortfall>("work.shortfall")
   /// Stops a job that this node executes for the caller. Returns whether it has the job.
@@ -92,19 +95,27 @@ extension LocalJobs {
       try await jobs.finish(lease, report)
     }
     calls.serve(Calls.reportTimedWork) { lease, timed, next in try await finish(lease, timed.report, next: next) }
+    calls.serve(Calls.reportLeftovers) { lease, timed, leftovers, next in
+      var report = timed.report
+      report.leftovers = leftovers
+      return try await finish(lease, report, next: next)
+    }
     calls.serve(Calls.shortfall) { claim in await jobs.shortfalls.ownShortfall(of: claim) }
     calls.serve(Calls.stopWork) { lease in await clusterWork.stop(lease) }
   }
 }
 
 extension Peer {
-  /// Reports an attempt with its start fault, advice, mask counts and times, as far as this node takes them.
+  /// Reports an attempt with its start fault, advice, mask counts, times and leftovers, as far as this node takes them.
   func report(_ report: AttemptReport, of lease: WorkLease, next: WorkOrder? = nil, in view: ClusterView)
     async throws -> [LeasedJob]
   {
     if let fault = report.startFault, view.ownership.members[name.member]?.supports(.health) == true {
       try await call(Calls.reportUnstarted, (lease, report, fault))
       return []
+    }
+    if let leftovers = report.leftovers, view.ownership.members[name.member]?.supports(.leftovers) != false {
+      return try await call(Calls.reportLeftovers, (lease, TimedReport(report), leftovers, next: next))
     }
     if report.times != nil, view.ownership.members[name.member]?.supports(.outputTimes) != false {
       return try await call(Calls.reportTimedWork, (lease, TimedReport(report), next: next))

@@ -57,6 +57,7 @@ extension SupervisorAPI {
           fields: [
             "secret", "lease", "success", "error", "exit_status", "cause", "next", "cpu_seconds", "peak_memory_bytes",
             "masked", "not_started", "retry", "retry_after_seconds", "decline_seconds", "output_times", "output",
+            "leftovers",
           ])
         let lease = try Self.lease(try params.required("lease", "a lease"), params.field("lease"), grant)
         let (outcome, usage) = (try params.workOutcome(), try params.resourceUsage())
@@ -178,8 +179,10 @@ extension JSON {
   /// The contract's `Job`, with its attachments.
   fileprivate static func leased(_ record: JobRecord) -> JSON {
     let plain = job(record)
-    guard !record.job.features.isEmpty, var object = plain.objectValue else { return plain }
+    let waitFor = record.job.options?.waitFor
+    guard !record.job.features.isEmpty || waitFor != nil, var object = plain.objectValue else { return plain }
     if record.job.rules.isStrict { object["strict"] = true }
+    if let waitFor { object["wait_for"] = .string(waitFor.rawValue) }
     if let directory = record.job.options?.directory { object["directory"] = .string(directory) }
     return .object(JSONObject(members: object.members + record.job.attachments.members))
   }
@@ -240,7 +243,16 @@ extension Params {
     }
     return ResourceUsage(
       cpuMicroseconds: microseconds, peakMemoryBytes: try optionalInt("peak_memory_bytes", in: 0...(1 << 53)),
-      masked: try maskCounts(), times: try outputTimes())
+      masked: try maskCounts(), times: try outputTimes(), leftovers: try leftovers())
+  }
+
+  private func leftovers() throws(JSONRPCError) -> LeftoverProcesses? {
+    guard optional("leftovers") != nil else { return nil }
+    guard optional("success") != nil else { throw invalid("leftovers", expected: "to come with success") }
+    let fields = try params("leftovers")
+    try fields.refuseOthers(than: ["count", "names"])
+    let names = try fields.list("names", expected: "an array of strings") { $0.stringValue } ?? []
+    return LeftoverProcesses(count: Int(try fields.int("count", in: 1...(1 << 30), default: 1)), names: names)
   }
 
   private func outputTimes() throws(JSONRPCError) -> OutputTimes? {

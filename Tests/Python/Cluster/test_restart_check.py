@@ -109,4 +109,4 @@ def test_a_node_refuses_data_that_needs_a_newer_release(sandbox, store):
 
 
 def test_a_node_without_a_cluster_promises_no_way_back_that_it_cannot_know(sandbox):
-    assert Node(sandbox, BINARY, "n1", {}).start().call("cluster.status")["oldest_release"] == "0.4.0"
+    assert Node(sandbox, BINARY, "n1", {}).start().call("cluster.status")["oldest_release"] == "0.6.0"

@@ -1,0 +1,135 @@
+/* Finds the processes that outlive a job's main process, and decides when they have had enough time to end.
+
+   It runs in the launcher or in a sandbox's init, to which those processes have been reparented. */
+
+#define _GNU_SOURCE
+#include "launcher.h"
+
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+/* In milliseconds. The grace lets a process such as `tee` write its last lines. Time in which one of the processes waits
+   for a CPU, a disk or a reader does not count, up to the limit. */
+enum { GRACE = 100, GRACE_LIMIT = 3000 };
+
+/* The name of a process has at most 15 bytes (proc_pid_comm(5)). */
+static const char *const key_agents[] = {"ssh-agent", "gpg-agent", "dirmngr", "keyboxd"};
+
+struct process {
+  char name[NAME_SIZE], state;
+  unsigned long cpu_ticks;
+  long threads;
+};
+
+struct survey {
+  struct leftovers found;
+  uint64_t cpu_ticks;
+  /* Whether a process would continue if the machine were idle, and whether one has exited during the survey. */
+  int is_held_up, has_changed, has_helpers;
+};
+
+/* Reads the start of a file in /proc/PID and terminates it. Returns its size, which is 0 on failure. */
+static size_t read_entry(pid_t process, const char *name, char *text, size_t capacity) {
+  char path[64];
+  snprintf(path, sizeof path, "/proc/%d/%s", process, name);
+  int file = open(path, O_RDONLY | O_CLOEXEC);
+  ssize_t size = file < 0 ? 0 : read(file, text, capacity - 1);
+  if (file >= 0) close(file);
+  if (size < 0) size = 0;
+  text[size] = 0;
+  return size;
+}
+
+/* Parses proc_pid_stat(5). Returns 0 if the process is gone. */
+static int read_process(pid_t id, struct process *process) {
+  char text[512];
+  read_entry(id, "stat", text, sizeof text);
+  /* The name in parentheses may contain any character. */
+  char *start = strchr(text, '('), *end = strrchr(text, ')');
+  unsigned long user, system;
+  const char *format = " %c %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %lu %lu %*s %*s %*s %*s %ld";
+  if (!start || !end || sscanf(end + 1, format, &process->state, &user, &system, &process->threads) != 4) return 0;
+  process->cpu_ticks = user + system;
+  *end = 0;
+  strncpy(process->name, start + 1, NAME_SIZE - 1);
+  return 1;
+}
+
+/* Whether ssh only holds a connection open: as a master, or with -N or -W, which run no remote command. */
+static int is_idle_ssh(pid_t id) {
+  char text[4096];
+  size_t size = read_entry(id, "cmdline", text, sizeof text);
+  /* The master of ControlPersist replaces its arguments with "ssh: PATH [mux]". */
+  if (strncmp(text, "ssh: ", 5) == 0) return 1;
+  for (char *word = text; word < text + size; word += strlen(word) + 1) {
+    if (*word != '-') continue;
+    /* Skip the options that take no value. */
+    char option = word[1 + strspn(word + 1, "46AaCfGgKkMnqsTtVvXxYy")];
+    if (option == 'N' || option == 'W') return 1;
+  }
+  return 0;
+}
+
+/* Whether a process stays only to serve later commands, so that no work is lost with it. */
+static int is_helper(pid_t id, const char *name) {
+  for (size_t i = 0; i < sizeof key_agents / sizeof *key_agents; i++) {
+    if (strcmp(name, key_agents[i]) == 0) return 1;
+  }
+  return strcmp(name, "ssh") == 0 && is_idle_ssh(id);
+}
+
+static int is_held_up(pid_t id, char state) {
+  char function[64];
+  if (state == 'R' || state == 'D') return 1;
+  return read_entry(id, "wchan", function, sizeof function) && strstr(function, "pipe_write");
+}
+
+static void add_leftover(struct leftovers *found, const char *name) {
+  found->count++;
+  for (int i = 0; i < MOST_NAMES && strcmp(found->names[i], name) != 0; i++) {
+    if (found->names[i][0]) continue;
+    strcpy(found->names[i], name);
+    return;
+  }
+}
+
+static void survey_descendants(struct survey *survey) {
+  static struct descendant list[MOST_DESCENDANTS];
+  pid_t self = getpid();
+  for (int i = 0, count = list_children(self, list, 0); i < count; i++) {
+    pid_t id = list[i].process;
+    struct process process = {0};
+    /* A main thread that has exited before the others is shown as a zombie too. */
+    if (!read_process(id, &process) || (process.state == 'Z' && process.threads <= 1)) {
+      /* Its children have moved to this process, possibly after that was listed. */
+      if (list[i].parent == self) survey->has_changed = 1;
+    } else if (is_helper(id, process.name)) {
+      survey->has_helpers = 1;
+    } else {
+      add_leftover(&survey->found, process.name);
+      survey->cpu_ticks += process.cpu_ticks;
+      if (!survey->is_held_up) survey->is_held_up = is_held_up(id, process.state);
+      count = list_children(id, list, count);
+    }
+  }
+}
+
+int extends_grace(struct order *order, struct grace *grace, int must_end) {
+  struct survey survey = {0};
+  survey_descendants(&survey);
+  if (survey.has_helpers && !survey.found.count && !survey.has_changed) return 0;
+  int64_t now = milliseconds(), elapsed = now - grace->surveyed_at;
+  int is_counted = !survey.has_changed && (!survey.is_held_up || survey.cpu_ticks > grace->cpu_ticks);
+  if (!grace->started_at) grace->started_at = now;
+  /* If this process was held up itself, it does not know what the others did meanwhile. */
+  else if (is_counted) grace->used += elapsed < 2 * SURVEY_INTERVAL ? elapsed : 2 * SURVEY_INTERVAL;
+  grace->surveyed_at = now;
+  grace->cpu_ticks = survey.cpu_ticks;
+  if (!must_end && grace->used < GRACE && now - grace->started_at < GRACE_LIMIT) return 1;
+  /* A child remains, even if /proc does not show it. */
+  if (!survey.found.count) survey.found.count = 1;
+  memcpy((char *)order + order->size, &survey.found, sizeof survey.found);
+  return 0;
+}
