@@ -7,6 +7,7 @@ package final class NodeExecution: Sendable {
   package let work: WorkLoop
   package let slots: NodeSlots
   package let detours: DetourKeeper
+  package let leftoverRuns = LeftoverRuns()
   package let executors: Executors
   package let processes: ProcessGuard
   package let settings: JobSettings

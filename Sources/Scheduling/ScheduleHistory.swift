@@ -58,6 +58,8 @@ struct ScheduleHistory: Sendable {
         due.append(entry.schedule)
       }
       let jobs = await registry.latestJobs(of: due, limit: ScheduleRun.maximumKept).jobs
+      // Before the outcomes, since a later success ends the note.
+      await recordLeftovers()
       let found = registry.runs(of: due, with: jobs, limit: ScheduleRun.maximumKept)
       let checks = await due.concurrentMap(atOnce: 64, on: registry.loop) { [watches] schedule -> (RunWatch, Bool) in
         let (name, runs) = (schedule.name, found[schedule.name] ?? [])
@@ -74,6 +76,22 @@ struct ScheduleHistory: Sendable {
         settled[name] = times.removeValue(forKey: name)
       }
       previous = times
+    }
+  }
+
+  private func recordLeftovers() async {
+    let (now, directory) = (registry.scheduleTime, registry.schedules)
+    let runs = Array(registry.local.execution.leftoverRuns.take())
+    _ = await runs.concurrentMap(atOnce: 64, on: registry.loop) { name, run in
+      // A time from a wrong clock would outlast every later run.
+      let latest = ScheduleRun.latestTime(at: now)
+      guard directory[name]?.schedule.runners.contains(run.runner) == true, run.time <= latest else { return }
+      if let known = directory.notes(of: name).leftoverRun?.time, known > run.time, known <= latest { return }
+      // The keeper logs a failed write.
+      let subject = Record.Subject(kind: .scheduleLeftovers, name: ExactText(name.rawValue))
+      _ = try? await records.change(subject) { (_, _) throws(Never) in
+        directory[name] == nil ? nil : .set(body: run.wireBytes)
+      }
     }
   }
 

@@ -25,6 +25,7 @@ extension RecordKind {
   package static let scheduleRuns = RecordKind(rawValue: 33)
   package static let failureStreak = RecordKind(rawValue: 82)
   package static let firingGap = RecordKind(rawValue: 83)
+  package static let scheduleLeftovers = RecordKind(rawValue: 84)
   package static let alert = RecordKind(rawValue: 34)
   package static let login = RecordKind(rawValue: 35)
   package static let health = RecordKind(rawValue: 40)
@@ -77,6 +78,7 @@ extension RecordKind {
     .scheduleProblem: (.store, .standard),
     .failureStreak: (.store, .standard),
     .firingGap: (.store, .standard),
+    .scheduleLeftovers: (.store, .standard),
     .problemNotice: (.store, .standard),
     .runnerRemoval: (.store, .standard),
     .restoreHold: (.store, RecordRule()),

@@ -14,7 +14,9 @@ package struct ScheduleNotes: Sendable {
   }
 
   /// The record kinds of all notes.
-  static let kinds: [RecordKind] = [.scheduleProblem, .scheduleSource, .scheduleTriggers, .scheduleRuns, .firingGap]
+  static let kinds: [RecordKind] = [
+    .scheduleProblem, .scheduleSource, .scheduleTriggers, .scheduleRuns, .firingGap, .scheduleLeftovers,
+  ]
 
   /// Why the runner's owner cannot create the schedule's jobs.
   package private(set) var problem: (reason: String, author: MemberName)?
@@ -27,6 +29,8 @@ package struct ScheduleNotes: Sendable {
   package private(set) var runs: [ScheduleRun] = []
   /// The latest firings that were missed.
   package private(set) var gap: FiringGap?
+  /// The latest run whose leftover processes were killed.
+  package private(set) var leftoverRun: LeftoverRun?
 
   /// The time of the latest of `runs` that has completed.
   package var lastSuccess: Int64? { runs.first { JobStatus(exactly: $0.outcome) == .completed }?.time }
@@ -40,6 +44,7 @@ package struct ScheduleNotes: Sendable {
     switch record.kind {
     case .scheduleRuns: runs = Self.runs(in: record)
     case .firingGap: gap = record.isRemoved ? nil : try? FiringGap(wireBytes: record.body)
+    case .scheduleLeftovers: leftoverRun = record.isRemoved ? nil : try? LeftoverRun(wireBytes: record.body)
     case .scheduleProblem: problem = text.map { ($0, record.author) }
     case .scheduleSource: (source, sourceNode) = (text.flatMap { Source(exactly: $0) } ?? .api, record.author)
     default: triggers = (text ?? "").fields(separatedBy: " ").compactMap { Int64($0) }.filter(Schedule.dates.contains)

@@ -69,6 +69,9 @@ extension Runner {
     guard let written else { return false }
     isLost = false
     if step.isEnd {
+      if written.status == .completed, let leftovers = report.leftovers {
+        execution.leftoverRuns.add(leftovers, of: record.job)
+      }
       noteEnd(
         of: written, verdict.cause, exitStatus: report.end.exitStatus,
         reason: written.status == .completed ? nil : reason)

@@ -6,6 +6,7 @@ import Supervisor
 
 extension SupervisorAPI {
   private static let maximumRunnerNotes = 20
+  private static let maximumScheduleNotes = 20
 
   func notes(onStopped names: [RunnerName], withJobs: Set<RunnerName>, besides problems: [OpenProblem], _ grant: Grant)
     -> [AttentionItem]
@@ -25,6 +26,33 @@ extension SupervisorAPI {
       note.since = nil
       return note
     }
+  }
+
+  /// The schedules whose runs complete, although processes that they start are killed.
+  func notesOnLeftovers(of only: ScheduleName?, _ grant: Grant) -> [AttentionItem] {
+    let definitions = registry.schedules.definitions
+    let found = (only.map { [$0] } ?? Array(definitions.keys)).compactMap { name -> (ScheduleName, LeftoverRun)? in
+      guard let schedule = definitions[name], !schedule.isPaused,
+        let run = registry.schedules.leftoverRun(of: schedule, templates: registry.overrides.templates),
+        schedule.runners.allSatisfy(grant.allows), grant.allows(run.runner)
+      else { return nil }
+      return (name, run)
+    }.sorted { $0.0 < $1.0 }
+    let kind = "leftover_processes"
+    var notes = found.prefix(Self.maximumScheduleNotes).map { name, run in
+      AttentionItem(
+        kind: kind, subject: name.rawValue, text: "Schedule \(name) leaves processes running, which are killed",
+        detail: "Job \(run.job): \(run.leftovers.note).", see: .job(run.job.rawValue))
+    }
+    let others = found.dropFirst(notes.count).map(\.0)
+    if let next = others.first {
+      notes.append(
+        AttentionItem(
+          kind: kind, subject: "",
+          text: "Processes of \(AttentionItem.count(others.count, "more schedule")) are killed",
+          detail: AttentionItem.some(of: others), see: .schedule(next.rawValue)))
+    }
+    return notes
   }
 
   /// Revoked keys without an expiry keep their names for ever, so as a problem this could never end.
