@@ -13,6 +13,7 @@ struct CrontabConversion {
   private let user: String
   private let zone: String
   private let executor: String?
+  private let waitFor: WaitFor?
   /// `nil` if nothing says whether lines have one. They are then read without.
   private let hasUserColumn: Bool?
   private var variables: JSONObject
@@ -23,9 +24,11 @@ struct CrontabConversion {
   /// What is converted, but may not run as it did.
   private(set) var warnings: [String] = []
 
-  init(name: String, user: String, home: String?, zone: String, node: String?, executor: String?, hasUserColumn: Bool?)
-  {
-    self.executor = executor
+  init(
+    name: String, user: String, home: String?, zone: String, node: String?, executor: String?, waitFor: WaitFor?,
+    hasUserColumn: Bool?
+  ) {
+    (self.executor, self.waitFor) = (executor, waitFor)
     (self.name, self.user, self.zone, self.hasUserColumn) = (name, user, zone, hasUserColumn)
     variables = ["LOGNAME": .string(user), "SHELL": "/bin/sh"]
     variables["HOME"] = home.map { .string($0) }
@@ -104,9 +107,11 @@ struct CrontabConversion {
 
   private mutating func addSchedule(_ fields: [String], _ command: Substring) throws(Unconvertible) {
     let ownZone = variables["CRON_TZ"]?.stringValue ?? ""
-    let script = try CrontabLine.script(command, shell: variables["SHELL"]?.stringValue ?? "/bin/sh")
+    let script = try CrontabLine.script(
+      command, shell: variables["SHELL"]?.stringValue ?? "/bin/sh", waitsForAll: waitFor == .all)
     var job: JSONObject = ["runner": .string(name), "payload": .string(script), "env_vars": .object(variables)]
     job["executor"] = executor.map { .string($0) }
+    job["wait_for"] = waitFor.map { .string($0.rawValue) }
     let schedule: JSON = [
       "name": .string(newName(for: command)), "cron": .string(try CrontabLine.expression(fields).text),
       "time_zone": .string(ownZone.isEmpty ? zone : ownZone), "overlap": "allow", "catch_up": "none",

@@ -56,7 +56,8 @@ enum CrontabLine {
   }
 
   /// Returns a script that runs a command in the home directory. An unescaped `%` begins a line of standard input.
-  static func script(_ command: Substring, shell: String) throws(Unconvertible) -> String {
+  /// - Parameter waitsForAll: whether the job has `wait_for: all`, so that the script need not wait.
+  static func script(_ command: Substring, shell: String, waitsForAll: Bool) throws(Unconvertible) -> String {
     var parts = [""]
     var isEscaped = false
     for character in command {
@@ -69,7 +70,8 @@ enum CrontabLine {
       isEscaped = character == "\\" && !isEscaped
     }
     let start = "cd || exit; "
-    let line = try awaitingBackground(parts.removeFirst(), shell: shell)
+    var line = parts.removeFirst()
+    if !waitsForAll { line = try awaitingBackground(line, shell: shell) }
     if parts.last == "" { parts.removeLast() }
     if parts.isEmpty, shell == "/bin/sh" { return start + line }
     let input = parts.isEmpty ? "exec" : "printf '%s\\n' \(parts.map(shellWord).joined(separator: " ")) |"
@@ -81,7 +83,8 @@ enum CrontabLine {
   private static func awaitingBackground(_ line: String, shell: String) throws(Unconvertible) -> String {
     let rest = ["&&", ">&", "<&", "|&"].reduce(line) { $0.replacing($1, with: " ") }
     guard rest.contains("&") else { return line }
-    let refusal = Unconvertible(reason: "a job kills the background processes that it leaves; remove the &")
+    let refusal = Unconvertible(
+      reason: "a job kills the background processes that it leaves; remove the &, or pass --wait-for all")
     if rest.contains(/(?:(?:sh|su|runuser|flock) .*-\w*c|eval) +['"].*& *['"]/) { throw refusal }
     let quotation = /\\.|'[^']*'|"(?:\\.|[^"\\])*"/
     let nested = /(?:^|[ \/;(|])(?:(?:a|ba|da|k|z)?sh|su|runuser|flock) [^'"]*-\w*c +('[^']*'|"(?:\\.|[^"\\])*")/

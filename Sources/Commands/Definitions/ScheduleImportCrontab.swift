@@ -23,11 +23,19 @@ struct ScheduleImportCrontab: ParsableCommand {
   @Option(help: "The time zone of lines without CRON_TZ. (default: this machine's)") var timeZone: String?
   @Option(help: "Run the jobs only on this node.") var node: String?
   @Option(help: "The jobs' executor, such as a shell that runs as the user. (default: shell)") var executor: String?
+  @Option(
+    help: ArgumentHelp(
+      "With all, a run lasts until its background processes have ended. With main, they are killed without a warning.",
+      valueName: "all|main"))
+  var waitFor: String?
   @Flag(inversion: .prefixedNo, help: "Whether lines have a user column. (default: in /etc/crontab and cron.d)")
   var system: Bool?
 
   func validate() throws {
     do throws(InvalidName) { _ = try RunnerName(name) } catch { throw ValidationError("--name \(error.reason)") }
+    if let waitFor, WaitFor(rawValue: waitFor) == nil {
+      throw ValidationError("--wait-for: expected all or main, got \(quoted(waitFor))")
+    }
   }
 
   func run() throws {
@@ -39,13 +47,18 @@ struct ScheduleImportCrontab: ParsableCommand {
     let home = getpwnam(user)?.pointee.pw_dir.map { String(cString: $0) }
     var conversion = CrontabConversion(
       name: name, user: user, home: home, zone: try zone(), node: node, executor: executor,
-      hasUserColumn: try hasUserColumn(lines.map(\.text)))
+      waitFor: waitFor.flatMap { WaitFor(rawValue: $0) }, hasUserColumn: try hasUserColumn(lines.map(\.text)))
     for line in lines { conversion.add(line.text, number: line.number) }
     StandardStreams.out(Array((conversion.output.joined(separator: "\n") + "\n").utf8))
     if home == nil {
       StandardStreams.error("warning: this machine has no user \(quoted(user)); check the jobs' HOME\n")
     }
     for warning in conversion.warnings { StandardStreams.error("warning: \(input.name): \(warning)\n") }
+    if waitFor == nil {
+      StandardStreams.error(
+        "note: unlike cron, a job kills the processes that its command leaves in the background; "
+          + "to wait for them, pass --wait-for all\n")
+    }
     for problem in conversion.problems { StandardStreams.error("\(input.name): \(problem)\n") }
     guard conversion.problems.isEmpty else {
       throw CommandFailure.failed("could not convert \(counted(conversion.problems.count, "line"))")

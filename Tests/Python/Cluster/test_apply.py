@@ -197,6 +197,14 @@ SHELL=/bin/bash
     assert schedule_names(done.stdout) == names
     for name in names:
         assert node.call("job.result", job_id=node.call("schedule.trigger", name=name)) == {"success": "late\n"}
+    assert "note: unlike cron" in done.stderr and "wait_for" not in done.stdout
+
+    (node.sandbox.path / "table").write_text("HOME=/\n@yearly sh -c '(sleep 0.3; echo late) &'\n")
+    done = node.cli("schedule", "import-crontab", "table", "--name", "all", "--time-zone", "UTC", "--wait-for", "all")
+    assert "note:" not in done.stderr
+    apply(node, done.stdout)
+    [name] = schedule_names(done.stdout)
+    assert node.call("job.result", job_id=node.call("schedule.trigger", name=name)) == {"success": "late\n"}
 
 
 def test_every_runner_option_has_the_short_name(node):
