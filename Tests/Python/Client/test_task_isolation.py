@@ -22,6 +22,13 @@ class IsolationTests(TaskCase):
                 self.assertEqual(after.logs(), "looking\n")
                 self.assertIn(f"(job {culprit.id})", self.worker.log())
 
+    def test_subprocesses_that_end_with_the_process_are_named(self):
+        start = "import subprocess, multiprocessing.resource_tracker as tracker; tracker.ensure_running()"
+        execute.submit(f"{start}; subprocess.Popen(['sleep', '999'])").result(60)
+        execute.submit("sys.stdout.close()").result(60)
+        look.submit().result(60)
+        self.assertIn("killing 1 process that tasks left running (sleep)", self.worker.log())
+
     def test_the_rest_of_a_failed_gather_is_cancelled_and_pools_continue(self):
         open_pool.submit().result(60)
         before = look.submit().result(60)

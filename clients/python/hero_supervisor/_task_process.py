@@ -17,6 +17,7 @@ from typing import IO, Any, Optional
 
 from ._outcome import Outcome, log
 from ._output import Output
+from ._process_group import wait_for_members, warn_of_members
 from ._sharing.calls import SharedCalls
 from ._task_channel import Decoder
 from ._task_signals import INTERRUPT, WAKE
@@ -131,7 +132,12 @@ class TaskProcess(asyncio.BufferedProtocol):
             self._loop.call_later(_WAKE_SECONDS, self._keep_waking)
 
     def kill_after(self, seconds: float) -> None:
-        self._loop.call_later(seconds, self._signal, signal.SIGKILL)
+        self._loop.call_later(seconds, self._kill_late)
+
+    def _kill_late(self) -> None:
+        if not self._ended.is_set():
+            warn_of_members(self._process.pid)
+            self._signal(signal.SIGKILL)
 
     async def close(self) -> None:
         if self.is_usable:
@@ -225,6 +231,8 @@ class TaskProcess(asyncio.BufferedProtocol):
     def _wait_for_exit(self) -> None:
         # The child stays a zombie, so that its group's ID cannot be reused before the last signal.
         os.waitid(os.P_PID, self._process.pid, os.WEXITED | os.WNOWAIT)
+        wait_for_members(self._process.pid)
+        warn_of_members(self._process.pid)
         with contextlib.suppress(RuntimeError):  # The loop has closed.
             self._loop.call_soon_threadsafe(self._reap)
 
