@@ -20,6 +20,8 @@ package struct SizeDialect: Sendable {
   let time: Time
   /// Returns an expression for the value of one of a job's variables, which is NULL if the job lacks it.
   let variable: @Sendable (_ name: String) -> String
+  /// Returns a condition that a job has a variable. It costs much less than the value.
+  let hasVariable: @Sendable (_ name: String) -> String
 
   /// Expressions that convert between a column of times and whole numbers, without loss.
   package struct Time: Sendable {
@@ -37,10 +39,10 @@ package struct SizeDialect: Sendable {
 
   package init(
     length: String, output: String, finished: String, end: String, tieBreak: String, status: String, time: Time,
-    variable: @escaping @Sendable (String) -> String
+    variable: @escaping @Sendable (String) -> String, hasVariable: @escaping @Sendable (String) -> String
   ) {
     (self.length, self.output, self.finished, self.end, self.tieBreak) = (length, output, finished, end, tieBreak)
-    (self.status, self.time, self.variable) = (status, time, variable)
+    (self.status, self.time, self.variable, self.hasVariable) = (status, time, variable, hasVariable)
   }
 
   var unfinished: String { "\(status) IN (0, 1, 2)" }

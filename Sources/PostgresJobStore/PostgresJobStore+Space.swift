@@ -13,7 +13,7 @@ extension PostgresJobStore: SizeQueries {
       CASE WHEN position('\($0)'::bytea IN environment) > 0
       THEN substring(encode(environment, 'escape') FROM '"\($0)":"([^"]*)"') END
       """
-    })
+    }, hasVariable: { "position('\"\($0)\":'::bytea IN environment) > 0" })
 
   package func space() -> StoreSpace {
     StoreSpace(bytes: sizes.recent(commits: logSignal.count), isFull: committer.isDiskFull)

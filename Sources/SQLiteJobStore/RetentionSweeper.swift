@@ -29,7 +29,8 @@ final class RetentionSweeper {
   private var isDue = false
   /// The number of jobs that have finished since the last pass began.
   private var finishedSincePass = 0
-  /// After how many finished jobs a pass is due. It grows with the cost of a `NeedCheck`, which reads the whole backlog.
+  /// After how many finished jobs a pass is due. It grows with the cost of the pass's `NeedCheck`s, each of which reads
+  /// the whole backlog.
   private var passInterval = RetentionSweeper.passIntervals.lowerBound
   /// The number of jobs deleted since the store was opened.
   private(set) var expiredJobs = 0
@@ -90,7 +91,7 @@ final class RetentionSweeper {
 
   /// Spared jobs stay in addition to the count limit, so that they do not displace the newest results.
   private func deleteExpired(sparing needed: NeedCheck) async throws {
-    var spared = 0
+    var (spared, checking) = (0, Duration.zero)
     passInterval = Self.passIntervals.lowerBound
     while !connections.isClosed {
       let count = (try? await finished.value().count) ?? 0
@@ -103,7 +104,9 @@ final class RetentionSweeper {
       if expired.isEmpty { return }
       let start = ContinuousClock.now
       let kept = Set(try await needed(expired.map(\.id)))
-      let affordable = Int(start.duration(to: .now) / .microseconds(200))
+      // The next pass checks the spared jobs again, and a large array fills several rounds.
+      checking = (spared == 0 ? .zero : checking) + start.duration(to: .now)
+      let affordable = Int(checking / .microseconds(200))
       passInterval = min(max(affordable, Self.passIntervals.lowerBound), Self.passIntervals.upperBound)
       let unneeded = kept.isEmpty ? expired : expired.filter { !kept.contains($0.id) }
       var deleted = 0

@@ -11,7 +11,7 @@ extension SQLiteJobStore: SizeQueries {
       // The operator `->>` needs SQLite 3.38, which Ubuntu 22.04 lacks. A literal dollar sign would become a placeholder.
       let value = "json_extract(CAST(environment AS TEXT), char(36) || '.\($0)')"
       return "CASE WHEN instr(environment, CAST('\($0)' AS BLOB)) > 0 THEN \(value) END"
-    })
+    }, hasVariable: { "instr(environment, CAST('\"\($0)\":' AS BLOB)) > 0" })
 
   package func space() -> StoreSpace { reserve?.reading.space ?? StoreSpace() }
 

@@ -105,14 +105,20 @@ package enum JobGraph: Sendable {
   package func expanded(as run: Run, over defaults: JSONObject) -> [Member] {
     switch self {
     case .job(let fields): return [Member(defaults.overridden(by: fields), in: run)]
-    case .array(let items): return items.map { Member(defaults, in: run, item: $0) }
+    case .array(let items): return Self.members(defaults, for: items, in: run)
     case .pipeline(let steps):
       let links = PipelineLinks(steps)
       return steps.flatMap { step -> [Member] in
         let job = step.job(over: defaults, in: run, links)
         guard let items = step.items else { return [Member(job, in: run, step: step.name)] }
-        return items.map { Member(job, in: run, step: step.name, item: $0) }
+        return Self.members(job, for: items, in: run, step: step.name)
       }
     }
+  }
+
+  private static func members(_ job: JSONObject, for items: [Item], in run: Run, step: String? = nil) -> [Member] {
+    var job = job
+    job["array_size"] = .int(Int64(items.count))
+    return items.map { Member(job, in: run, step: step, item: $0) }
   }
 }

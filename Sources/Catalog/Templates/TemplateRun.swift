@@ -53,9 +53,11 @@ extension Template {
         throw .invalidField(
           "params.id", "is too long: with \".\(member.name)\" it may have \(JobID.maximumBytes) bytes")
       }
-      let fields = member.job
+      var fields = member.job
       let job = try Params(fields, path: member.step.map { "steps.\($0)" } ?? "job").asJob()
       jobs.append(job.reading(from: readable).changingOptions { ($0.runMark, $0.trace) = (mark, trace) })
+      // A node of version 0.5.0 must get the same digest for the same run.
+      fields["array_size"] = Optional.none
       digests += SHA256.digest(JSON.object(fields).serialized())
     }
     guard hasSteps else { return TemplateRun(root: jobs[0], steps: [], members: members) }

@@ -32,7 +32,7 @@ struct EachNode {
       // Commands that take a run's id recognize its jobs by this.
       variables["HERO_STEP"] = .string(name)
       job["env_vars"] = .object(variables)
-      job["id"] = .string(run.id(of: name))
+      (job["id"], job["array_size"]) = (.string(run.id(of: name)), .int(Int64(names.count)))
       job["require"] = JSON(strings: (job["require"]?.strings ?? []) + ["node=\(name)"])
       return JobGraph.Member(expanded: job, step: nil, in: run)
     }

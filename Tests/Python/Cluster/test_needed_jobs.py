@@ -1,9 +1,9 @@
-"""Retention keeps what unfinished jobs and runs need."""
+"""Retention keeps what unfinished jobs, runs and arrays need."""
 
 import json
 
 import pytest
-from harness import SHORTEST_DELAYS, Cluster, settled
+from harness import SHORTEST_DELAYS, Cluster, settled, submit
 from live_nodes import job, wait_for
 
 
@@ -17,8 +17,12 @@ def all_ids(node):
     return {found["id"] for found in page["jobs"]}
 
 
+def unfinished(node):
+    return {found["id"] for found in node.jobs() if not found["completed_at"]}
+
+
 @pytest.mark.parametrize("limit", [{"days": 1e-6}, {"max_jobs": 1}, {"max_bytes": 1}], ids=lambda limit: min(limit))
-def test_retention_spares_dependencies_and_the_steps_of_an_unfinished_run(sandbox, store, gates, limit):
+def test_retention_spares_dependencies_and_the_jobs_of_unfinished_runs_and_arrays(sandbox, store, gates, limit):
     cluster = Cluster(sandbox, store, size=2, config={"retention": limit}, variables=SHORTEST_DELAYS)
     early, late = cluster.nodes
     cluster.runner("early", early, concurrency=1)
@@ -34,18 +38,34 @@ def test_retention_spares_dependencies_and_the_steps_of_an_unfinished_run(sandbo
     (sandbox.path / "steps").write_text(json.dumps({"runner": "late", "steps": steps}))
     late.cli("job", "submit", "--pipeline", "steps", "--id", "ml.1", "--context-id", "other")
     late.call("jobs.submit", jobs=[job("user", "late", after=["plain", "ml.1.train"]), job("plain", "early")])
+    hold = gates.job("member", "early")["payload"]
+    early.call("runner.update", name="early", concurrency=2)
+    array = ["job", "submit", "-r", "early", "--id", "a", "--array", "1-2", f"[ $HERO_INDEX = 1 ] || {{ {hold}; }}"]
+    late.cli(*array)
+    # These arrays span the stores. A node of version 0.5.0 stores no size.
+    marks = {"old": {"env_vars": {"HERO_INDEX": "2"}}, "api": {"array_size": 2}}
+    submit(late, *[job(f"{name}.2", "late", **mark) for name, mark in marks.items()], start=False)
+    submit(late, *[job(name, "early") for name in ("old.1", "api.1", "a.x", "a.1.1", "a1")])
     early.call("runner.resume", name="early")
+    for name in "a.1", "old.1", "api.1", "a.x", "a.1.1", "a1":
+        wait_for(f"the end of {name}", lambda name=name: name not in unfinished(early))
     for name in "ml.10", "newest":
         early.call("job.run", job=job(name, "early"))
     if "sqlite" in store:
         # A start runs retention too.
         cluster.stop(early)
         cluster.start(early)
-    needed = {"ml.1.prep", "ml.1.leaf.1", "ml.1.leaf.2", "plain"}
-    wait_for("retention", lambda: "ml.10" not in all_ids(late))
+    needed = {"ml.1.prep", "ml.1.leaf.1", "ml.1.leaf.2", "plain", "a.1", "old.1", "api.1"}
+    wait_for("retention", lambda: not {"ml.10", "a.x", "a.1.1", "a1"} & all_ids(late))
     assert needed <= all_ids(late)
+    first = late.call("job.status", job_id="a.1")
+    late.cli(*array)
+    assert late.call("job.status", job_id="a.1") == first
     assert "max_jobs" not in limit or "newest" in all_ids(late)
 
+    gates.open("member")
+    late.call("jobs.start", ids=["old.2", "api.2"])
+    wait_for("the end of the arrays", lambda: not {"a.2", "old.2", "api.2"} & unfinished(late))
     gates.open("train")
     wait_for("the end of the run, and retention", lambda: not needed & all_ids(late))
     assert report.read_text() == "prepared\n"
