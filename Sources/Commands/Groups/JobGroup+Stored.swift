@@ -5,12 +5,12 @@ import Terminal
 extension JobGroup {
   /// Finds the array or the pipeline file's run that `id` names, after it has failed as a job's id.
   /// - Throws: `failure` if there is none.
-  static func stored(_ id: String, after failure: CommandFailure, on node: NodeConnection) async throws(CommandFailure)
+  static func stored(_ id: String, after failure: CommandFailure, _ check: ArrayCheck) async throws(CommandFailure)
     -> JobGroup
   {
+    let node = check.node
     guard await node.isGroup([id], after: failure) else { throw failure }
-    var found = JobQueryResults()
-    try await found.fetch(["context_id": .string(id), "fields": ["env_vars", "executor", "after"]], from: node)
+    let found = try await check.jobs(in: id, fields: ["env_vars", "executor", "after"])
     try found.requireAll(of: id)
     var byPosition: [GraphPosition: JSON] = [:]
     for job in found.jobs { if let position = GraphPosition(of: job, in: id) { byPosition[position] = job } }

@@ -150,12 +150,16 @@ extension CommandFailure {
 
 extension NodeConnection {
   /// Runs a command that takes one job, and explains its failure if `id` is the context of an array or a pipeline.
-  func expectingJob<Value>(_ id: String, hint: String? = nil, _ command: () async throws -> Value) async throws -> Value
-  {
+  /// - Parameter namesGaps: whether the explanation also says how many members are missing.
+  func expectingJob<Value>(
+    _ id: String, hint: String? = nil, namesGaps: Bool = true, _ command: () async throws -> Value
+  ) async throws -> Value {
     do { return try await command() } catch var failure as CommandFailure where failure.code == ErrorCode.notFound {
       if await isGroup([id], after: failure) {
         let advice = hint ?? "`hero-supervisor job list --context \(shellWord(id))` shows its jobs"
         failure.hints = ["it is an array or a pipeline; \(advice)"]
+        let check = ArrayCheck(node: self, mustExist: false)
+        if namesGaps { failure.hints += (try? await check.gaps(in: check.list(id, fields: []), of: id)) ?? [] }
       }
       throw failure
     }

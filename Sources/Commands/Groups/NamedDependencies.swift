@@ -16,11 +16,14 @@ struct NamedDependencies: Sendable {
 
   private enum Target: Sendable {
     case job
-    case group([GraphPosition])
+    /// - Parameter gaps: which of its arrays lack members.
+    case group([GraphPosition], gaps: [String])
     /// It may be created later.
     case absent
     case unknown(reason: String)
   }
+
+  private var check: ArrayCheck { ArrayCheck(node: node, mustExist: mustExist) }
 
   private static let maximum = JobGraph.maximumDependencies
   /// A context may hold other jobs besides the members.
@@ -39,7 +42,8 @@ struct NamedDependencies: Sendable {
     for (name, target) in zip(names, targets) {
       switch try target.get() {
       case .job: break
-      case .group(let members):
+      case .group(let members, let gaps):
+        try check.report(gaps)
         groups[name] = members
         StandardStreams.error("\(name): \(counted(members.count, "job"))\n")
       case .absent:
@@ -92,21 +96,21 @@ struct NamedDependencies: Sendable {
       fallback = error.code == ErrorCode.notFound ? .absent : .unknown(reason: error.message)
     }
     if let stepCount {
-      guard let steps = try await members(of: name, in: name), steps.count == stepCount else {
+      guard case .group(let steps, _)? = try await group(name, in: name), steps.count == stepCount else {
         throw .failed("--input-from: steps of \(quoted(name)) were deleted, so its results are incomplete")
       }
-      return .group(steps)
+      return .group(steps, gaps: [])
     }
     // An array step has the context of its pipeline.
     let pipelines = name.indices.filter { name[$0] == "." && $0 != name.startIndex }.map { String(name[..<$0]) }
     for candidate in [name] + pipelines.suffix(2) + [context].compactMap({ $0 }) {
-      if let members = try await self.members(of: name, in: candidate) { return .group(members) }
+      if let group = try await self.group(name, in: candidate) { return group }
     }
     // An array with a `--context-id` of its own.
     if let first = try? await node.details(ofJob: "\(name).1"), GraphPosition(of: first, in: name) != nil,
-      let members = try await self.members(of: name, in: first[cell: "context_id"])
+      let group = try await self.group(name, in: first[cell: "context_id"])
     {
-      return .group(members)
+      return group
     }
     return fallback
   }
@@ -116,12 +120,11 @@ struct NamedDependencies: Sendable {
     ["array-", "pipeline-"].contains(name.dropLast(16)) && name.suffix(16).allSatisfy(\.isHexDigit)
   }
 
-  /// - Returns: the members in order, or `nil` if the context has none.
-  private func members(of name: String, in context: String) async throws(CommandFailure) -> [GraphPosition]? {
-    var found = JobQueryResults()
-    try await found.fetch(
-      ["context_id": .string(context), "fields": ["env_vars"]], from: node, limit: Self.maximumListed)
-    let members = Set(found.jobs.compactMap { GraphPosition(of: $0, in: name) })
+  /// - Returns: a group with its members in order, or `nil` if the context has none.
+  private func group(_ name: String, in context: String) async throws(CommandFailure) -> Target? {
+    let found = try await check.list(context, fields: ["env_vars"], limit: Self.maximumListed)
+    let jobs = found.jobs.filter { GraphPosition(of: $0, in: name) != nil }
+    let members = Set(jobs.compactMap { GraphPosition(of: $0, in: name) })
     if members.isEmpty { return nil }
     guard members.count <= Self.maximum else {
       throw .usage(
@@ -129,6 +132,6 @@ struct NamedDependencies: Sendable {
         hints: ["split it, or wait for it with `hero-supervisor job wait \(shellWord(name))`"])
     }
     try found.requireAll(of: name)
-    return members.sorted()
+    return .group(members.sorted(), gaps: ArrayCheck.gaps(among: jobs))
   }
 }

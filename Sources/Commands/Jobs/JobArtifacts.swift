@@ -22,6 +22,7 @@ struct JobArtifacts: AsyncParsableCommand {
   @Argument(help: "The job ids, or one context id.", completion: .jobID) var ids: [String]
   @OptionGroup var download: DownloadOptions
   @Flag(help: "List the artifacts without downloading them.") var list = false
+  @OptionGroup var arrays: ArrayFlags
 
   func run() async throws {
     let node = try NodeConnection.open(client)
@@ -85,8 +86,7 @@ struct JobArtifacts: AsyncParsableCommand {
       return (job["after"]?.strings ?? []).map { ($0, Self.directoryName(String($0.trimmingPrefix("\(ids[0]).")))) }
     } catch {
       guard error.code == ErrorCode.notFound else { throw error }
-      var found = JobQueryResults()
-      try await found.fetch(["context_id": .string(ids[0]), "fields": []], from: node)
+      let found = try await arrays.check(on: node).jobs(in: ids[0])
       if let text = found.missing.text() { throw CommandFailure(message: text, status: .unreachable) }
       if found.jobs.isEmpty { throw error }
       let members = found.jobs.reversed().map { $0[cell: "id"] }

@@ -175,12 +175,13 @@ struct JobResultCommand: AsyncParsableCommand {
 
   @OptionGroup var client: ClientOptions
   @Argument(help: "The id of a job, array or pipeline.", completion: .jobID) var id: String
+  @OptionGroup var arrays: ArrayFlags
 
   func run() async throws {
     let foreground = ForegroundJob(
       node: try NodeConnection.open(client), id: id, printsJSON: client.json, stopsOnInterrupt: false)
     do { try await foreground.run("job.result", ["job_id": .string(id)]) } catch let failure as CommandFailure {
-      let group = try await JobGroup.stored(id, after: failure, on: foreground.node)
+      let group = try await JobGroup.stored(id, after: failure, arrays.check(on: foreground.node))
       try await ForegroundGroup(group, printsJSON: client.json, stopsOnInterrupt: false, destination: nil).follow()
     }
   }

@@ -23,6 +23,7 @@ struct JobWaitCommand: AsyncParsableCommand {
   @Option(
     name: [.customLong("context"), .customLong("context-id")], help: "Wait for the present jobs of this context.")
   var context: String?
+  @OptionGroup var arrays: ArrayFlags
 
   /// The maximum number of concurrent calls.
   private static let maxConcurrent = 32
@@ -69,8 +70,7 @@ struct JobWaitCommand: AsyncParsableCommand {
   }
 
   private func wait(for context: String, _ node: NodeConnection) async throws {
-    var found = JobQueryResults()
-    try await found.fetch(["context_id": .string(context), "fields": ["status"]], from: node)
+    let found = try await arrays.check(on: node).jobs(in: context)
     found.missing.warn(one: "its jobs were skipped", several: "their jobs were skipped")
     guard !found.jobs.isEmpty else {
       throw CommandFailure(message: "no job has the context \(quoted(context))", status: .refused)

@@ -51,6 +51,7 @@ struct JobLogs: AsyncParsableCommand {
       "With --runner --follow: also print finished jobs that were created this recently, such as 5m.",
       valueName: "duration"))
   var since: String?
+  @OptionGroup var arrays: ArrayFlags
 
   static func check(tail: Int?, stream: String?) throws {
     if let tail, !(0...1_000_000).contains(tail) { throw ValidationError("--tail must be 0-1000000, got \(tail)") }
@@ -96,12 +97,14 @@ struct JobLogs: AsyncParsableCommand {
       if let run = RunLogs(job: job) { return try await run.print(by: copy, tail: tail) }
     }
     do { try await printJob(id, by: copy, on: node) } catch let failure as CommandFailure where attempt == nil {
-      try await RunLogs(JobGroup.stored(id, after: failure, on: node)).print(by: copy, tail: tail)
+      try await RunLogs(JobGroup.stored(id, after: failure, arrays.check(on: node))).print(by: copy, tail: tail)
     }
   }
 
   private func printJob(_ id: String, by copy: JobLogCopy, on node: NodeConnection) async throws {
-    let (last, missing) = try await node.expectingJob(id) { try await copy.run(id, tail: tail, attempt: attempt) }
+    let (last, missing) = try await node.expectingJob(id, namesGaps: false) {
+      try await copy.run(id, tail: tail, attempt: attempt)
+    }
     if last == 0, let run = RunLogs(job: try? await node.details(ofJob: id)) {
       return try await run.print(by: copy, tail: tail)
     }
