@@ -86,7 +86,7 @@ struct PlannedChange {
         case "stale": "repeat with `hero-supervisor job retry \(targets)`, or use `job run --resume`"
         default: targets.isEmpty ? nil : "`hero-supervisor job retry \(targets)` covers the rest"
         }
-      let level = note["kind"] == "stale" || note["kind"] == "unsearched" ? "warning" : "note"
+      let level = ["stale", "unsearched", "others_unsearched"].contains(note[cell: "kind"]) ? "warning" : "note"
       StandardStreams.error("\(level): \(note[cell: "message"].printable())\n")
       if let hint, hinted.insert(hint).inserted { StandardStreams.error("  \(hint.printable())\n") }
     }

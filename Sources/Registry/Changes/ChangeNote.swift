@@ -11,10 +11,16 @@ package struct ChangeNote: Sendable {
     case cleanUpLeft = "clean_up_left"
     /// Runs that stay failed although some of their steps are retried.
     case runLeft = "run_left"
+    /// Failed jobs that depend on a retried one, and are not retried.
+    case dependentLeft = "dependent_left"
+    /// Scheduled runs that keep a definition which their schedule or template no longer has.
+    case scheduleChanged = "schedule_changed"
     /// Completed jobs that depend on a retried one.
     case stale
     /// Retried jobs whose contexts are too large to be searched for dependents.
     case unsearched
+    /// Retried jobs for which the search for dependents in other contexts was incomplete.
+    case othersUnsearched = "others_unsearched"
     /// Jobs that someone stopped, and that a filter retries.
     case stopped
     /// Such jobs, and their runs, that were left out on request.
@@ -44,6 +50,21 @@ package struct ChangeNote: Sendable {
         )
       case .cleanUpLeft: ("the clean-up \(names) does not run again", "the clean-ups \(names) do not run again")
       case .runLeft: ("the run \(names) stays failed", "the runs \(names) stay failed")
+      case .dependentLeft:
+        (
+          "\(names) depends on a retried job and has failed too, but is not retried",
+          "\(names) depend on a retried job and have failed too, but are not retried"
+        )
+      case .scheduleChanged:
+        (
+          "\(names) runs with its old command and options, although its schedule or template has changed; \(advice)",
+          "\(names) run with their old commands and options, although their schedule or template has changed; \(advice)"
+        )
+      case .othersUnsearched:
+        (
+          "the search for dependents of \(names) in other contexts is incomplete, so clean-ups may be left out",
+          "the search for dependents of \(names) in other contexts is incomplete, so clean-ups may be left out"
+        )
       case .stale:
         (
           "this step completed before the retry, so its result is stale: \(names)",
@@ -62,5 +83,12 @@ package struct ChangeNote: Sendable {
         )
       }
     return ids.count == 1 ? one : many
+  }
+
+  /// What to do after `scheduleChanged`.
+  private var advice: String {
+    let first = ids.first.flatMap(Schedule.firing(of:))?.0
+    let isOnly = ids.allSatisfy { Schedule.firing(of: $0)?.0 == first }
+    return "`schedule trigger \(isOnly ? first?.rawValue ?? "NAME" : "NAME")` runs the current definition"
   }
 }

@@ -27,11 +27,14 @@ extension ChangePlanner {
       if filter.selectsWholeContext { group = filter.query }
     }
     try await loadNeighbours(of: &draft, group: group)
+    await loadOtherContexts(of: &draft)
     if draft.isFiltered || skipsStopped { draft.stopped = await stoppedJobs(in: draft) }
     let complete = draft
     let selection =
       draft.jobCount > 100 ? await SideThreads.requests.run { complete.resolved() } : complete.resolved()
-    return await finish(selection, .dependenciesFirst)
+    var plan = await finish(selection, .dependenciesFirst)
+    if let note = await noteOnChangedSchedules(in: plan, selection) { plan.notes.append(note) }
+    return plan
   }
 
   /// Refuses the entries of a plan whose status has changed, or whose clean-up has started since.
@@ -94,13 +97,37 @@ extension ChangePlanner {
     }
   }
 
+  /// Loads the jobs with dependencies that were created, in any context, around the lifetime of the selected ones. No
+  /// index leads from a job to its ended dependents, so a failure of this search is only noted.
+  private func loadOtherContexts(of draft: inout RetryDraft) async {
+    let selected = draft.selection.records + draft.outdated
+    guard let first = selected.lazy.map(\.createdAt).min(), let last = selected.lazy.compactMap(\.completedAt).max()
+    else { return }
+    var query = JobQuery(limit: 1000, parts: [])
+    query.needsOnlyDependents = true
+    query.createdFrom = Timestamp(milliseconds: first.milliseconds - Self.dependentLead)
+    query.createdBefore = Timestamp(milliseconds: last.milliseconds + Self.dependentLead)
+    var (read, isComplete) = (0, true)
+    repeat {
+      guard let page = try? await runs.lists.query(query) else {
+        isComplete = false
+        break
+      }
+      draft.distant += page.jobs.filter { !$0.dependencies.isEmpty && $0.job.steps == nil }
+      if !draft.selection.plan.unreachable.isSuperset(of: page.unreachable) { isComplete = false }
+      read += page.jobs.count
+      query.cursor = page.next
+    } while query.cursor != nil && read < Self.maximumJobs
+    draft.hasSearchedOtherContexts = isComplete && query.cursor == nil
+  }
+
   private struct Dependents: Sendable {
     var jobs: [JobRecord] = []
     var unreachable: [NodeName] = []
     var isComplete = true
   }
 
-  /// How much older than its dependency a dependent may be in a large context, such as `cli`.
+  /// How much older than its dependency a dependent may be in a large context, such as `cli`, or in another one.
   private static var dependentLead: Int64 { 3_600_000 }
 
   /// Returns the jobs of a context that have dependencies.

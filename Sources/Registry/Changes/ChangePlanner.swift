@@ -27,14 +27,15 @@ package struct ChangePlanner: Sendable {
   static let lookupsAtOnce = 256
 
   let runs: RunControl
+  let templates: TemplateDirectory
   let scope: JobScope
   /// The only `caller_id` whose jobs may be retried.
   let caller: String?
   let limit: Int
   var loop: EventLoop { runs.router.services.loop }
 
-  package init(_ runs: RunControl, of scope: JobScope, caller: String?, limit: Int) {
-    (self.runs, self.scope, self.caller, self.limit) = (runs, scope, caller, limit)
+  package init(_ runs: RunControl, templates: TemplateDirectory, of scope: JobScope, caller: String?, limit: Int) {
+    (self.runs, self.templates, self.scope, self.caller, self.limit) = (runs, templates, scope, caller, limit)
   }
 
   package func deletion(of filter: Filter) async throws(SupervisorError) -> ChangePlan {

@@ -11,6 +11,9 @@ struct RetryDraft: Sendable {
   var runs: [JobID: Result<RunControl.Snapshot, SupervisorError>] = [:]
   /// The jobs with dependencies in the contexts of the other selected jobs.
   var neighbours: [JobRecord] = []
+  /// The jobs with dependencies in all contexts. Some of them are also `neighbours` or steps of `runs`.
+  var distant: [JobRecord] = []
+  var hasSearchedOtherContexts = true
   /// The outdated clean-ups of a context that is selected as a whole.
   var outdated: [JobRecord] = []
   var unsearched: [JobID] = []
@@ -20,7 +23,9 @@ struct RetryDraft: Sendable {
   init(scope: JobScope, caller: String?) { (self.scope, self.caller) = (scope, caller) }
 
   var snapshots: [RunControl.Snapshot] { runs.sorted { $0.key < $1.key }.compactMap { try? $0.value.get() } }
-  var jobCount: Int { selection.records.count + neighbours.count + snapshots.reduce(0) { $0 + $1.steps.count } }
+  var jobCount: Int {
+    selection.records.count + neighbours.count + distant.count + snapshots.reduce(0) { $0 + $1.steps.count }
+  }
 
   /// Returns an error for each ended job that a running clean-up among `others` follows.
   static func refusals(of jobs: [JobRecord], beside others: some Sequence<JobRecord>, _ scope: JobScope) -> [JobID:
@@ -57,14 +62,21 @@ struct RetryDraft: Sendable {
       selection.refuse(record.job.id, .store(.wrongState(record.job.id, record.status)))
     }
     for record in selection.records where record.job.steps != nil { addSteps(of: record.job.id, except: chosen) }
-    let affected = dependents(among: others)
-    if isFiltered { selection.add(affected.filter { $0.job.rules.always && $0.status.isFinal && mayRetry($0) }) }
+    if isFiltered { selection.add(dependents(among: others).filter(isRepeatableCleanUp)) }
     reopenRuns(chosen: chosen)
+    let near = Set(others.map(\.job.id))
+    let affected = dependents(among: others + distant.filter { !near.contains($0.job.id) })
+    if isFiltered { addCleanUps(following: affected) }
 
     // A key must not learn of other runners' jobs.
     let rest = affected.filter { !selection.contains($0.job.id) && scope.includes($0.job) }
-    let left = rest.filter { $0.job.rules.always && $0.status.isFinal }
+    let left = rest.filter { $0.job.rules.always && ($0.status.isFinal || $0.status == .running) }
     selection.note(.cleanUpLeft, left.map(\.job.id), retry: Self.retryTargets(for: left))
+    // The note on a run covers its steps.
+    let failed = rest.filter {
+      !$0.job.rules.always && $0.hasFailed && !skipped.contains($0.job.id) && $0.run.flatMap { runs[$0] } == nil
+    }
+    selection.note(.dependentLeft, failed.map(\.job.id), retry: Self.retryTargets(for: failed))
     let stale = rest.filter { !$0.job.rules.always && $0.status == .completed }.map(\.job.id)
     selection.note(.stale, stale, retry: stale)
     let repeated = selection.records.filter { record in
@@ -73,6 +85,9 @@ struct RetryDraft: Sendable {
     }
     selection.note(.cleanUpRepeated, repeated.map(\.job.id))
     selection.note(.unsearched, unsearched)
+    if !hasSearchedOtherContexts {
+      selection.note(.othersUnsearched, chosen.filter { !selection.refused.contains($0) })
+    }
     selection.note(.stoppedLeft, skipped.filter { !selection.contains($0) })
     // Whoever names a job knows its state.
     guard isFiltered, !skipsStopped else { return }
@@ -87,6 +102,20 @@ struct RetryDraft: Sendable {
 
   private func mayRetry(_ record: JobRecord) -> Bool {
     scope.includes(record.job) && caller?.isExactly(record.job.callerID) != false
+  }
+
+  private func isRepeatableCleanUp(_ record: JobRecord) -> Bool {
+    record.job.rules.always && record.status.isFinal && mayRetry(record)
+  }
+
+  /// Adds the clean-ups in other contexts that directly follow a retried job. One that follows it through other work, or
+  /// is a step of another run, cleans up after work that is not repeated.
+  /// - Parameter affected: in the order of their dependencies.
+  private mutating func addCleanUps(following affected: [JobRecord]) {
+    for record in affected where isRepeatableCleanUp(record) && record.run == nil {
+      let follows = record.dependencies.contains { selection.contains($0) && !selection.refused.contains($0) }
+      if follows { selection.add([record]) }
+    }
   }
 
   /// Adds the steps that the retry of a run covers, or refuses the run.
@@ -130,13 +159,13 @@ struct RetryDraft: Sendable {
   }
 
   /// A run or pipeline is retried as a whole, which repeats its outdated clean-ups in order.
-  private static func retryTargets(for cleanUps: [JobRecord]) -> [JobID] {
-    let contexts = Set(cleanUps.map { ExactText($0.job.contextID) })
+  private static func retryTargets(for jobs: [JobRecord]) -> [JobID] {
+    let contexts = Set(jobs.map { ExactText($0.job.contextID) })
     if contexts.count == 1, let context = contexts.first.flatMap({ try? JobID($0.rawValue) }),
-      cleanUps.allSatisfy({ $0.job.id.rawValue.utf8.starts(with: "\(context).".utf8) })
+      jobs.allSatisfy({ $0.job.id.rawValue.utf8.starts(with: "\(context).".utf8) })
     {
       return [context]
     }
-    return Set(cleanUps.map { $0.run ?? $0.job.id }).sorted()
+    return Set(jobs.map { $0.run ?? $0.job.id }).sorted()
   }
 }

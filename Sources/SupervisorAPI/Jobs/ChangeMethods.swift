@@ -24,7 +24,8 @@ extension SupervisorAPI {
         throw .invalidField(params.field("skip_stopped"), "cannot be combined with plan; pass it to the dry run")
       }
       let planner = ChangePlanner(
-        registry.runControl, of: grant.jobs, caller: kind == .retry ? grant.caller?.rawValue : nil,
+        registry.runControl, templates: registry.overrides.templates, of: grant.jobs,
+        caller: kind == .retry ? grant.caller?.rawValue : nil,
         limit: limit ?? Self.maximumBulkJobs)
       var plan =
         given == ["plan"] ? try params.confirmedPlan() : try await self.plan(kind, params, change, grant, by: planner)
@@ -57,7 +58,7 @@ extension SupervisorAPI {
     -> ChangePlanner.Filter
   {
     let filter = try params.params("filter")
-    try filter.refuseOthers(than: Params.jobFilters + ["search", "ran_on"])
+    try filter.refuseOthers(than: Params.jobFilters + ["search", "ran_on"] + (kind == .stop ? [] : ["ended_from"]))
     var others = filter.object
     if others["status"]?.arrayValue != nil { others["status"] = Optional.none }
     var query = try Params(others, path: filter.path).jobFilter(grant)
