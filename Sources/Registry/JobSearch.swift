@@ -1,12 +1,13 @@
 import ExactText
 
-/// The filters of `jobs.query` that no store applies, such as a literal in the ids, payloads and errors of jobs, or the
-/// node that executed them. It filters one ordinary page, which bounds its work.
+/// The filters of `jobs.query` that no store applies, such as a literal in the ids, payloads and errors of jobs, the
+/// node that executed them, or when they ended. It filters one ordinary page, which bounds its work.
 package struct JobSearch: Sendable {
   private let needle: [UInt8]
   /// For each prefix of the needle, the length of the longest shorter prefix with which it ends.
   private let borders: [Int]
   private let site: String?
+  private let earliestEnd: Timestamp?
   private let scope: JobScope
   /// Whether to keep only the first match of each array or pipeline.
   private let collapses: Bool
@@ -16,8 +17,8 @@ package struct JobSearch: Sendable {
   package static let pageBytes = 2 << 20
 
   /// - Parameter site: the node or worker that executed the latest attempt.
-  package init(text: String?, site: WorkerName?, collapses: Bool, scope: JobScope) {
-    (self.collapses, self.scope) = (collapses, scope)
+  package init(text: String?, site: WorkerName?, endedFrom: Timestamp?, collapses: Bool, scope: JobScope) {
+    (earliestEnd, self.collapses, self.scope) = (endedFrom, collapses, scope)
     let needle = Array((text ?? "").utf8)
     var borders = [Int](repeating: 0, count: needle.count)
     for index in needle.indices.dropFirst() {
@@ -56,6 +57,9 @@ package struct JobSearch: Sendable {
   }
 
   private func matches(_ record: JobRecord) -> Bool {
+    if let earliestEnd {
+      guard record.status.isFinal, let end = record.completedAt, end >= earliestEnd else { return false }
+    }
     if needle.isEmpty { return true }
     if case .error(let text)? = record.result, occurs(in: text) { return true }
     return occurs(in: record.job.id.rawValue) || occurs(in: record.job.payload)

@@ -30,6 +30,8 @@ struct JobFilter: ParsableArguments {
     help: ArgumentHelp(
       "Only jobs created since this time or this recently, such as 12h or \"2027-01-05 09:00\".", valueName: "time"))
   var since: String?
+  @Option(help: ArgumentHelp("Only jobs that ended since this time or this recently.", valueName: "time"))
+  var endedSince: String?
   @Option(
     name: .customLong("node"),
     help: ArgumentHelp("Only jobs whose latest attempt ran on this node or worker.", valueName: "name"),
@@ -39,7 +41,7 @@ struct JobFilter: ParsableArguments {
   /// Whether no filter is set, so that every job matches.
   var isEmpty: Bool {
     minAttempts == nil
-      && [status, runner, callerID, contextID, olderThan, search, since, site].allSatisfy { $0 == nil }
+      && [status, runner, callerID, contextID, olderThan, search, since, endedSince, site].allSatisfy { $0 == nil }
   }
 
   /// The states of `--status`, in the order of a job's life; none without it.
@@ -60,21 +62,30 @@ struct JobFilter: ParsableArguments {
     }
   }
 
-  /// Reads `--since`, and echoes a local time in UTC.
-  func earliestCreation() throws(CommandFailure) -> Timestamp? {
-    guard let since else { return nil }
-    if let age = TimeSpan(argument: since)?.milliseconds, !since.hasPrefix("+") {
+  /// The times of `--since` and `--ended-since`.
+  struct Window {
+    var created: Timestamp?
+    var ended: Timestamp?
+  }
+
+  /// Reads the times, and echoes a local one in UTC.
+  func window() throws(CommandFailure) -> Window {
+    Window(created: try Self.time("--since", since), ended: try Self.time("--ended-since", endedSince))
+  }
+
+  private static func time(_ flag: String, _ text: String?) throws(CommandFailure) -> Timestamp? {
+    guard let text else { return nil }
+    if let age = TimeSpan(argument: text)?.milliseconds, !text.hasPrefix("+") {
       return Timestamp(milliseconds: Timestamp.now.milliseconds - age)
     }
-    guard (try? TimeText(since, localOffset: { _ in 0 })) != nil else {
-      throw .usage("--since: expected a duration such as 12h or a time such as 2027-01-05T09:00Z, got \(quoted(since))")
+    guard (try? TimeText(text, localOffset: { _ in 0 })) != nil else {
+      throw .usage("\(flag): expected a duration such as 12h or a time such as 2027-01-05T09:00Z, got \(quoted(text))")
     }
-    return try FlagValue.time("--since", since).time
+    return try FlagValue.time(flag, text).time
   }
 
   /// Returns the `filter` of a bulk method. Several states are a list, which `jobs.query` does not take.
-  /// - Parameter start: the result of `earliestCreation`.
-  func query(from start: Timestamp?, now: Timestamp = .now) -> JSONObject {
+  func query(in window: Window, now: Timestamp = .now) -> JSONObject {
     var query = JSONObject()
     let states = statuses.map { JSON.string($0.rawValue) }
     if !states.isEmpty { query["status"] = states.count == 1 ? states[0] : .array(states) }
@@ -83,7 +94,8 @@ struct JobFilter: ParsableArguments {
     ]
     for case (let key, let value?) in texts { query[key] = .string(value) }
     if let minAttempts { query["min_attempts"] = .int(Int64(minAttempts)) }
-    if let start { query["created_from"] = .string("\(start)") }
+    if let start = window.created { query["created_from"] = .string("\(start)") }
+    if let start = window.ended { query["ended_from"] = .string("\(start)") }
     if let age = olderThan.flatMap(TimeSpan.init(argument:))?.milliseconds {
       query["created_before"] = .string("\(Timestamp(milliseconds: now.milliseconds - age))")
     }
@@ -101,5 +113,36 @@ struct JobFilter: ParsableArguments {
     let number = page["next"]?.stringValue == nil ? "\(count)" : "at least \(count)"
     let list = (statuses + [.timeout]).map(\.rawValue).joined(separator: ",")
     StandardStreams.error("note: \(number) more timed out; --status \(list) includes them\n")
+  }
+
+  /// The most pages that `noteOlderFailures` reads for a state. No index has the times at which jobs ended.
+  private static let pagesForNote = 10
+
+  /// Tells one who selects failures with `--since` about those that were created earlier, but ended since then.
+  /// - Parameter states: those that the command selects.
+  func noteOlderFailures(in window: Window, states: [JobStatus], on node: NodeConnection) async {
+    guard let start = window.created, window.ended == nil else { return }
+    var query = query(in: Window(ended: start))
+    let bound = query["created_before"]?.stringValue.flatMap { Timestamp(rfc3339: $0) }
+    (query["created_before"], query["fields"], query["limit"]) = (.string("\(min(start, bound ?? start))"), [], 1000)
+    var (count, isComplete) = (0, true)
+    for state in states where state == .failed || state == .timeout {
+      var (params, pages) = (query, 0)
+      params["status"] = .string(state.rawValue)
+      repeat {
+        // A node before 0.6.0 refuses the filter, so the advice would be of no use.
+        guard let page = await node.lookUp("jobs.query", .object(params)) else {
+          if pages == 0, count == 0 { return }
+          isComplete = false
+          break
+        }
+        count += page["jobs"]?.elements.count ?? 0
+        (params["cursor"], pages) = (page["next"], pages + 1)
+      } while params["cursor"]?.stringValue != nil && pages < Self.pagesForNote
+      if params["cursor"]?.stringValue != nil { isComplete = false }
+    }
+    guard count > 0 || !isComplete else { return }
+    let jobs = count == 0 ? "any older jobs" : (isComplete ? "" : "at least ") + counted(count, "older job")
+    StandardStreams.error("note: --since leaves out \(jobs) that failed in that time; use --ended-since instead\n")
   }
 }

@@ -12,6 +12,7 @@ struct JobList: AsyncParsableCommand {
         hero-supervisor job list
         hero-supervisor job list --status failed,timeout --runner nightly --limit 10
         hero-supervisor job list --since 12h --node n3
+        hero-supervisor job list --status failed,timeout --ended-since 1h
         hero-supervisor job list --status created -o name
         hero-supervisor job list --search 'connection refused'
         hero-supervisor job list --runner nightly --watch
@@ -40,17 +41,17 @@ struct JobList: AsyncParsableCommand {
   }
 
   func run() async throws {
-    let start = try filter.earliestCreation()
+    let window = try filter.window()
     let node = try NodeConnection.open(client)
     let limit = all ? Int.max : self.limit ?? 50
     if redraw.watch {
       return try await Watch(node: node, runner: filter.runner).run { (_) throws(CommandFailure) in
         // Leave two rows for the time and the table header.
-        let found = try await list(node.silent, from: start, limit: min(limit, max(1, Screen.size.rows - 2)))
+        let found = try await list(node.silent, in: window, limit: min(limit, max(1, Screen.size.rows - 2)))
         return (found.missing.text() ?? "") + table(found.jobs)
       }
     }
-    let found = try await list(node, from: start, limit: limit)
+    let found = try await list(node, in: window, limit: limit)
     found.missing.warn()
     if !lists.print(.array(found.jobs), client, name: { $0["id"] }) { StandardStreams.out(table: table(found.jobs)) }
     for job in found.jobs where lists.isJSON(client) {
@@ -60,13 +61,15 @@ struct JobList: AsyncParsableCommand {
     if found.hasMore {
       StandardStreams.error("showing the newest \(counted(found.jobs.count, "job")); use --all or --limit for more\n")
     }
-    if found.missing.isEmpty { await filter.noteTimeouts(beside: filter.query(from: start), on: node) }
+    guard found.missing.isEmpty else { return }
+    await filter.noteTimeouts(beside: filter.query(in: window), on: node)
+    await filter.noteOlderFailures(in: window, states: filter.statuses, on: node)
   }
 
-  private func list(_ node: NodeConnection, from start: Timestamp?, limit: Int) async throws(CommandFailure)
+  private func list(_ node: NodeConnection, in window: JobFilter.Window, limit: Int) async throws(CommandFailure)
     -> JobQueryResults
   {
-    var query = filter.query(from: start)
+    var query = filter.query(in: window)
     let fields: [JSON] = [
       "runner", "executor", "status", "attempt", "created_at", "started_at", "completed_at", "command",
     ]

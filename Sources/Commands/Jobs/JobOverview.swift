@@ -55,11 +55,13 @@ struct JobCount: AsyncParsableCommand {
   @OptionGroup var filter: JobFilter
 
   func run() async throws {
-    let query = filter.query(from: try filter.earliestCreation())
+    let window = try filter.window()
+    let query = filter.query(in: window)
     let node = try NodeConnection.open(client)
-    let isSearch = filter.search != nil || filter.site != nil
+    let isSearch = filter.search != nil || filter.site != nil || window.ended != nil
     let result = isSearch ? try await countByListing(query, on: node) : try await count(query, on: node)
     if client.json { StandardStreams.out(json: result) } else { StandardStreams.out(table: Self.table(result)) }
+    await filter.noteOlderFailures(in: window, states: filter.statuses, on: node)
   }
 
   private func count(_ query: JSONObject, on node: NodeConnection) async throws(CommandFailure) -> JSON {

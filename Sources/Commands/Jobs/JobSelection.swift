@@ -22,9 +22,19 @@ struct JobSelection: ParsableArguments {
 
   /// Applies `action` to the selected jobs, or only lists them with `--dry-run`.
   /// - Parameter fields: further parameters of the action's method.
-  func act(_ action: JobAction, _ client: ClientOptions, fields: JSONObject = [:]) async throws {
+  /// - Parameter arrays: if given, an array that is named is checked for missing members.
+  func act(_ action: JobAction, _ client: ClientOptions, fields: JSONObject = [:], arrays: ArrayFlags? = nil)
+    async throws
+  {
+    if arrays?.mustExist == true, ids.isEmpty, filter.contextID == nil {
+      throw CommandFailure.usage("--must-exist needs the name of an array, or --context")
+    }
+    if filter.endedSince != nil, !action.allowedStates.contains(where: \.isFinal) {
+      throw CommandFailure.usage("cannot \(action.verb) jobs that have ended", hints: ["omit --ended-since"])
+    }
     let states = try action.states(filter.statuses)
-    var query = filter.query(from: try filter.earliestCreation())
+    let window = try filter.window()
+    var query = filter.query(in: window)
     let isConfirmed = !ids.isEmpty || all || dryRun
     guard isConfirmed || Question.canBeAsked else {
       throw CommandFailure.usage(
@@ -38,7 +48,12 @@ struct JobSelection: ParsableArguments {
         query["context_id"] = .string(ids[0])
       }
     }
+    // A context such as `cli` can be huge, so one that is only a filter is listed only on request.
+    if let arrays, let context = ids.first ?? (arrays.mustExist ? filter.contextID : nil) {
+      _ = try await arrays.check(on: calls.node).jobs(in: context)
+    }
     await filter.noteTimeouts(beside: query, on: calls.node)
+    await filter.noteOlderFailures(in: window, states: states, on: calls.node)
     let missing: MissingMembers
     if let plan = try await PlannedChange(action, ["filter": .object(query)], calls) {
       missing = plan.missing

@@ -192,7 +192,7 @@ struct JobRetry: AsyncParsableCommand {
         hero-supervisor job retry backup-1
         hero-supervisor job retry backup-1 --timeout 2h
         hero-supervisor job retry --runner nightly --status timeout --dry-run
-        hero-supervisor job retry --since 1h --skip-stopped --all
+        hero-supervisor job retry --ended-since 1h --skip-stopped --all
       """)
 
   @OptionGroup var client: ClientOptions
@@ -204,6 +204,7 @@ struct JobRetry: AsyncParsableCommand {
       valueName: "duration"))
   var timeout: String?
   @Flag(help: "Leave out the jobs that were stopped on purpose.") var skipStopped = false
+  @OptionGroup var arrays: ArrayFlags
 
   func run() async throws {
     var fields = JSONObject()
@@ -217,6 +218,6 @@ struct JobRetry: AsyncParsableCommand {
     }
     var action = JobAction.retry
     if skipStopped { action.planFields["skip_stopped"] = true }
-    try await jobs.act(action, client, fields: fields)
+    try await jobs.act(action, client, fields: fields, arrays: arrays)
   }
 }

@@ -126,13 +126,13 @@ extension SupervisorAPI {
 extension Params {
   fileprivate func jobQuery(_ grant: Grant, maximumBytes: Int) throws(JSONRPCError) -> (JobQuery, JobView) {
     // A filter with a misspelled name would match everything.
-    try refuseOthers(
-      than: Self.jobFilters + ["secret", "cursor", "limit", "view", "fields", "search", "ran_on", "collapse"])
+    let searches = ["search", "ran_on", "ended_from", "collapse"]
+    try refuseOthers(than: Self.jobFilters + ["secret", "cursor", "limit", "view", "fields"] + searches)
     let view = try jobView()
     let limit = Int(try int("limit", in: 1...1000, default: 100))
     // Memory is reserved before reading. Most jobs are under 4 KiB; a page with payloads or outputs ends when it fills
     // its reservation.
-    let isSearch = optional("search") != nil || optional("ran_on") != nil || optional("collapse") != nil
+    let isSearch = searches.contains { optional($0) != nil }
     let least = isSearch ? JobSearch.pageBytes : view.parts.isEmpty ? 0 : JobListing.pageBytes
     let reservation = max(limit * 4096, least)
     var query = try jobFilter(grant)
@@ -141,14 +141,15 @@ extension Params {
     return (query, view)
   }
 
-  /// Parses `search`, `ran_on` and `collapse`; returns `nil` if neither they nor the key call for filtering.
+  /// Parses `search`, `ran_on`, `ended_from` and `collapse`; returns `nil` if neither they nor the key call for filtering.
   func jobSearch(_ grant: Grant) throws(JSONRPCError) -> JobSearch? {
     let text = try optionalString("search")
     let site: WorkerName? = try optionalName("ran_on")
+    let end = try time("ended_from")
     let collapses = try bool("collapse", default: false)
-    if text == nil, site == nil, !collapses, grant.templates == nil { return nil }
+    if text == nil, site == nil, end == nil, !collapses, grant.templates == nil { return nil }
     if let text, !(1...1024).contains(text.utf8.count) { throw invalid("search", expected: "1 to 1024 bytes of text") }
-    return JobSearch(text: text, site: site, collapses: collapses, scope: grant.jobs)
+    return JobSearch(text: text, site: site, endedFrom: end, collapses: collapses, scope: grant.jobs)
   }
 
   /// The names of the filter fields.

@@ -130,7 +130,7 @@ struct ManyJobsTests {
   @Test("a filter is what jobs.query takes")
   func filter() async throws {
     let filter = try await JobList.asyncParse(["--caller", "c", "--context-id", "x", "--older-than", "1m30s"]).filter
-    let members = filter.query(from: nil, now: Timestamp(milliseconds: 90_000))
+    let members = filter.query(in: JobFilter.Window(), now: Timestamp(milliseconds: 90_000))
     #expect(
       JSON.object(members) == ["caller_id": "c", "context_id": "x", "created_before": "1970-01-01T00:00:00.000Z"])
     #expect(try await JobList.asyncParse([]).filter.isEmpty)

@@ -105,7 +105,7 @@ def test_responses_have_only_declared_fields(node):
         "limit": {"key": "k", "rate": {"starts": 9, "seconds": 1}}, "max_attempts": 2, "retry_on": ["failed", 3],
         "backoff": {"seconds": 1}, "traceparent": f"00-{'a' * 32}-{'b' * 16}-01", "args": ["x"], "stdin": upload,
         "inputs": upload, "artifacts": ["out"], "input_from": {"from": "first"}, "directory": "/",
-        "secret_env": {"S": "s"},
+        "secret_env": {"S": "s"}, "array_size": 1,
     }
     sizes = {"resources": {"cpus": 1}, "require": ["absent"]}
     assert set(options | sizes) == set(SCHEMAS["JobOptions"]["properties"])
@@ -135,6 +135,7 @@ def test_responses_have_only_declared_fields(node):
     wait_for("the service", lambda: call("service.get", name="v")["ready"])
     call("key.create", name="k", scopes=["read"])
     call("jobs.query", view="full")
+    call("jobs.query", fields=["array_size"])
     for method in "template.get", "template.runs":
         call(method, name="t")
     call("schedule.get", name="s")

@@ -30,6 +30,9 @@ NOTES = {
     "run_left": "stays failed",
     "stale": "completed before the retry",
     "unsearched": "too large to find",
+    "others_unsearched": "other contexts is incomplete",
+    "dependent_left": "failed too, but",
+    "schedule_changed": "`schedule trigger ",
 }
 
 
@@ -495,6 +498,100 @@ def test_a_clean_up_is_found_without_a_context(shared):
     s.end("bare-clean")
     preview = s.call("jobs.retry", filter={"caller_id": "bare"}, dry_run=True)
     assert planned(preview) == ["bare-work", "bare-clean"]
+
+
+def test_a_retry_follows_dependencies_into_other_contexts(shared, entrances):
+    s = shared
+    for entrance, retry in entrances.items():
+        group = Group(s, "linked", has_next=False)
+        links = {
+            "far": {"after": ["work"], "always": True},
+            "last": {"after": ["far"], "always": True},
+            "report": {"after": ["work"], "on_failure": "run"},
+            "blocked": {"after": ["work"]},
+            # It cleans up after a job that is not retried.
+            "theirs": {"after": ["blocked"], "always": True},
+        }
+        jobs = [
+            plain(group.id(name), caller_id=group.caller, context_id=group.id(name), **link)
+            | {"after": [*map(group.id, link["after"])]}
+            for name, link in links.items()
+        ]
+        submit(s.node, *jobs)
+        group.outcome()
+        ids, text = retry(s, "retry", group.select("context"), False)
+        assert sorted(map(group.step, ids)) == ["clean", "far", "last", "work"], entrance
+        assert notes_in(text) == {"clean_up_repeated", "clean_up_left", "dependent_left", "stale"}
+        assert all(group.id(name) in text for name in ("report", "blocked", "theirs"))
+        assert group.outcome() == states("setup=1 work=2 clean=2 far=2 last=2 report=1 theirs=1", "blocked=0")
+
+
+def test_a_running_clean_up_in_another_context_is_named(shared):
+    s = shared
+    clean = {"id": "apart-clean", "context_id": "apart", **s.step("here", after=["apart-work"], always=True)}
+    submit(s.node, plain("apart-work", "false", caller_id="apart"), clean)
+    s.gates.wait_for_start("apart-clean")
+    preview = s.call("jobs.retry", filter={"caller_id": "apart"}, dry_run=True)
+    assert (planned(preview), messages(preview)) == (["apart-work"], "the clean-up apart-clean does not run again")
+    s.gates.open("apart-clean")
+
+
+@pytest.mark.parametrize("kind", ["command", "template", "steps"])
+def test_the_retry_of_a_scheduled_run_says_that_its_definition_has_changed(shared, entrances, kind):
+    s, name = shared, f"mended-{kind}"
+
+    def define(method, payload):
+        work = {"runner": "here", "payload": payload}
+        if kind == "command":
+            return s.call(method, name=name, cron="@yearly", job=work | {"caller_id": "ops"})
+        work = {"job": work} if kind == "template" else {"steps": {"work": work | {"array": "1-2"}}}
+        s.call("template.set", name=name, runner="here", **work)
+        return s.call(method, name=name, cron="@yearly", template=name)
+
+    define("schedule.create", "false")
+    run = s.trigger(name)
+    s.end(run)
+    s.call("schedule.update", name=name, cron="@monthly", jitter_seconds=5, overlap="allow")
+    assert messages(s.call("jobs.retry", ids=[run], dry_run=True)) == ""
+    define("schedule.update", "true")
+    selected = f"{run}.work.1" if kind == "steps" else run
+    for retry in entrances.values():
+        _, text = retry(s, "retry", Selection(None, "ids", {"ids": [selected]}), False)
+        assert f"{run} runs with its old command" in text and f"`schedule trigger {name}`" in text
+        assert "error" in s.end(selected)
+    s.call("schedule.delete", name=name)
+
+
+def test_failures_are_selected_by_their_end(shared):
+    s, mine = shared, ["--caller", "outage"]
+    submit(s.node, plain("outage-before", "false", caller_id="outage"))
+    s.end("outage-before")
+    submit(s.node, {"id": "outage-long", "caller_id": "outage", **s.step("there", then="false")})
+    s.gates.wait_for_start("outage-long")
+    submit(s.node, plain("outage-new", "false", caller_id="outage"))
+    submit(s.node, plain("outage-unstarted", caller_id="outage"), start=False)
+    s.end("outage-new")
+    s.gates.open("outage-long")
+    s.end("outage-long")
+    start, both = s.get("outage-new")["created_at"], ["outage-new", "outage-long"]
+
+    assert s.node.cli("ps", "-q", *mine, "--ended-since", start).stdout.split() == both
+    counts = json.loads(s.node.cli("job", "count", "--json", *mine, "--ended-since", start).stdout)["counts"]
+    assert (counts["failed"], counts["created"]) == (2, 0)
+    with Client(f"http://{s.node.address}", key=KEY) as client:
+        assert [found.id for found in client.jobs(caller_id="outage", ended_from=start)] == both
+    note = "--since leaves out 1 older job that failed in that time; use --ended-since"
+    for command in "ps --status failed", "job count --status failed", "job retry --dry-run":
+        assert note in s.node.cli(*command.split(), *mine, "--since", start).stderr
+        assert s.node.cli(*command.split(), *mine, "--since", "1h").stderr == ""
+    assert s.node.cli("job", "stop", "--all", *mine, "--ended-since", "1h", check=False).returncode == 2
+
+    s.node.cli("job", "retry", "--all", *mine, "--ended-since", start)
+    for name in both:
+        s.end(name)
+    assert [s.get(name)["attempt"] for name in ("outage-before", *both)] == [1, 2, 2]
+    s.node.cli("job", "delete", "--all", *mine, "--ended-since", start)
+    assert [found["id"] for found in s.node.jobs(caller_id="outage")] == ["outage-unstarted", "outage-before"]
 
 
 def test_a_clean_up_is_found_behind_more_than_a_page_of_its_context(shared):

@@ -152,6 +152,8 @@ class Job(_JobOptions):
     directory: Optional[str] = _option("directory", since="0.4.0", sends_empty=True)
     #: `all` waits for the processes that outlive the command, within the timeout. `main` kills them without a note.
     wait_for: Optional[str] = _option("wait_for", since="0.6.0", sends_empty=True)
+    #: The number of jobs in its array, whose IDs are `NAME.NUMBER`. Retention keeps them all while one is unfinished.
+    array_size: Optional[int] = _option(single=True)
 
     def to_json(self) -> dict[str, Any]:
         """Returns the ten required fields, plus the optional ones that are set."""
@@ -266,6 +268,7 @@ class JobDetails(Record):
     require: Optional[Sequence[str]] = None
     directory: Optional[str] = None
     wait_for: Optional[str] = None
+    array_size: Optional[int] = None
 
 
 @dataclass(frozen=True)

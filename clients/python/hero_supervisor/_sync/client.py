@@ -180,6 +180,7 @@ class Client:
 
         `timeout` is as for `retry`, and the rest as for `stop_matching`. The `plan` of a dry run is for `retry_planned`.
         Jobs that someone stopped have failed too; `skip_stopped` leaves them out, and needs 0.5.0.
+        After an outage, filter by `ended_from`, since `created_from` leaves out the older jobs that failed in it.
         """
         return self._act("jobs.retry", filters, dry_run, **self._retry_fields(timeout, skip_stopped))
 
@@ -292,12 +293,14 @@ class Client:
         fields: Optional[Sequence[str]] = None,
         search: Optional[str] = None,
         ran_on: Optional[str] = None,
+        ended_from: Union[datetime, str, None] = None,
     ) -> Iterator[JobDetails]:
         """Iterates over the jobs that match all filters, newest first, fetching pages on demand.
 
         :param fields: the fields to return. Defaults to all but payload, variables and result.
         :param search: a case-sensitive literal in the id, the payload or the error.
         :param ran_on: the node or remote worker that executed the latest attempt.
+        :param ended_from: the earliest `completed_at`. Needs 0.6.0.
         """
         cursor = None
         while True:
@@ -311,6 +314,7 @@ class Client:
                 fields=fields,
                 search=search,
                 ran_on=ran_on,
+                ended_from=ended_from,
                 view="summary" if fields is None else None,
                 cursor=cursor,
             )
@@ -335,6 +339,7 @@ class Client:
         limit: Optional[int] = None,
         search: Optional[str] = None,
         ran_on: Optional[str] = None,
+        ended_from: Union[datetime, str, None] = None,
     ) -> JobPage:
         """One page of `jobs`.
 
@@ -355,6 +360,7 @@ class Client:
             "view": view,
             "search": search,
             "ran_on": ran_on,
+            "ended_from": write_time(ended_from),
             "cursor": cursor,
             "limit": limit,
         }
