@@ -44,9 +44,10 @@ enum BatchGuards {
       ])
   }
 
-  /// Aborts unless every step of an atomic group was applied; `nil` if the steps are no group.
+  /// Aborts unless every step of each atomic group was applied; `nil` if there is no group.
   static func allApplied(_ steps: [PendingStep]) -> Statement? {
-    guard steps.first?.group != nil else { return nil }
+    let steps = steps.filter { $0.group != nil }
+    guard !steps.isEmpty else { return nil }
     return .fence(
       reason,
       unless: """

@@ -220,27 +220,34 @@ final class Committer {
 
   /// The number of steps in the next transaction: at most one per job, within the size limits, and all with the same
   /// `isForOwner`. Steps keep their request order, so a job's start never precedes the end that freed its slot.
-  /// A unique key occurs once, since its guard sees only earlier transactions. A group is one transaction of any size.
-  /// A job's start may join the step that clears its dependencies, because either both apply or neither does.
+  /// A unique key occurs in one unit only, since its guard sees only earlier transactions. The first unit may have any
+  /// size. A job's start may join the step that clears its dependencies, because either both apply or neither does.
   private var batchCount: Int {
-    if let group = steps.waiting[0].group { return steps.waiting.prefix { $0.group == group }.count }
     var keys: Set<ExclusiveName> = []
     var jobs: Set<JobID> = []
     var unblocked: Set<JobID> = []
-    var bytes = 0
-    return steps.waiting.prefix(Self.maximumBatchSteps).prefix { step in
-      defer { bytes += step.bytes }
-      if let key = step.key, !keys.insert(key.name).inserted { return false }
-      guard step.group == nil, bytes < Self.maximumBatchBytes, step.isForOwner == steps.waiting[0].isForOwner else {
-        return false
-      }
-      switch step.kind {
-      case .transition(.narrowDependencies): unblocked.insert(step.id)
-      case .transition(.start) where unblocked.remove(step.id) != nil: return true
+    var (rest, bytes) = (steps.waiting[...], 0)
+    while let first = rest.first, bytes < Self.maximumBatchBytes, first.isForOwner == steps.waiting[0].isForOwner {
+      let unit = rest.firstUnit
+      guard unit.startIndex == 0 || unit.endIndex <= Self.maximumBatchSteps else { break }
+      var followsUnblocking = false
+      switch first.kind {
+      case .transition(.narrowDependencies): unblocked.insert(first.id)
+      case .transition(.start): followsUnblocking = unblocked.remove(first.id) != nil
       default: break
       }
-      return jobs.insert(step.id).inserted
-    }.count
+      let collides = unit.contains { step in
+        jobs.contains(step.id) && !followsUnblocking || step.key.map { keys.contains($0.name) } == true
+      }
+      if collides { break }
+      for step in unit {
+        jobs.insert(step.id)
+        if let key = step.key { keys.insert(key.name) }
+        bytes += step.bytes
+      }
+      rest = rest.dropFirst(unit.count)
+    }
+    return rest.startIndex
   }
 
   private static var maximumBatchSteps: Int { 1000 }
@@ -339,38 +346,54 @@ final class Committer {
     // If a dummy job fails in the same way, the database is at fault and not the steps.
     let fault = await TrialWrite.run(on: connection, session: context.session)
     stalls.answered()
-    // Retry the steps one by one, so that a rejected step does not fail the others.
-    var toResend: [PendingStep] = []
-    if batch.steps[0].group != nil {
-      _ = refused(batch.steps[0], error, fault: fault)
-      for step in batch.steps { step.refuse(Self.rejection(error)) }
+    // Retry the steps in parts, so that a rejected unit does not fail the others.
+    var (parts, toResend) = (Array(Self.parts(of: batch.steps[...], after: error).reversed()), [PendingStep]())
+    guard parts.count > 1 else {
+      if let step = refused(unit: parts[0], error, fault: fault) { resend([step], after: error) }
       return
     }
-    guard batch.steps.count > 1 else {
-      if let step = refused(batch.steps[0], error, fault: fault) { resend([step], after: error) }
-      return
-    }
-    for (index, step) in batch.steps.enumerated() {
-      let alone = Batch([step], by: pool.writerIdentity)
+    while let part = parts.popLast() {
+      let (alone, later) = (Batch(Array(part), by: pool.writerIdentity), batch.steps[part.endIndex...])
       switch await connection.run(alone.statements, within: nil) {
       case .success(let results): await committed(alone, results, connection)
-      case .failure(let error) where error.isLockTimeout:
-        return blocked(toResend + batch.steps[index...], error)
-      case .failure(let error) where error.isShortage:
-        return await backOff(toResend + batch.steps[index...], error)
-      // The step collided with another transaction (deadlock or serialization failure), so a retry may succeed.
-      case .failure(let error) where error.isConflict: toResend.append(step)
+      case .failure(let error) where error.isLockTimeout: return blocked(toResend + part + later, error)
+      case .failure(let error) where error.isShortage: return await backOff(toResend + part + later, error)
+      // The part collided with another transaction (deadlock or serialization failure), so a retry may succeed.
+      case .failure(let error) where error.isConflict: toResend += part
       case .failure(let error) where error.isInDoubt || error.isOutage || error.isFenced:
-        // The connection is at fault, not the step. The remaining steps wait for the next connection.
+        // The connection is at fault, not the part. The remaining steps wait for the next connection.
         pool.replaceWriter(connection, because: error)
-        toResend.append(error.isInDoubt ? step.markedInDoubt : step)
-        return resend(toResend + batch.steps[(index + 1)...], after: error)
+        toResend += part.map { error.isInDoubt ? $0.markedInDoubt : $0 }
+        return resend(toResend + later, after: error)
       case .failure(let error):
         stalls.answered()
-        if let step = refused(step, error, fault: fault) { toResend.append(step) }
+        if part.firstUnit.count < part.count {
+          parts += Self.parts(of: part, after: error).reversed()
+        } else if let step = refused(unit: part, error, fault: fault) {
+          toResend.append(step)
+        }
       }
     }
     resend(toResend, after: error)
+  }
+
+  /// Divides rejected steps into their units. A lost race usually concerns only one, which halving finds sooner.
+  private static func parts(of steps: ArraySlice<PendingStep>, after error: PostgresError) -> [ArraySlice<PendingStep>]
+  {
+    var (units, rest) = ([ArraySlice<PendingStep>](), steps)
+    while !rest.isEmpty {
+      units.append(rest.firstUnit)
+      rest = rest.dropFirst(units[units.count - 1].count)
+    }
+    guard error.isContended, units.count > 2 else { return units }
+    let middle = units[units.count / 2].startIndex
+    return [steps[..<middle], steps[middle...]]
+  }
+
+  /// Like `refused` for a step. A group has no essential step, so it fails as a whole.
+  private func refused(unit: ArraySlice<PendingStep>, _ error: PostgresError, fault: PostgresError?) -> PendingStep? {
+    defer { for step in unit.dropFirst() { step.refuse(Self.rejection(error)) } }
+    return refused(unit[unit.startIndex], error, fault: fault)
   }
 
   /// Handles a step that the server rejected although it was the only one in its transaction.

@@ -27,7 +27,7 @@ struct PendingStep: QueuedStep {
   var isForOwner = false
   /// The unique key that must be free when the step is applied.
   var key: KeyClaim?
-  /// Shared by the steps of an atomic submission, which have a transaction to themselves and succeed or fail together.
+  /// Shared by the steps of an atomic submission, which are adjacent in the queue, and succeed or fail together.
   var group: UInt64?
   /// The requesting API key, as the job's events name it; empty for a node's own actions.
   var who = JobEvent.caller
@@ -87,6 +87,14 @@ struct PendingStep: QueuedStep {
     case .transition(.finish(_, _, let output, _)): 500 + 2 * (output.map { $0.stdout.count + $0.stderr.count } ?? 0)
     default: 200
     }
+  }
+}
+
+extension ArraySlice<PendingStep> {
+  /// The first step, or its whole group. No transaction has only a part of such a unit.
+  var firstUnit: Self {
+    guard let group = first?.group else { return prefix(1) }
+    return prefix { $0.group == group }
   }
 }
 
