@@ -86,12 +86,18 @@ extension PostgresJobStore {
     return JobPage(jobs: jobs, positions: positions, isLast: jobs.count == found && found < Self.rowLimit(query))
   }
 
-  /// Whether a listing reads one range of an index or a few short ones, skips no row and loads no large field.
+  /// Whether a listing reads one range of an index or a few short ones, skips few rows and loads no large field.
   private static func isShort(_ query: JobQuery) -> Bool {
-    guard query.parts.isEmpty, query.minimumAttempts == nil, !query.needsOnlyDependents, query.callerID == nil,
-      query.runners == nil, (query.contextID == nil) != (query.runner == nil)
-    else { return false }
-    return query.status != nil || (query.contextID != nil && query.limit <= 100)
+    guard query.parts.isEmpty, query.minimumAttempts == nil, !query.needsOnlyDependents, query.runners == nil else {
+      return false
+    }
+    switch (query.runner, query.callerID, query.contextID) {
+    case (_?, nil, nil), (nil, _?, nil): return query.status != nil
+    case (nil, nil, _?): return query.status != nil || query.limit <= 100
+    // Jobs seldom stay in this status.
+    case (nil, _?, _?): return query.status == .created
+    default: return false
+    }
   }
 
   /// The number of rows to fetch. One extra row reveals whether another page follows.

@@ -43,7 +43,8 @@ actor LateRuns {
           names.insert(name)
         }
       }
-      _ = await Array(names.union(busy)).concurrentMap(atOnce: 32, on: registry.loop) { await self.review($0) }
+      let atOnce = max(32, registry.concurrentLookups)
+      _ = await Array(names.union(busy)).concurrentMap(atOnce: atOnce, on: registry.loop) { await self.review($0) }
       while watches.isEmpty, registry.schedules.definitions.isEmpty {
         guard await registry.view.change(within: .seconds(3600)) else { return }
       }
@@ -117,17 +118,14 @@ actor LateRuns {
   /// Reports runs with steps of which no step has been running for too long.
   private func findLateStep(_ schedule: Schedule, _ watch: inout Watch) async throws -> String? {
     let now = registry.scheduleTime
-    var query = JobQuery(limit: 1, parts: [])
-    (query.callerID, query.runners, query.status) = (schedule.job.callerID, Set(schedule.runners), .running)
-    let isRunning = try await !registry.query(query).jobs.isEmpty
+    let isRunning = try await !jobs(of: schedule, in: .running, limit: 10).isEmpty
     if isRunning || schedule.runners.contains(where: registry.isSuspended) { watch.excusedAt = now }
     guard now - watch.excusedAt > schedule.lateAfterSeconds else { return nil }
-    (query.limit, query.status) = (1000, .queued)
-    var queued = try await registry.query(query).jobs.filter { $0.job.runMark != nil }
+    var queued = try await jobs(of: schedule, in: .queued, limit: 1000).filter { $0.job.runMark != nil }
     if queued.isEmpty {
       // A run cannot begin while one of its steps is on a node that is down.
-      (query.status, query.contextID) = (.created, schedule.job.contextID)
-      queued = Array(try await registry.query(query).jobs.filter { $0.job.steps != nil }.suffix(1))
+      let created = try await jobs(of: schedule, in: .created, context: schedule.job.contextID, limit: 1000)
+      queued = Array(created.filter { $0.job.steps != nil }.suffix(1))
     }
     let ready = queued.filter { ($0.unmetDependencies ?? $0.job.options?.after ?? []).isEmpty }
     func due(_ record: JobRecord) -> Int64 {
@@ -141,6 +139,24 @@ actor LateRuns {
       watch.lateness = "job \(step.job.id): \(reason)"
     }
     return watch.lateness.map { "a run has waited for over \(schedule.lateAfterSeconds) s: \($0)" }
+  }
+
+  /// Returns the first page of a schedule's jobs that has any on its runners.
+  ///
+  /// A query that named the runners would scan all their jobs, and could not share a round trip.
+  private func jobs(of schedule: Schedule, in status: JobStatus, context: String? = nil, limit: Int) async throws
+    -> [JobRecord]
+  {
+    var query = JobQuery(limit: limit, parts: [])
+    (query.callerID, query.contextID, query.status) = (schedule.job.callerID, context, status)
+    let runners = Set(schedule.runners)
+    repeat {
+      let page = try await registry.query(query)
+      let found = page.jobs.filter { runners.contains($0.job.runner) }
+      if !found.isEmpty { return found }
+      query.cursor = page.next
+    } while query.cursor != nil
+    return []
   }
 
   /// Whether the schedule's jobs wait because of a pause or for one of its runs, which `OverdueRuns` reports.

@@ -47,6 +47,8 @@ actor PendingRuns {
   /// How long a call has to queue the other jobs of a run. Its first step might otherwise end before that.
   private static var queueingTime: Duration { .milliseconds(200) }
 
+  private var atOnce: Int { registry.concurrentLookups }
+
   init(_ registry: RunnerRegistry, logger: Logger) { (self.registry, self.logger) = (registry, logger) }
 
   /// Runs until it is cancelled.
@@ -88,41 +90,51 @@ actor PendingRuns {
   }
 
   private func createdClosingJobs() async throws(SupervisorError) -> [Job] {
-    var jobs: [Job] = []
-    for context in polled.keys {
-      var query = JobQuery(limit: 1000, parts: [])
-      (query.contextID, query.status) = (context.rawValue, .created)
-      let before = jobs.count
-      repeat {
-        let page = try await registry.localJobs.query(query)
-        jobs += page.jobs.map(\.job).filter { $0.steps != nil && registry.isOwner(of: $0.runner) }
-        query.cursor = page.isLast ? nil : page.positions.last
-      } while query.cursor != nil
-      if jobs.count > before { polled[context] = .now + Self.pollingTime }
+    let found = try await Array(polled.keys).concurrentMapUntilFailure(atOnce: atOnce, on: registry.loop) {
+      (context) async throws(SupervisorError) in try await self.createdClosingJobs(in: context)
     }
+    return Array(found.joined())
+  }
+
+  private func createdClosingJobs(in context: ExactText) async throws(SupervisorError) -> [Job] {
+    var (query, jobs) = (JobQuery(limit: 1000, parts: []), [Job]())
+    (query.contextID, query.status) = (context.rawValue, .created)
+    repeat {
+      let page = try await registry.localJobs.query(query)
+      jobs += page.jobs.map(\.job).filter { $0.steps != nil && registry.isOwner(of: $0.runner) }
+      query.cursor = page.isLast ? nil : page.positions.last
+    } while query.cursor != nil
+    if !jobs.isEmpty { polled[context] = .now + Self.pollingTime }
     return jobs
   }
 
   /// Returns the first run of each schedule whose jobs are queued and withheld.
   private func withheldRuns() async throws(SupervisorError) -> [Pending] {
     let notes = registry.schedules.runNotes
-    let waiting = notes.all.filter { $0.state == .waiting && registry.view.keepsRunNotes(of: $0.runner) }
     noted = noted.filter { notes[$0.key.run] == $0.key && registry.view.keepsRunNotes(of: $0.key.runner) }
-    var (found, served): ([Pending], Set<ScheduleName>) = ([], [])
-    for note in waiting {
-      guard let (name, _) = Schedule.firing(of: note.run), !served.contains(name) else { continue }
+    var waiting: [ScheduleName: [RunNote]] = [:]
+    for note in notes.all where note.state == .waiting && registry.view.keepsRunNotes(of: note.runner) {
+      if let (name, _) = Schedule.firing(of: note.run) { waiting[name, default: []].append(note) }
+    }
+    let found = try await Array(waiting.values).concurrentMapUntilFailure(atOnce: atOnce, on: registry.loop) {
+      (notes) async throws(SupervisorError) in try await self.firstWithheldRun(among: notes)
+    }
+    return found.compactMap(\.self)
+  }
+
+  /// - Parameter notes: those of one schedule, oldest first.
+  private func firstWithheldRun(among notes: [RunNote]) async throws(SupervisorError) -> Pending? {
+    for note in notes {
       let isUnderWay = try await registry.runControl.isUnderWay(note.run)
       if noted[note]?.isUnderWay != isUnderWay { noted[note] = (isUnderWay, .now) }
       let age = ContinuousClock.now - (noted[note]?.since ?? .now)
-      if isUnderWay {
-        served.insert(name)
-        if age > Self.queueingTime { found.append(.withheld(note)) }
-      } else if age > Self.patience, firstSeen[note.run] == nil, registry.view.ownership.missing.isEmpty {
+      if isUnderWay { return age > Self.queueingTime ? .withheld(note) : nil }
+      if age > Self.patience, firstSeen[note.run] == nil, registry.view.ownership.missing.isEmpty {
         // The call has failed, or the run was stopped or deleted.
-        try await notes.replace(note, with: nil)
+        try await registry.schedules.runNotes.replace(note, with: nil)
       }
     }
-    return found
+    return nil
   }
 
   /// - Returns: the first error. The next round tries that run again.
@@ -149,7 +161,7 @@ actor PendingRuns {
         due.append((run, nil))
       }
     }
-    let errors = await failures(of: due, atOnce: 16, on: registry.loop) { (next) async throws(SupervisorError) in
+    let errors = await failures(of: due, atOnce: atOnce, on: registry.loop) { (next) async throws(SupervisorError) in
       try await self.start(next.run, after: next.serial)
     }
     return errors.lazy.compactMap(\.self).first

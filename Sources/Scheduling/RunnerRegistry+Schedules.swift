@@ -6,6 +6,9 @@ extension RunnerRegistry {
   /// Whether this node owns a runner, as far as it knows.
   nonisolated func isOwner(of name: RunnerName) -> Bool { view.claim(of: name)?.owner == node.member }
 
+  /// For how many schedules a background task reads at a time. Their reads share the round trips to a shared store.
+  nonisolated var concurrentLookups: Int { if case .shared = store.kind { 128 } else { 16 } }
+
   /// The times of a schedule's latest firing with a job, and of its triggers. They change with each new run.
   nonisolated func runTimes(of entry: ScheduleDirectory.Entry) -> [Int64] {
     [entry.last?.jobTime ?? Firing.noJob] + schedules.notes(of: entry.schedule.name).triggers

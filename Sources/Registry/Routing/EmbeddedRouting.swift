@@ -103,6 +103,10 @@ actor EmbeddedRouting: NodeActor, JobRouting {
     }
   }
 
+  func record(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> JobRecord {
+    try await details(id, of: scope).record
+  }
+
   func details(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> JobDetails {
     try await askHolder(of: id) { try await $0.call(Calls.details, (id, of: scope)) }
   }

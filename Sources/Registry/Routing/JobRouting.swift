@@ -13,6 +13,8 @@ package protocol JobRouting: Sendable {
   func start(_ id: JobID, of scope: JobScope) async throws(SupervisorError)
   func retry(_ id: JobID, of scope: JobScope, timeout: Double?) async throws(SupervisorError)
   func summary(_ id: JobID) async throws(SupervisorError) -> JobSummary
+  /// The record of `details`, which a shared store has without asking the owner.
+  func record(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> JobRecord
   func details(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> JobDetails
   func result(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> JobResult
 

@@ -74,8 +74,7 @@ actor SharedRouting: NodeActor, JobRouting {
       }
     } catch {
       guard error.isUnreachable else { throw error }
-      let record = try await mappingStoreErrors(await shared.record(id))
-      try scope.check(record.job)
+      let record = try await record(id, of: scope)
       guard record.job.steps == nil else { throw .closesRun }
       try await enqueue(record)
     }
@@ -87,6 +86,12 @@ actor SharedRouting: NodeActor, JobRouting {
   }
 
   func summary(_ id: JobID) async throws(SupervisorError) -> JobSummary { try await jobs.summary(id) }
+
+  func record(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> JobRecord {
+    let record = try await mappingStoreErrors(await shared.record(id))
+    try scope.check(record.job)
+    return record
+  }
 
   func details(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> JobDetails {
     let runner = try await mappingStoreErrors(await shared.place(id)).runner

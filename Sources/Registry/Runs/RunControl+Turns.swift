@@ -33,7 +33,7 @@ extension RunControl {
     guard let (name, _) = id.possibleRuns.lazy.compactMap({ Schedule.firing(of: $0) }).first,
       let schedule = schedules[name]?.schedule, schedule.overlap != .allow
     else { return }
-    let record = try await routing.details(id, of: scope).record
+    let record = try await routing.record(id, of: scope)
     guard record.job.steps == nil, isRetry ? record.status.isFinal : record.status == .created else { return }
     if record.job.runMark?.role == .step { return try await awaitTurn(for: record.job) }
     // Under the other policies, a single job takes its turn by its limit key.

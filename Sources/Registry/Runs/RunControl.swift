@@ -58,7 +58,7 @@ package struct RunControl: Sendable {
 
   /// - Throws: `outOfScope` unless the scope includes every job of the run.
   package func snapshot(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> Snapshot {
-    var run = Snapshot(closing: try await routing.details(id, of: scope).record)
+    var run = Snapshot(closing: try await routing.record(id, of: scope))
     guard let ids = run.closing.job.steps, let template = run.closing.job.runMark?.template else {
       throw .outOfScope(id)
     }
@@ -75,7 +75,7 @@ package struct RunControl: Sendable {
     let found = await ids.concurrentMap(atOnce: 64, on: router.services.loop) {
       [listed] step -> Result<JobRecord, SupervisorError> in
       if let record = listed[step] { return .success(record) }
-      return await Result.of { () async throws(SupervisorError) in try await routing.details(step, of: .all).record }
+      return await Result.of { () async throws(SupervisorError) in try await routing.record(step, of: .all) }
     }
     for (step, lookup) in zip(ids, found) {
       switch lookup {
@@ -209,7 +209,7 @@ extension RunControl: RunStores {
 
   /// As for any job id, a member that is down is passed over.
   package func record(_ id: JobID) async throws(SupervisorError) -> JobRecord? {
-    do { return try await routing.details(id, of: .all).record } catch {
+    do { return try await routing.record(id, of: .all) } catch {
       switch error {
       case .store(.notFound), .ownerUnreachable: return nil
       default: throw error
