@@ -3,6 +3,11 @@ package protocol ClusterStore: SharedJobStore, FullJobStore, RunningRowStore {
   /// Returns the store's random identity, which copies share, and whether a process has registered in it.
   func identify(session: Int64) async throws(JobStoreError) -> (identity: String, hasSession: Bool)
 
+  /// Returns the dependencies of these jobs, and of some of the jobs that they wait for indirectly, in one request.
+  /// A job that has ended or does not exist has none.
+  /// - Parameter limit: the most jobs to return, at least `ids.count`.
+  func dependencies(startingAt ids: [JobID], limit: Int) async throws(JobStoreError) -> [JobID: [JobID]]
+
   /// Lists the event logs of all nodes that ever had one.
   func logEnds() async throws(JobStoreError) -> [NodeName: LogEnd]
 

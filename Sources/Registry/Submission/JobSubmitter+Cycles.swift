@@ -24,10 +24,12 @@ extension JobSubmitter {
     var frontier = Array(Set(after.values.joined()).subtracting(jobs.map(\.id)).prefix(Self.maximumLookups))
     var seen = Set(frontier)
     let deadline = ContinuousClock.now + Self.lookupTimeout
+    var stored: [JobID: [JobID]] = [:]
     while !frontier.isEmpty, seen.count <= Self.maximumLookups {
-      let found = await predecessors(of: frontier, until: deadline)
-      frontier = []
-      for (id, ids) in found {
+      let unknown = frontier.filter { stored[$0] == nil }
+      if !unknown.isEmpty { stored.merge(await predecessors(of: unknown, until: deadline)) { $1 } }
+      for id in exchange(&frontier, with: []) {
+        guard let ids = stored[id], !ids.isEmpty else { continue }
         after[id] = ids
         frontier += ids.filter { after[$0] == nil && seen.insert($0).inserted }
       }
@@ -37,7 +39,19 @@ extension JobSubmitter {
   }
 
   /// Looks up the dependencies of the unfinished jobs among `ids`. Returns what was found by the deadline.
+  /// A shared store may be far away, so it also returns those of the jobs that they wait for.
   private func predecessors(of ids: [JobID], until deadline: ContinuousClock.Instant) async -> [JobID: [JobID]] {
+    if let store = services.abilities.shared {
+      let found = await services.loop.withTimeout(max(.zero, deadline - .now)) { [services] () -> [JobID: [JobID]] in
+        do throws(JobStoreError) {
+          return try await store.dependencies(startingAt: ids, limit: Self.maximumLookups)
+        } catch {
+          services.logger.debug("cannot search for a dependency cycle", metadata: ["reason": "\(error)"])
+          return [:]
+        }
+      }
+      return found ?? [:]
+    }
     enum Answer: Sendable {
       case job(JobID, [JobID])
       case timedOut
@@ -45,7 +59,7 @@ extension JobSubmitter {
     return await withTaskGroup(of: Answer.self) { group in
       for id in ids {
         group.addTask {
-          let record = try? await self.routing.details(id, of: .all).record
+          let record = try? await self.routing.record(id, of: .all)
           return .job(id, record?.status.isFinal == false ? record?.job.options?.after ?? [] : [])
         }
       }

@@ -70,6 +70,24 @@ def test_a_refusal_writes_nothing_and_accepted_jobs_run_in_order(sandbox, store,
         assert gates.starts(runner) == ids
 
 
+def test_a_cycle_through_waiting_jobs_is_refused(sandbox, store):
+    cluster = Cluster(sandbox, store, size=2)
+    for runner, owner in zip("ab", cluster.nodes, strict=True):
+        cluster.runner(runner, owner)
+    node, ids = cluster.nodes[0], [f"link {number}, 100% \u00e9" for number in range(12)]
+    chain = [job(ids[number], "ab"[number % 2], after=[ids[number - 1]]) for number in range(12)]
+    # One job has a long list, and one is not queued.
+    chain[4]["after"] = [f"{number:0200}" for number in range(8)] + chain[4]["after"]
+    assert codes(node, chain[1:8] + chain[9:], atomic=False) == [None] * 10
+    assert codes(node, chain[8:9], start=False) == [None]
+    for atomic in (False, True):
+        (outcome,) = node.call("jobs.submit", jobs=chain[:1], atomic=atomic)
+        assert "dependency cycle" in str(outcome["error"])
+    # A job that has ended waits for nothing.
+    node.call("job.stop", job_id=ids[8])
+    assert codes(node, chain[:1]) == [None]
+
+
 def test_postgres_decides_between_nodes_that_have_both_found_a_name_free(sandbox, new_store):
     store = new_store("postgres")
     n1, n2 = start(sandbox, store).nodes

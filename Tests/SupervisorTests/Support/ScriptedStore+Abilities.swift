@@ -46,6 +46,9 @@ extension ScriptedStore: ClusterStore {
   { throw unscripted() }
   func liveData(in range: JobRange, listing count: Int) throws(JobStoreError) -> LiveData { throw unscripted() }
   func dependencies(among ids: [JobID]) throws(JobStoreError) -> [JobID] { throw unscripted() }
+  func dependencies(startingAt ids: [JobID], limit: Int) throws(JobStoreError) -> [JobID: [JobID]] {
+    throw unscripted()
+  }
   func expire(_ ids: [JobID]) throws(JobStoreError) -> Int { throw unscripted() }
   func runnersWithJobs() throws(JobStoreError) -> [RunnerName] { throw unscripted() }
   func datedJobs(prefixes: [String], times: (first: String, last: String), limit: Int) throws(JobStoreError)
@@ -62,6 +65,9 @@ extension ScriptedStore: ClusterStore {
   func retain(_ id: String, of runner: RunnerName) throws(JobStoreError) -> Bool { throw unscripted() }
   func chunks(_ names: [String], ofSet id: String) throws(JobStoreError) -> [[UInt8]]? { throw unscripted() }
   func attach(artifacts id: String, to job: JobID, attempt: Int) throws(JobStoreError) { throw unscripted() }
+  func attach(artifacts set: FileSet, with chunks: [[UInt8]], to job: JobID, attempt: Int) throws(JobStoreError) {
+    throw unscripted()
+  }
   func artifacts(of job: JobID, attempt: Int) throws(JobStoreError) -> String? { throw unscripted() }
   func usedFileSet(after id: String) throws(JobStoreError) -> FileSet? { throw unscripted() }
   func claimWebhooks(_ names: [String], known: [String: Int64]) throws(JobStoreError) -> [WebhookCheckpoint] {
