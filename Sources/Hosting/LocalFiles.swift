@@ -101,12 +101,14 @@ package struct LocalFiles: NodeComponent {
     try await using { try await $0.attach(artifacts: id, to: job, attempt: attempt) }
   }
 
+  /// Returns the record with which a job that runs here has started.
+  package func runningRecord(_ id: JobID) async -> JobRecord? {
+    if case .running(let record)? = await local.held.holder(of: id)?.running[id]?.phase { record } else { nil }
+  }
+
   package func state(of stored: JobRecord) async throws(SupervisorError) -> JobFileState {
-    var record = stored
     // An attempt that lost its job must not write under the number of the next one.
-    if case .running(let held)? = await local.held.holder(of: stored.job.id)?.running[stored.job.id]?.phase {
-      record = held
-    }
+    let record = await runningRecord(stored.job.id) ?? stored
     let (job, attempt) = (record.job, record.attempt)
     let hasArtifacts = record.status.isFinal && !job.attachments.artifacts.isEmpty
     return JobFileState(

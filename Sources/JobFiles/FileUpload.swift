@@ -1,10 +1,19 @@
 import EventLoop
 
-/// Where files are uploaded to. Both calls may be repeated.
+/// Where files are uploaded to. All calls may be repeated.
 package protocol UploadTarget: Sendable {
   /// Stores a list of files, unless some of their chunks are missing.
   func commit(_ tree: FileTree) async throws -> FileCommit
+  /// Like `commit`, for files that are small enough to be stored in the same step, if the target can do that.
+  /// - Parameter chunks: reads all their chunks.
+  func commit(_ tree: FileTree, offering chunks: () async throws -> [[UInt8]]) async throws -> FileCommit
   func put(_ chunks: [[UInt8]]) async throws
+}
+
+extension UploadTarget {
+  package func commit(_ tree: FileTree, offering chunks: () async throws -> [[UInt8]]) async throws -> FileCommit {
+    try await commit(tree)
+  }
 }
 
 package enum FileCommit: Sendable {
@@ -18,6 +27,8 @@ public typealias FileProgress = @Sendable (_ done: Int, _ total: Int) -> Void
 extension FileScan {
   /// Chunks are missing again if the runner changes its owner during an upload.
   private static let maximumRounds = 5
+  /// Up to these sizes, it is cheaper to send the files than to ask which of their chunks are missing.
+  private static let offered = (files: 64, bytes: 64 << 10)
 
   /// Reads and hashes the files that were added since the last call.
   package mutating func nameChunks() async throws {
@@ -39,8 +50,12 @@ extension FileScan {
     try await named.nameChunks()
     let entries = named.files
     let tree = await SideThreads.files.run { self.tree(of: entries) }
+    let isSmall = entries.count <= Self.offered.files && entries.totalBytes <= Self.offered.bytes
+    func allChunks() async throws -> [[UInt8]] {
+      try await SideThreads.files.run { try entries.places.map { try read($0) } }
+    }
     for _ in 0..<Self.maximumRounds {
-      switch try await target.commit(tree) {
+      switch try await isSmall ? target.commit(tree, offering: allChunks) : target.commit(tree) {
       case .stored(let id): return id
       case .missing(let names):
         let places = entries.places.once(names)

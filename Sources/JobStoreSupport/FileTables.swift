@@ -74,18 +74,20 @@ extension FileTables {
   }
 
   package func put(_ chunks: [[UInt8]], for runner: RunnerName) async throws(JobStoreError) {
-    // One order for all transactions prevents deadlocks.
-    let named = chunks.map { (name: Chunk.name(of: $0), data: $0) }.sorted { $0.name < $1.name }
-    let inserts = named.map {
-      FileStatement(
-        "INSERT INTO @file_chunks (hash, data) VALUES ($1, $2) ON CONFLICT DO NOTHING", .text($0.name), .bytes($0.data))
-    }
+    let (names, inserts) = insertions(of: chunks)
     let grant = """
       INSERT INTO @file_uploads (hash, runner, touched_at)
       SELECT hash, $2, \(sql.now) FROM @file_chunks WHERE hash IN (\(sql.list)) ORDER BY hash
       ON CONFLICT (hash, runner) DO UPDATE SET touched_at = excluded.touched_at
       """
-    try await change(inserts + [FileStatement(grant, .texts(named.map(\.name)), .text(runner.rawValue))])
+    try await change(inserts + [FileStatement(grant, .texts(names), .text(runner.rawValue))])
+  }
+
+  private func insertions(of chunks: [[UInt8]]) -> (names: [String], statements: [FileStatement]) {
+    // One order for all transactions prevents deadlocks.
+    let named = chunks.map { (name: Chunk.name(of: $0), data: $0) }.sorted { $0.name < $1.name }
+    let insert = "INSERT INTO @file_chunks (hash, data) VALUES ($1, $2) ON CONFLICT DO NOTHING"
+    return (named.map(\.name), named.map { FileStatement(insert, .text($0.name), .bytes($0.data)) })
   }
 
   package func commit(_ set: FileSet) async throws(JobStoreError) -> [String] {
@@ -99,6 +101,12 @@ extension FileTables {
     let sizes = try await sizes(FileStatement(granted, names, runner))
     let missing = Set(places.filter { sizes[$0.name] != $0.size }.map(\.name))
     guard missing.isEmpty else { return missing.sorted() }
+    try await change(insertion(of: set, chunkNames: names))
+    return []
+  }
+
+  private func insertion(of set: FileSet, chunkNames: FileStatement.Value) -> [FileStatement] {
+    let runner = FileStatement.Value.text(set.runner.rawValue)
     let insert = """
       INSERT INTO @file_sets (id, runner, touched_at, files) VALUES ($1, $2, \(sql.now), $3)
       ON CONFLICT (id) DO UPDATE SET touched_at = excluded.touched_at
@@ -107,11 +115,10 @@ extension FileTables {
       INSERT INTO @file_uses (hash, file_set, runner) SELECT x.*, $2, $3 FROM (\(sql.list)) AS x WHERE TRUE
       ON CONFLICT DO NOTHING
       """
-    try await change([
+    return [
       FileStatement(insert, .text(set.id), runner, .bytes(set.encoded)),
-      FileStatement(use, names, .text(set.id), runner),
-    ])
-    return []
+      FileStatement(use, chunkNames, .text(set.id), runner),
+    ]
   }
 
   package func fileSet(_ id: String) async throws(JobStoreError) -> FileSet? {
@@ -174,6 +181,20 @@ extension FileTables {
   }
 
   package func attach(artifacts id: String, to job: JobID, attempt: Int) async throws(JobStoreError) {
+    try await change(attachment(of: id, to: job, attempt: attempt))
+  }
+
+  package func attach(artifacts set: FileSet, with chunks: [[UInt8]], to job: JobID, attempt: Int)
+    async throws(JobStoreError)
+  {
+    // A missing chunk violates a foreign key.
+    let names = Set(set.files.places.map(\.name)).sorted()
+    try await change(
+      insertions(of: chunks).statements + insertion(of: set, chunkNames: .texts(names))
+        + attachment(of: set.id, to: job, attempt: attempt))
+  }
+
+  private func attachment(of id: String, to job: JobID, attempt: Int) -> [FileStatement] {
     let insert = """
       INSERT INTO @artifacts (job, attempt, file_set) SELECT \(sql.jobKey), attempt, $1 FROM @jobs
       WHERE id = $2 AND attempt = $3
@@ -185,7 +206,7 @@ extension FileTables {
       "UPDATE @file_sets SET touched_at = 0 WHERE id = $1 AND \(ofJob)",
       "DELETE FROM @file_uploads WHERE hash IN (SELECT hash FROM @file_uses WHERE file_set = $1) AND \(ofJob)",
     ]
-    try await change(([insert] + releases).map { FileStatement($0, .text(id), .text(job.rawValue), .number(attempt)) })
+    return ([insert] + releases).map { FileStatement($0, .text(id), .text(job.rawValue), .number(attempt)) }
   }
 
   package func artifacts(of job: JobID, attempt: Int) async throws(JobStoreError) -> String? {

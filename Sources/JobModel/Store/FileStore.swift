@@ -76,6 +76,9 @@ package protocol FileStore: Sendable {
   func chunks(_ names: [String], ofSet id: String) async throws(JobStoreError) -> [[UInt8]]?
   /// Does nothing unless `attempt` is the job's latest.
   func attach(artifacts id: String, to job: JobID, attempt: Int) async throws(JobStoreError)
+  /// Does the work of `put`, `commit` and `attach` in one transaction.
+  /// - Parameter chunks: all chunks of the set.
+  func attach(artifacts set: FileSet, with chunks: [[UInt8]], to job: JobID, attempt: Int) async throws(JobStoreError)
   /// The id of the set with an attempt's artifacts.
   func artifacts(of job: JobID, attempt: Int) async throws(JobStoreError) -> String?
   /// The next set, in the order of ids, that a job uses.

@@ -2,17 +2,26 @@ import Cluster
 import EventLoop
 import ExactText
 import JobFiles
+import Synchronization
 
 /// Serves an attempt's files, to this node or to a worker. Every call checks the lease and the submitter's access.
 ///
 /// The sources are `stdin`, `inputs`, `NAME/artifacts`, `NAME/stdout` and `NAME/result`. Chunks of the last two are
 /// named `ATTEMPT:OFFSET`.
-struct RoutedAttemptFiles: AttemptFiles {
+final class RoutedAttemptFiles: AttemptFiles {
   let files: ClusterFiles
   let job: JobID
   let lease: WorkLease?
   /// The number of an attempt without a lease, which may outlive the start of the next one.
   let attempt: Int?
+  /// The sources as `inputs` has found them in a shared store, which spares `chunks` their lookups.
+  private let listed = Mutex<[ExactText: (id: JobID, state: JobFileState)]>([:])
+
+  init(files: ClusterFiles, job: JobID, lease: WorkLease?, attempt: Int?) {
+    (self.files, self.job, self.lease, self.attempt) = (files, job, lease, attempt)
+  }
+
+  private var isStoreShared: Bool { files.router.services.abilities.shared != nil }
 
   func limits() -> FileLimits { files.limits }
   func isTransient(_ error: any Error) -> Bool { (error as? SupervisorError)?.isTransient ?? false }
@@ -30,7 +39,7 @@ struct RoutedAttemptFiles: AttemptFiles {
     // A step with `always` starts despite a source that it cannot get, since that may be the failure to clean up after.
     var isAlways = false
     func throwUnlessAlways(_ error: FileError) async throws {
-      if !isAlways { isAlways = try await files.routing.details(job, of: .all).record.job.rules.always }
+      if !isAlways { isAlways = try await files.routing.record(job, of: .all).job.rules.always }
       guard isAlways else { throw error }
     }
     for case (let source, let id?) in [(InputGroup.stdin, own.attachments.stdin), ("inputs", own.attachments.inputs)] {
@@ -41,7 +50,9 @@ struct RoutedAttemptFiles: AttemptFiles {
     for start in stride(from: 0, to: names.count, by: InputGroup.concurrentSources) {
       let part = Array(names[start...].prefix(InputGroup.concurrentSources))
       let sources = try await part.concurrentMapUntilFailure(atOnce: part.count) { name -> Source in
-        do { return try await results(name, of: own) } catch let error as FileError { return .missing(name, error) }
+        do { return try await self.results(name, of: own) } catch let error as FileError {
+          return .missing(name, error)
+        }
       }
       for (name, source) in zip(part, sources) {
         if let fault = source.fault { try await throwUnlessAlways(fault) }
@@ -69,8 +80,15 @@ struct RoutedAttemptFiles: AttemptFiles {
   }
 
   private func results(_ name: ExactText, of own: JobFileState) async throws -> Source {
+    async let early = endOfSharedOutput(name, of: own)
     let (id, source) = try await source(name, of: own)
-    let output = try await stdout(of: id, source, from: .max / 2, limit: 1)
+    if isStoreShared { listed.withLock { $0[name] = (id, source) } }
+    let output: OutputPart.Stream
+    if let part = await early, part.isFinal, part.attempt == source.attempt {
+      output = part.stdout
+    } else {
+      output = try await stdout(of: id, source, from: Self.endOfOutput, limit: 1)
+    }
     let artifacts = try await files.artifacts(of: source)
     var masked: MaskCounts?
     if !source.attachments.secretEnvironment.isEmpty {
@@ -98,6 +116,14 @@ struct RoutedAttemptFiles: AttemptFiles {
     return Source(groups: groups + [InputGroup(source: folder, tree: tree)], fault: fault)
   }
 
+  private static var endOfOutput: Int { .max / 2 }
+
+  /// Reads the size of a source's output from a shared store, in the same round trips as the source itself.
+  private func endOfSharedOutput(_ name: ExactText, of own: JobFileState) async -> OutputPart? {
+    guard isStoreShared, let id = own.attachments.inputFrom[name] else { return nil }
+    return try? await output(of: id, own.sourceScope, from: Self.endOfOutput, limit: 1)
+  }
+
   private static func truncation(of id: JobID) -> FileError {
     FileError("the output of job \"\(id)\" is truncated; raise jobs.max_output_bytes, or write it to an artifact")
   }
@@ -107,11 +133,24 @@ struct RoutedAttemptFiles: AttemptFiles {
     if origin == InputGroup.stdin { return try await files.chunks(names, ofSet: own.attachments.stdin, own) }
     if origin == "inputs" { return try await files.chunks(names, ofSet: own.attachments.inputs, own) }
     let parts = RelativePath.components(origin)
-    let (id, source) = try await source(ExactText(parts[0]), of: own)
-    if parts.dropFirst() == ["artifacts"] { return try await files.artifactChunks(names, of: source) }
+    let (name, path) = (ExactText(parts[0]), Array(parts.dropFirst()))
+    // If this fails, the source's present state tells why.
+    if let (id, source) = listed.withLock({ $0[name] }),
+      let found = try? await chunks(names, at: path, of: id, source)
+    {
+      return found
+    }
+    let (id, source) = try await source(name, of: own)
+    return try await chunks(names, at: path, of: id, source)
+  }
+
+  private func chunks(_ names: [String], at path: [String], of id: JobID, _ source: JobFileState) async throws
+    -> [[UInt8]]
+  {
+    if path == ["artifacts"] { return try await files.artifactChunks(names, of: source) }
     let numbers = names.flatMap { $0.split(separator: ":") }.compactMap { UInt32($0) }.map { Int($0) }
-    let isResult = parts.dropFirst() == ["result"]
-    guard isResult || parts.dropFirst() == ["stdout"], numbers.count == 2 else {
+    let isResult = path == ["result"]
+    guard isResult || path == ["stdout"], numbers.count == 2 else {
       throw FileError("the job has no such chunks")
     }
     guard numbers[0] == source.attempt else { throw FileError("job \"\(id)\" was retried while its output was read") }
@@ -141,15 +180,30 @@ struct RoutedAttemptFiles: AttemptFiles {
 
   func commit(_ tree: FileTree) async throws -> FileCommit {
     let own = try await running()
-    try await tree.check(declared: own.attachments.artifacts)
-    let kept = files.keepsMetadata ? tree : FileTree(tree.files)
-    let set = await SideThreads.files.run { FileSet(kept, of: own.runner) }
+    let set = try await artifacts(tree, of: own)
     let missing = try await files.router.ask(own.node, "files") { try await $0.call(Calls.commitFiles, set) }
     guard missing.isEmpty else { return .missing(missing) }
     try await files.router.ask(own.node, "files") {
       try await $0.call(Calls.attachFiles, (set.id, to: job, attempt: own.attempt))
     }
     return .stored(id: set.id)
+  }
+
+  func commit(_ tree: FileTree, offering chunks: () async throws -> [[UInt8]]) async throws -> FileCommit {
+    guard isStoreShared else { return try await commit(tree) }
+    let own = try await running()
+    let set = try await artifacts(tree, of: own)
+    let data = try await chunks()
+    try await files.router.files.using {
+      try await $0.attach(artifacts: set, with: data, to: job, attempt: own.attempt)
+    }
+    return .stored(id: set.id)
+  }
+
+  private func artifacts(_ tree: FileTree, of own: JobFileState) async throws -> FileSet {
+    try await tree.check(declared: own.attachments.artifacts)
+    let kept = files.keepsMetadata ? tree : FileTree(tree.files)
+    return await SideThreads.files.run { FileSet(kept, of: own.runner) }
   }
 
   private func running() async throws(SupervisorError) -> JobFileState {
@@ -181,7 +235,7 @@ struct RoutedAttemptFiles: AttemptFiles {
   private func source(_ name: ExactText, of own: JobFileState) async throws -> (JobID, JobFileState) {
     guard let id = own.attachments.inputFrom[name] else { throw FileError("the job has no such source") }
     do throws(SupervisorError) {
-      return (id, try await files.ended(id, of: JobScope(runners: own.attachments.inputRunners.map { Set($0) })))
+      return (id, try await files.ended(id, of: own.sourceScope))
     } catch {
       switch error {
       case .store(.notFound), .outOfScope:
@@ -196,13 +250,24 @@ struct RoutedAttemptFiles: AttemptFiles {
   private func stdout(of id: JobID, _ source: JobFileState, from offset: Int, limit: Int) async throws
     -> OutputPart.Stream
   {
-    let part = try await files.routing.askHolder(of: id) {
-      try await $0.call(
-        Calls.output, (id, of: JobScope(runners: [source.runner]), OutputRequest(stdout: offset, limit: limit)))
-    }
+    let part = try await output(of: id, JobScope(runners: [source.runner]), from: offset, limit: limit)
     guard part.attempt == source.attempt else { throw FileError("job \"\(id)\" was retried while its output was read") }
     return part.stdout
   }
+
+  private func output(of id: JobID, _ scope: JobScope, from offset: Int, limit: Int) async throws -> OutputPart {
+    let read: @Sendable (Peer) async throws -> OutputPart = {
+      try await $0.call(Calls.output, (id, of: scope, OutputRequest(stdout: offset, limit: limit)))
+    }
+    // Any node can read the output of a job that has ended in a shared store.
+    if isStoreShared { return try await files.router.ask(files.router.node, "job \(id)", read) }
+    return try await files.routing.askHolder(of: id, read)
+  }
+}
+
+extension JobFileState {
+  /// The jobs that the submitter's key may read.
+  fileprivate var sourceScope: JobScope { JobScope(runners: attachments.inputRunners.map { Set($0) }) }
 }
 
 extension FileTree {
