@@ -90,7 +90,8 @@ actor ParkedJobExaminer {
   /// Looks up the dependencies of visitors, stores the outcomes, and parks the visitors that are still blocked.
   private func examine(_ ids: [JobID], of runner: RunnerName, nextLookup: inout ContinuousClock.Instant) async {
     let visitors = ids.compactMap { live.backlog.waiting.dependent($0) }
-    let statuses = await statuses(of: Set(visitors.lazy.flatMap(\.dependencies)), nextLookup: &nextLookup)
+    let (known, unknown) = live.backlog.waiting.dependencies(of: visitors)
+    let statuses = await statuses(of: unknown, nextLookup: &nextLookup).merging(known) { $1 }
     for ticket in visitors {
       if let outcome = live.backlog.waiting.outcome(for: ticket, given: statuses) {
         submit(outcome)

@@ -84,6 +84,11 @@ struct ParkedJobs: Sendable {
   /// Bounds the memory for ends while the store is slow to read.
   private var maximumEnds: Int { 40 * batch }
 
+  /// How many dependents a wake reads for each end, at least. If it finds that many, it has to read again, and a step
+  /// usually has two: the next step and the closing job.
+  private var leastDependents: Int { batch > 2 ? 4 : 2 }
+  private var endsPerWake: Int { 2 * batch / leastDependents }
+
   /// - Parameter batch: how many jobs are read at a time, at least 1.
   init(batch: Int) { self.batch = batch }
 
@@ -94,6 +99,12 @@ struct ParkedJobs: Sendable {
   /// deleted long before the last of very many dependents is examined.
   func knownEnd(of dependency: JobID, for ticket: Ticket) -> Bool? {
     latestEnds[dependency].flatMap { ticket.position <= $0.limit ? $0.isSuccess : nil }
+  }
+
+  /// Whether a visitor's dependency has succeeded while the visitor was waiting. A watch would have counted that, too.
+  func hasSucceeded(_ dependency: JobID, for ticket: Ticket) -> Bool {
+    guard let end = ends[dependency] ?? latestEnds[dependency] else { return false }
+    return end.isSuccess && ticket.position <= end.limit
   }
 
   /// Whether a wake is yet to read a job. To release it earlier would let it overtake others.
@@ -170,11 +181,12 @@ struct ParkedJobs: Sendable {
       switch phase {
       case .wake where !ends.isEmpty:
         latestEnds = [:]
-        while latestEnds.count < batch, let id = order.popFirst() { latestEnds[id] = ends.removeValue(forKey: id) }
+        while latestEnds.count < endsPerWake, let id = order.popFirst() {
+          latestEnds[id] = ends.removeValue(forKey: id)
+        }
         // The dependents up to the horizon are in memory already.
         let positions = latestEnds.mapValues { max($0.position, horizon) }
-        // With a limit of 1, a single dependent would look like the first of many.
-        return beginReading(.dependents(positions), limit: max(batch / latestEnds.count, 2))
+        return beginReading(.dependents(positions), limit: max(batch / latestEnds.count, leastDependents))
       case .refill where horizon < .max && room >= batch && !isReleasing:
         return beginReading(.after(horizon), limit: batch)
       case .sweep where horizon < .max && sweepTime <= now:
@@ -219,7 +231,7 @@ struct ParkedJobs: Sendable {
       let rest = Dictionary(grouping: found, by: { $0.dependencies[0] }).compactMapValues(end)
       for id in latestEnds.keys { latestEnds[id]!.position = rest[id] ?? .max }
       for (id, position) in rest.sorted(by: <) { resume(id, after: position) }
-      isReleasing = !rest.isEmpty || latestEnds.count == batch && !ends.isEmpty
+      isReleasing = !rest.isEmpty || latestEnds.count == endsPerWake && !ends.isEmpty
     }
     return ([], current)
   }

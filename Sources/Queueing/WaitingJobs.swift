@@ -219,6 +219,24 @@ struct WaitingJobs: Sendable {
     for runner in parkingRunners { parked[runner]!.noteEnded(id, isSuccess: isSuccess) }
   }
 
+  /// Divides the dependencies of visitors into those whose status is known, and those that need a lookup.
+  func dependencies(of visitors: [Ticket]) -> (known: [JobID: JobStatus], unknown: Set<JobID>) {
+    var (known, unknown) = ([JobID: JobStatus](), Set<JobID>())
+    for visitor in visitors where parked[visitor.runner]?.awaitsWake(visitor) != true {
+      for id in visitor.dependencies {
+        if contains(id) {
+          known[id] = .queued
+        } else if parked[visitor.runner]?.hasSucceeded(id, for: visitor) == true {
+          known[id] = .completed
+        } else {
+          unknown.insert(id)
+        }
+      }
+    }
+    // A success does not count for a visitor that was queued later.
+    return (known.filter { !unknown.contains($0.key) }, unknown)
+  }
+
   /// Returns what an examination has found for a visitor; `nil` if there is nothing to store for it now.
   /// - Parameter statuses: of the dependencies that were found.
   func outcome(for visitor: Ticket, given statuses: [JobID: JobStatus]) -> JobDependencies.Outcome? {

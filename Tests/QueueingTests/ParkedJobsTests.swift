@@ -117,7 +117,8 @@ private struct ParkingModel {
       case .examine(let ids):
         let tickets = ids.compactMap { backlog.waiting.dependent($0) }
         visits += tickets.count
-        examiner = .lookingUp(tickets, left: Set(tickets.flatMap(\.dependencies)).sorted(), statuses: [:])
+        let (known, unknown) = backlog.waiting.dependencies(of: tickets)
+        examiner = .lookingUp(tickets, left: unknown.sorted(), statuses: known)
       case .wait, nil: return false
       }
     case .asking where chance(10):
