@@ -8,7 +8,7 @@ from .. import processes, quick
 from ..command import succeeds
 from ..figures import number
 from ..postgres import Server
-from . import calls, tasks, waiting
+from . import calls, runs, tasks, waiting
 from .scene import Figure
 
 PARTS = {
@@ -16,6 +16,9 @@ PARTS = {
     "bulk": calls.bulk_calls,
     "merge": calls.merge,
     "follow": calls.follow,
+    "scheduled": runs.scheduled,
+    "chain": runs.chain,
+    "steps": runs.steps,
     "tasks": tasks.measure,
     "waiting": waiting.measure,
 }
@@ -59,7 +62,7 @@ def show(figure: Figure, older: Figure | None, options: argparse.Namespace) -> N
     verdict = ": MISSED" if figure.is_missed and not options.quick else ""
     print(f"  {figure.name:<78} {values:>8}   {target}{verdict}".rstrip(), flush=True)
     if options.verbose and figure.traffic:
-        for name, count in figure.traffic.requests_by_name.most_common(6):
+        for name, count in figure.traffic.requests_by_name.most_common(12):
             print(f"    {count:>6} x {name}")
 
 

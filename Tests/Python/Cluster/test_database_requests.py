@@ -23,6 +23,8 @@ MERGE_SOURCE = 3
 LARGE_CHUNK = 3.5
 # Each level of dependencies must be committed before the next is changed.
 CHAIN_LINK = 7
+# A step commits its start, artifacts and end, notifies, and reads its input in four requests.
+STEP_WITH_FILE = 9
 CHUNK_BYTES = 512 * 1024
 KEPT_EVENTS = 1000
 SCENARIOS = []
@@ -264,6 +266,17 @@ def chain(t):
 
 
 @scenario()
+def growing_chain(t):
+    t.pause()
+    # The store escapes such ids in a list of dependencies.
+    ids = [f"{name}, 100% \u00e9" for name in [*t.names, t.name]]
+    *jobs, last = [t.job(job_id, after=ids[:number][-1:]) for number, job_id in enumerate(ids)]
+    t.call("jobs.submit", jobs=jobs)
+    with t.measure("jobs.submit after a waiting chain", total=15):
+        t.call("jobs.submit", jobs=[last])
+
+
+@scenario()
 def pipelines(t):
     steps = {f"s{number}": {"executor": "echo", "payload": ""} for number in range(t.size)}
     t.call("template.set", name=t.name, runner=t.name, steps=steps)
@@ -280,7 +293,8 @@ def pipelines(t):
 def template_runs(t):
     t.call("template.set", name=t.name, runner=t.name, steps={"only": {"executor": "echo", "payload": ""}})
     t.pause()
-    t.call_each("template.run", [{"name": t.name}] * t.size)
+    with t.measure("batch of template.run", per_item=CALL_FOR_EACH):
+        t.call_each("template.run", [{"name": t.name}] * t.size)
     with t.measure("template.runs"):
         assert len(t.call("template.runs", name=t.name, limit=100)["runs"]) == t.size
 
@@ -403,6 +417,17 @@ def large_artifact(t):
     with t.measure("a job with a large artifact", per_item=LARGE_CHUNK):
         assert "success" in t.call("job.run", job=t.job(t.name, executor="shell", payload=payload, artifacts=["large"]))
     t.measure_command("job artifacts, of a large file", t.name, "-o", t.name, per_item=LARGE_CHUNK)
+
+
+@scenario(size=2)
+def chain_of_artifacts(t):
+    jobs = [t.job(name, executor="shell", artifacts=["a"], payload="echo 0 >a") for name in t.names]
+    for former, job in zip(t.names, jobs[1:], strict=False):
+        job.update(input_from={"in": former}, payload="echo $(($(cat in/artifacts/a) + 1)) >a")
+    jobs[-1]["payload"] += "; cat a"
+    with t.measure("steps that pass a small file on", per_item=STEP_WITH_FILE):
+        t.call("jobs.submit", jobs=jobs)
+        assert t.call("job.result", job_id=t.names[-1]) == {"success": f"{t.size - 1}\n"}
 
 
 def merge(t, row, **fields):
@@ -530,6 +555,41 @@ def test_requests_grow_less_than_items(cluster, play, size, delay_ms):
         problems += [f"{report}: {violation}" for violation in violations]
     if problems:
         pytest.fail("\n".join(problems), pytrace=False)
+
+
+def test_a_refused_group_does_not_fail_the_others_in_its_commit(cluster):
+    trial = Trial(cluster, 8, delay_ms=20)
+    trial.pause()
+    groups = [[trial.job(f"{name}-{part}") for part in "ab"] for name in trial.names]
+    # The database rejects one group. Another finds its id free, and then loses it to the first.
+    groups[2][1]["id"] = "rejected"
+    groups[5][1] = groups[0][1] | {"payload": "other"}
+    sql(cluster.url, "ALTER TABLE hero_jobs ADD CONSTRAINT rejection CHECK (id <> 'rejected') NOT VALID")
+    calls = [("jobs.submit", {"jobs": group, "atomic": True}) for group in groups]
+    calls.insert(4, ("jobs.submit", {"jobs": [trial.job(trial.name)]}))
+    with trial.measure("groups"):
+        results = [response["result"] for response in trial.node.batch(calls)]
+    sql(cluster.url, "ALTER TABLE hero_jobs DROP CONSTRAINT rejection")
+    refusals = [sum("error" in outcome for outcome in result) for result in results]
+    assert (trial.errors, refusals) == ([], [0, 0, 2, 0, 0, 0, 2, 0, 0])
+    stored = sql(cluster.url, f"SELECT id FROM hero_jobs WHERE runner = '{trial.name}' ORDER BY queue_order").split()
+    stored.remove(trial.name)
+    assert stored == [job["id"] for number in (0, 1, 3, 4, 6, 7) for job in groups[number]]
+
+
+def test_pipelines_that_fire_together_share_requests(cluster):
+    trial, step = Trial(cluster, 100, delay_ms=10), {"executor": "echo", "payload": ""}
+    steps = {"first": step, "second": step | {"after": "first"}}
+    templates = [{"name": name, "runner": trial.name, "steps": steps} for name in trial.names]
+    schedules = [{"name": name, "every_seconds": 10_000_000, "template": name} for name in trial.names]
+    trial.call("config.apply", name=trial.name, templates=templates, schedules=schedules)
+    completed = f"SELECT count(*) FROM hero_jobs WHERE runner = '{trial.name}' AND status = 3"
+    with trial.measure("firings"):
+        trial.call_each("schedule.trigger", [{"name": name} for name in trial.names])
+        wait_for("the runs", lambda: int(sql(cluster.url, completed)) == 3 * trial.size)
+    trial.call("config.apply", name=trial.name, templates=[], schedules=[], prune=True)
+    print(counts := trial.counts["firings"])
+    assert trial.errors == [] and counts.requests <= 400, str(counts)
 
 
 def test_a_new_line_of_a_long_log_costs_few_bytes(cluster):
