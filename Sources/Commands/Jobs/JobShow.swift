@@ -154,8 +154,11 @@ struct JobShow: AsyncParsableCommand {
     switch FileSection.step[name]?.shape {
     case .pairs where name == "resources": return ResourceFlags.text(value)
     case .commas: return value.elements.map(\.cell).joined(separator: ", ")
+    case .listOrText where name == "after": return summary(value.elements.map(\.cell).joined(separator: ", "))
     case .limit, .unique, .backoff:
-      return (value.objectValue?.members ?? []).map { "\($0.key)=\($0.value.cell)" }.joined(separator: ", ")
+      return (value.objectValue?.members ?? []).map { key, part in
+        "\(key)=\(part.integerValue.map { "\($0)" } ?? part.strings?.joined(separator: ",") ?? part.cell)"
+      }.joined(separator: " ")
     default: return summary(value.text)
     }
   }

@@ -42,12 +42,16 @@ SAMPLES = {
     "allow_failure": Sample(True, "", "allow_failure", "May fail: yes"),
     "wait_for": Sample("all", "--wait-for all", "wait for all", "Wait for: all"),
     "array_size": Sample(3),
-    "limit": Sample({"key": "db", "concurrency": 2}, "--limit db:2", "limit db:2", "Limit: db: 2 at a time"),
-    "unique": Sample(UNIQUE, "--unique sync", "unique sync", "Unique key: sync"),
+    "limit": Sample(
+        {"key": "db", "concurrency": 2}, "--limit db:2", "limit key=db concurrency=2", "Limit: db: 2 at a time"
+    ),
+    "unique": Sample(UNIQUE, "--unique sync", "unique key=sync while=created,queued,running for=0", "Unique key: sync"),
     "traceparent": Sample(TRACE),
     "max_attempts": Sample(4, "--max-attempts 4", "max attempts 4", "Max attempts: 4"),
     "retry_on": Sample(["timeout", 75], "--retry-on timeout,75", "retry on timeout, 75", "Retry on: timeout, 75"),
-    "backoff": Sample(BACKOFF, "--backoff 30s", "backoff", "Backoff: exponential from 30 s to 300 s"),
+    "backoff": Sample(
+        BACKOFF, "--backoff 30s", "backoff kind=exponential seconds=30 ", "Backoff: exponential from 30 s to 300 s"
+    ),
     "resources": Sample({"cpus": 0.5}, "--resource cpus=0.5", "resources cpus=0.5", "Resources: cpus=0.5"),
     "require": Sample(["node=n1"], "--require node=n1", "require node=n1", "Required labels: node=n1"),
     "directory": Sample("/usr", "--directory /usr", "directory /usr", "Directory: /usr"),
