@@ -20,10 +20,12 @@ enum YAMLMistake {
     return parent == "params" ? nil : "the key \(quoted(key)) has no value; write KEY: VALUE, with the space"
   }
 
-  /// Other tools run each item of such a list as a command. An item that is an option shows that it is not meant so.
+  /// CI tools run each item of such a list as a command. An item that is an option shows that it is not meant so, as
+  /// does a `command` that begins with a program's bare name.
   static func warning(aboutBlockList items: [YAMLValue], of key: String?) -> String? {
     guard let key, FileSection.step[key]?.shape == .command, items.count > 1,
-      items.allSatisfy({ $0.text?.hasPrefix("-") == false })
+      items.allSatisfy({ $0.text?.hasPrefix("-") == false }),
+      key == "run" || items[0].text?.utf8.contains(where: " /".utf8.contains) == true
     else { return nil }
     return "\(key) is one command, whose arguments are the further items of the list; for several commands, write "
       + "\(key): | with one on each line, and strict: true; for one, write [PROGRAM, ARGUMENT]"

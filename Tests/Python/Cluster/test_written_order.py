@@ -314,7 +314,9 @@ def test_retries_replaces_the_retry_on_of_a_schedule(node, stored, is_warned):
     [
         ("run:\n    - /bin/true\n    - /bin/false", "command"),
         ("command:\n    - echo one\n    - echo two", "command"),
+        ("run:\n    - pwd\n    - id", "command"),
         ("command:\n    - echo\n    - one two", None),
+        ("command:\n    - /bin/echo\n    - -n\n    - one", None),
         ("command: [echo, /bin/false]", None),
         ("run: 'true'\n    env: {PW: '${{ secrets.X }}'}", "secret_env"),
         ("run: 'true'\n    env: {PW: secrets.X}", None),
