@@ -233,7 +233,7 @@ def simulate(jobs, failing):
     return runs, states
 
 
-def misordered(pipeline, jobs):
+def misordered(pipeline, jobs, only_causes=False):
     """Returns the steps that depart from the written order, each with the fewest failures that show it.
 
     One member fails for an array. A step with `allow_failure` can fail too, by a stop.
@@ -243,10 +243,17 @@ def misordered(pipeline, jobs):
         for failing in map(set, itertools.combinations(candidates, count)):
             written, actual = as_written(pipeline, failing), simulate(jobs, failing)[0]
             for job in jobs:
-                if written.get(job) != actual.get(job):
+                if written.get(job) != actual.get(job) and not (only_causes and follows(job, jobs, written, actual)):
                     example = f"if {sorted(failing)} fail, it runs after {actual.get(job)}, not {written.get(job)}"
                     found.setdefault(step_of(job), example)
     return found
+
+
+def follows(job, jobs, written, actual):
+    """Whether a job differs only because it follows an earlier one that should not run."""
+    if job not in actual:
+        return False
+    return written[job] <= actual[job] if job in written else jobs[job].on_failure == "run"
 
 
 def named(lines):
@@ -272,7 +279,7 @@ def job_faults(pipeline, jobs):
 def order_warning_faults(pipeline, warnings):
     lines, affected = [line for line in warnings if "sequential" in line], {}
     if pipeline.is_list and "sequential" not in pipeline.top:
-        affected = misordered(pipeline, released_jobs(pipeline))
+        affected = misordered(pipeline, released_jobs(pipeline), only_causes=True)
         for step, below in itertools.combinations(pipeline.steps, 2):
             if pipeline.is_always(step) and not pipeline.is_always(below):
                 affected.setdefault(step, f"it runs after {below}")
