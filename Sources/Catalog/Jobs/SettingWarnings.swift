@@ -127,7 +127,7 @@ package struct SettingWarnings {
     func texts(_ list: JSON?) -> [String] { list?.arrayValue?.map { $0.stringValue ?? $0.text } ?? [] }
     guard !texts(former).isEmpty, Set(texts(former)) != Set(texts(implied)) else { return nil }
     let list = texts(former).joined(separator: ",")
-    return "\(setting("retries")) retries every failure, which replaces the retry_on of \(owner) (\(list)); "
+    return "with \(setting("retries")), every failure is retried, which replaces the retry_on of \(owner) (\(list)); "
       + "to keep that, add \(setting("retry_on"))\(spelling == .flags ? " \(list)" : ": [\(list)]")"
   }
 

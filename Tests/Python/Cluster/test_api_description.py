@@ -100,12 +100,29 @@ def test_responses_have_only_declared_fields(node):
     upload = call("files.commit", runner="remote", files=[{"path": "in", "size": 2, "chunks": [digest]}])["id"]
     call("secret.set", runner="remote", name="s", value="a secret value")
     options = {
-        "priority": 1, "run_at": "2020-01-01T00:00:00Z", "start_before": "2999-01-01T00:00:00Z", "after": ["first"],
-        "on_failure": "run", "strict": True, "always": True, "allow_failure": True, "unique": {"key": "k", "for": 1},
-        "limit": {"key": "k", "rate": {"starts": 9, "seconds": 1}}, "max_attempts": 2, "retry_on": ["failed", 3],
-        "backoff": {"seconds": 1}, "traceparent": f"00-{'a' * 32}-{'b' * 16}-01", "args": ["x"], "stdin": upload,
-        "inputs": upload, "artifacts": ["out"], "input_from": {"from": "first"}, "directory": "/",
-        "secret_env": {"S": "s"}, "array_size": 1,
+        "priority": 1,
+        "run_at": "2020-01-01T00:00:00Z",
+        "start_before": "2999-01-01T00:00:00Z",
+        "after": ["first"],
+        "on_failure": "run",
+        "strict": True,
+        "always": True,
+        "allow_failure": True,
+        "unique": {"key": "k", "for": 1},
+        "limit": {"key": "k", "rate": {"starts": 9, "seconds": 1}},
+        "max_attempts": 2,
+        "retry_on": ["failed", 3],
+        "backoff": {"seconds": 1},
+        "traceparent": f"00-{'a' * 32}-{'b' * 16}-01",
+        "args": ["x"],
+        "stdin": upload,
+        "inputs": upload,
+        "artifacts": ["out"],
+        "input_from": {"from": "first"},
+        "directory": "/",
+        "secret_env": {"S": "s"},
+        "array_size": 1,
+        "wait_for": "main",
     }
     sizes = {"resources": {"cpus": 1}, "require": ["absent"]}
     assert set(options | sizes) == set(SCHEMAS["JobOptions"]["properties"])

@@ -160,7 +160,7 @@ MAILTO=ops
     assert "--system" in node.cli(*command, check=False).stderr
     done = node.cli(*command, "--system", check=False)
     assert done.returncode == 1
-    assert [line.split(": ")[1] for line in done.stderr.splitlines()[1:-1]] == [f"line {n}" for n in range(8, 12)]
+    assert [line.split(": ")[1] for line in done.stderr.splitlines()[2:-1]] == [f"line {n}" for n in range(8, 12)]
     assert "applied 3 changes" in apply(node, done.stdout).stdout
     assert node.call("runner.get", name="crontab")["default_timeout_seconds"] == 0
     for name, zone, output in [

@@ -116,6 +116,7 @@ class Definitions:
             timeout=self.seconds(),
             priority=self.pick([-5, 0]),
             strict=self.pick([True, False]),
+            wait_for=self.pick(["main", "all"]),
             limit=limit,
             unique=unique,
             require=self.pick([[], ["!spot", "a=b"]]),
@@ -324,6 +325,11 @@ def test_what_flags_have_created_moves_into_a_file(sandbox):
     node.cli("schedule", "pause", "backup")
     done = node.cli("export", "--name", "exported")
     assert done.stdout == BY_FLAGS and "backup is paused" in done.stderr
+    for verb, state in ("pause", "paused"), ("stop", "stopped"):
+        node.cli("runner", verb, "mail")
+        assert f"runner mail is {state}, but would run" in node.cli("export", "--name", "exported").stderr
+    node.cli("schedule", "create", "placed", "--every", "7d", "--require", "gpu", "--runner", "later", "true")
+    assert "apply will refuse this file" in node.cli("export").stderr
     done = node.cli("export", "--name", "shop", check=False)
     assert (done.returncode, done.stdout) == (4, "") and "names in use are exported" in done.stderr
 

@@ -27,6 +27,7 @@ JOB = (
         "timeout": "90m",
         "caller-id": "me",
         "strict": True,
+        "wait-for": "all",
         "priority": "-3",
         "limit": "k:10/1m",
         "unique": "u",
@@ -232,6 +233,7 @@ def test_each_job_flag_is_a_key_of_a_step_and_a_default_of_its_pipeline(node):
         "timeout": 5400,
         "caller_id": "me",
         "strict": True,
+        "wait_for": "all",
         "priority": -3,
         "max_attempts": 4,
         "retry_on": ["failed", 3],
@@ -260,7 +262,7 @@ def test_a_step_and_the_command_line_override_the_defaults(node):
 
 
 def test_steps_in_a_list_run_in_order_unless_they_have_their_own(node):
-    text = "name: CI\nsteps:\n- {name: a, run: x}\n- {name: end, run: x, always: true}\n"
+    text = "name: CI\nsequential: false\nsteps:\n- {name: a, run: x}\n- {name: end, run: x, always: true}\n"
     text += "- {name: b, run: x}\n- {name: c, run: x"
     for run, own, expected in ("seq", "", [None, ["seq.a"], ["seq.b"]]), ("dag", ", needs: a", [None, None, ["dag.a"]]):
         assert "warning" not in node.cli("submit", "--id", run, "--pipeline", write(node, f"{text}{own}}}")).stderr
@@ -350,6 +352,56 @@ def test_errors_name_the_written_key(node, text, expected):
     assert found.keys() == expected.keys() and all(expected[line] in found[line] for line in found), found
 
 
+SIZED = "{workers: cluster, resources: {cpus: 1}, max_resources: {cpus: 2}}"
+
+
+@pytest.mark.parametrize(
+    "runner, kind, keys, field",
+    [
+        ("{workers: local}", "schedules", "every: 1h, require: node=n1", "require"),
+        ("{workers: remote}", "templates", "resources: {cpus: 1}", "resources"),
+        ("{executors: python}", "schedules", "every: 1h", "executor"),
+        ("{executors: python}", "templates", "timeout: 1", "executor"),
+        ("{executors: python}", "services", "count: 0", "executor"),
+        ("{}", "services", "executor: echo", "executor"),
+        ("{}", "schedules", "every: 1h, executor: echo, directory: /", "directory"),
+        ("{}", "templates", "executor: echo, args: [a]", "executor"),
+        (SIZED, "templates", "resources: {cpus: 3}", "resources"),
+    ],
+)
+def test_a_check_refuses_a_job_that_the_runner_in_its_file_cannot_run(node, runner, kind, keys, field):
+    name = write(node, f"name: a\nrunners: {{r: {runner}}}\n{kind}:\n  x: {{runner: r, command: x, {keys}}}")
+    done = check(name, cwd=node.sandbox.path)
+    assert done.returncode == 2 and re.search(rf"{kind}\.x\b.*{field}.* \(line 4\)", done.stderr), done.stderr
+    assert node.cli("apply", "-f", name, "--dry-run", check=False).returncode != 0
+
+
+def test_a_check_compares_the_sizes_in_a_queue(node):
+    name = write(
+        node, "name: a\nrunners:\n  a: {queue: q, resources: {cpus: 1}}\n  b: {queue: q, resources: {cpus: 2}}"
+    )
+    for done in check(name, cwd=node.sandbox.path), node.cli("apply", "-f", name, check=False):
+        assert done.returncode != 0 and 'needs the same resources as "a"' in done.stderr
+
+
+@pytest.mark.parametrize("key", ["inputs", "stdin"])
+def test_a_check_finds_the_missing_files_of_a_step(node, key):
+    for path, status in ("script.sh", 0), ("absent.txt", 2):
+        name = write(node, f"steps:\n  a: {{command: 'true', {key}: {path}}}")
+        for done in check(name, cwd=node.sandbox.path), node.cli("job", "submit", "--pipeline", name, check=False):
+            assert (done.returncode, "absent.txt" in done.stderr) == (status, bool(status)), done.stderr
+
+
+def test_a_schedule_above_its_runner_s_resources_only_warns(node):
+    job = "every: 7d, runner: small, command: x, resources: {cpus: 3}"
+    name = write(node, f"name: large\nrunners: {{small: {SIZED}}}\nschedules: {{large: {{{job}}}}}")
+    for done in check(name, cwd=node.sandbox.path), node.cli("apply", "-f", name):
+        assert done.returncode == 0 and "warning: schedule large cannot run" in done.stderr
+    exported = node.cli("export", "--name", "large")
+    assert "will refuse" not in exported.stderr
+    assert node.cli("apply", "-f", write(node, exported.stdout)).stdout == "no changes\n"
+
+
 @pytest.mark.parametrize(
     "text, expected",
     [
@@ -391,7 +443,7 @@ def test_a_check_warns_as_the_real_command_does(node, monkeypatch, text, expecte
     done = check(write(node, text), cwd=node.sandbox.path)
     command = ["job", "submit", "--pipeline"] if text.startswith("steps") else ["apply", "--dry-run", "-f"]
     assert done.returncode == 0 and done.stderr.count("warning: ") == 1 and expected in done.stderr
-    assert node.cli(*command, "hero.yaml").stderr.partition("context: ")[0] == done.stderr
+    assert re.split("context: |note: .* without a timeout", node.cli(*command, "hero.yaml").stderr)[0] == done.stderr
 
 
 def test_a_check_reads_no_secret(node):

@@ -130,7 +130,7 @@ def test_what_apply_owns_is_changed_with_a_warning(node):
 
 def test_a_schedule_without_its_secret_says_so(node):
     remedy = 'runner "once" has no secret "late"; add it with `secret set NAME --runner RUNNER`'
-    schedule = {"cron": "@yearly", "runner": "once", "command": "true", "secret_env": {"T": "late"}}
+    schedule = {"cron": "@yearly", "runner": "once", "command": "true", "timeout": 60, "secret_env": {"T": "late"}}
     write(node, "late.json", {"name": "late", "schedules": {"filed": schedule}})
     create = "hero schedule create {} --cron @yearly --runner once --secret-env T=late true"
     for command in "hero apply -f late.json", create.format("flagged"):
@@ -149,6 +149,10 @@ WARNINGS = [
     ("hero job create -r once --retry-on failed true", "allows one attempt"),
     ("hero job create -r retrying --max-attempts 5 --backoff 1s true", None),
     ("hero job create --max-attempts 1 true; hero job create --retry-on 75 true", None),
+    ("hero job create -r retrying --retries 2 true", "to keep that, add --retry-on failed"),
+    ("hero job create -r retrying --retries 2 --retry-on 75 true; hero job create -r retrying --retries 0 true", None),
+    (f"{CRON} -r retrying --retries 2 true", "replaces the retry_on of runner retrying"),
+    ("hero runner register NAME --retry-on 75; hero runner set NAME --retries 2", "the retry_on of runner NAME (75)"),
     ("hero job create --retries 0 true; hero job create -r once --retries 2 --backoff 1s true", None),
     ("hero job create --env A=1 B=2", "repeat --env"),
     ("hero job create 'A=1 true'; hero job create 'A=$(date)'; hero job create -e echo A=1", None),
@@ -209,6 +213,32 @@ def test_pipelines_and_templates_get_the_same_warnings(node, steps, text):
     applied = node.call("config.apply", name="t", templates=[{"name": "t", "steps": steps}], dry_run=True)["warnings"]
     for found in remarks(node.cli("job", "submit", "--pipeline", "steps.yaml")), applied:
         assert [text in line for line in found] == [True] if text else found == [], found
+
+
+def test_a_policy_for_the_dependencies_of_a_run_also_reaches_its_steps(node):
+    node.cli("job", "run", "--id", "gate", "true")
+    for own, flags, is_warned in (
+        ({}, ["--after=gate"], True),
+        ({"on_failure": "fail"}, ["--after=gate"], False),
+        ({}, [], False),
+    ):
+        write(node, "steps.yaml", {"sequential": True, "steps": {"test": TRUE, "deploy": TRUE | own}})
+        found = remarks(node.cli("job", "submit", "--pipeline", "steps.yaml", "--on-failure=run", *flags))
+        assert ['"deploy" will run after a failed step' in line for line in found] == [True] * is_warned
+
+
+def test_apply_names_the_timeout_that_a_file_does_not_state(node):
+    def notes(runner, **fields):
+        schedules = {"backup": {"cron": "@yearly", "runner": "timed", **TRUE, **fields}}
+        write(node, "timed.yaml", {"name": "timed", "runners": {"timed": runner}, "schedules": schedules})
+        return remarks(node.cli("apply", "-f", "timed.yaml"))
+
+    assert notes({}, timeout="1h") == []
+    assert notes({}) == [
+        "note: schedule backup: a job without a timeout is killed after 300 s, the default of runner timed; "
+        "change it with timeout"
+    ]
+    assert notes({}, priority=1) == [] and notes({}, timeout="1h") == [] and notes({"default_timeout": "2h"}) == []
 
 
 def test_apply_warns_with_the_runners_as_they_will_be(node):

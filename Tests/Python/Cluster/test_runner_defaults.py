@@ -59,6 +59,14 @@ def test_only_new_runners_get_them_and_keep_them(node):
     assert register(node, "new") == ("local", 1)
 
 
+def test_the_jobs_of_a_file_are_checked_with_its_defaults(node):
+    job = "runner: inheriting, command: x, timeout: 1, resources: {cpus: 1}"
+    text = "runner_defaults: {workers: cluster}\nrunners: {inheriting: {}}\n"
+    text += f"templates: {{t: {{{job}}}}}\nschedules: {{s: {{every: 7d, {job}}}}}"
+    assert [apply(node, text, *flags).stderr for flags in (["--check"], [])] == ["", ""]
+    apply(node, "", "--prune")
+
+
 def test_bad_values_change_nothing(node):
     for fields in {"workers": "all"}, {"concurrency": 0}, {"concurrency": 10_001}, {"rate": None}:
         assert error_code(node, "runner.set_defaults", **{"workers": "cluster"} | fields) == -32602
