@@ -561,7 +561,7 @@ def test_a_refused_group_does_not_fail_the_others_in_its_commit(cluster):
     trial = Trial(cluster, 8, delay_ms=20)
     trial.pause()
     groups = [[trial.job(f"{name}-{part}") for part in "ab"] for name in trial.names]
-    # The database rejects one group. Another finds its id free, and then loses it to the first.
+    # The database rejects one group. Two others find an id free, and one of them then loses it.
     groups[2][1]["id"] = "rejected"
     groups[5][1] = groups[0][1] | {"payload": "other"}
     sql(cluster.url, "ALTER TABLE hero_jobs ADD CONSTRAINT rejection CHECK (id <> 'rejected') NOT VALID")
@@ -571,10 +571,14 @@ def test_a_refused_group_does_not_fail_the_others_in_its_commit(cluster):
         results = [response["result"] for response in trial.node.batch(calls)]
     sql(cluster.url, "ALTER TABLE hero_jobs DROP CONSTRAINT rejection")
     refusals = [sum("error" in outcome for outcome in result) for result in results]
-    assert (trial.errors, refusals) == ([], [0, 0, 2, 0, 0, 0, 2, 0, 0])
+    assert refusals.pop(4) == 0
+    accepted = [number for number in range(8) if number not in (2, 0 if refusals[0] else 5)]
+    assert (trial.errors, refusals) == ([], [0 if number in accepted else 2 for number in range(8)])
     stored = sql(cluster.url, f"SELECT id FROM hero_jobs WHERE runner = '{trial.name}' ORDER BY queue_order").split()
     stored.remove(trial.name)
-    assert stored == [job["id"] for number in (0, 1, 3, 4, 6, 7) for job in groups[number]]
+    # The calls of a batch run concurrently, so only each group has an order.
+    pairs = sorted(zip(stored[::2], stored[1::2], strict=True))
+    assert pairs == sorted(tuple(job["id"] for job in groups[number]) for number in accepted)
 
 
 def test_pipelines_that_fire_together_share_requests(cluster):

@@ -6,6 +6,7 @@ import json
 import os
 import signal
 import socket
+import subprocess
 import sys
 from pathlib import Path
 
@@ -36,7 +37,7 @@ on_sqlite = pytest.mark.parametrize("node", ["sqlite"], indirect=True)
 @pytest.fixture(scope="module")
 def node(request, new_store):
     with Sandbox() as sandbox:
-        config = {"executors": EXECUTORS, "jobs": {"slots": 32}, "secrets": {"keys": ["ab" * 32]}}
+        config = {"executors": EXECUTORS | {"shell": SHELL}, "jobs": {"slots": 32}, "secrets": {"keys": ["ab" * 32]}}
         cluster = Cluster(sandbox, new_store(request.param), 0, config, SHORTEST_DELAYS)
         cluster.start(node := cluster.add(), other := cluster.add(config={"cluster": {"labels": ["second"]}}))
         for name, settings in SITES.items():
@@ -111,12 +112,14 @@ def test_stops_and_timeouts_reach_them_after_the_main_process(node):
 @on_sqlite
 @pytest.mark.parametrize("executor", ["plain", "sandboxed"])
 def test_a_kill_from_outside_is_no_success(node, executor):
-    [job_id] = start(node, f"({AFTER_MAIN}; echo alone; sleep 999) &", [("owner", executor)], wait_for="all")
-    wait_for_output(node, job_id)
-    children = Path(f"/proc/{node.process.pid}/task/{node.process.pid}/children").read_text().split()
-    [launcher] = [pid for pid in children if job_id in Path(f"/proc/{pid}/cmdline").read_text()]
+    seconds = f"999.{os.getpid()}{next(numbers)}"
+    [job_id] = start(node, f"({AFTER_MAIN}; exec sleep {seconds}) &", [("owner", executor)], wait_for="all")
+    search = ["pgrep", "-fx", f"sleep {seconds}"]
+    launcher = int(wait_for("the process", lambda: subprocess.run(search, capture_output=True).stdout))
+    while (parent := int(Path(f"/proc/{launcher}/stat").read_text().rpartition(")")[2].split()[1])) != node.process.pid:
+        launcher = parent
     # The guard process ends a job in this way.
-    os.kill(int(launcher), signal.SIGQUIT)
+    os.kill(launcher, signal.SIGQUIT)
     assert end(node, job_id)[0]["error"].startswith("killed by signal 9")
 
 
@@ -203,7 +206,8 @@ def test_a_misread_redirection_gets_a_warning(node):
 
 
 def test_a_stored_job_goes_only_to_a_worker_that_can_wait(sandbox, store):
-    node = Node(sandbox, BINARY, "n1", {"store": store, "runners": [{"name": "r", "workers": "remote"}]}).start()
+    runners = [{"name": "r", "workers": "remote", "concurrency": 2}]
+    node = Node(sandbox, BINARY, "n1", {"store": store, "runners": runners}).start()
     submit(node, job("all", "r", wait_for="all"), job("main", "r", wait_for="main"))
     node.stop()
     node.cli("store", "export", "--output", "backup")
@@ -211,7 +215,7 @@ def test_a_stored_job_goes_only_to_a_worker_that_can_wait(sandbox, store):
     assert (sandbox.path / "backup").read_text().count('"options":{"v5":') == 2
     node.start()
     for features, expected in ([], "main"), (["wait_for"], "all"):
-        fetched = settled(node, "work.fetch", runner="r", worker="w", features=features, max=2, wait_seconds=60)
+        fetched = settled(node, "work.fetch", runner="r", worker="w", features=features, max=2, wait_seconds=20)
         assert [(item["job"]["id"], item["job"]["wait_for"]) for item in fetched] == [(expected, expected)]
 
 
@@ -219,7 +223,9 @@ def test_both_continue_through_a_restart_in_place(sandbox, new_store):
     s = Scene(sandbox, new_store("sqlite"), size=1)
     s.begin("left", before=LEAVE)
     s.begin("left-in-gap", before=LEAVE)
-    submit(s.node, job("awaited", "own", f"({AFTER_MAIN}; {s.payload('awaited', after='echo late')}) &", wait_for="all"))
+    submit(
+        s.node, job("awaited", "own", f"({AFTER_MAIN}; {s.payload('awaited', after='echo late')}) &", wait_for="all")
+    )
     s.gates.wait_for_start("awaited")
     with s.gap():
         s.gates.open("left-in-gap")

@@ -26,7 +26,7 @@ def test_retention_spares_dependencies_and_the_jobs_of_unfinished_runs_and_array
     cluster = Cluster(sandbox, store, size=2, config={"retention": limit}, variables=SHORTEST_DELAYS)
     early, late = cluster.nodes
     cluster.runner("early", early, concurrency=1)
-    cluster.runner("late", late)
+    cluster.runner("late", late, concurrency=2)
     early.call("runner.pause", name="early")
     report = sandbox.path / "report"
     steps = {

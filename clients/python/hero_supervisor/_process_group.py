@@ -39,7 +39,7 @@ def warn_of_members(leader: int) -> None:
     if members := _members(leader):
         names = sorted({"".join(c if c.isprintable() else "?" for c in name) for name, _ in members})
         log.warning(
-            "killing %s that tasks left running (%s), because the tasks' process ends; wait for subprocesses in the task",
+            "killing %s that tasks left running (%s), because their parent ends; wait for subprocesses in the task",
             "1 process" if len(members) == 1 else f"{len(members)} processes",
             ", ".join(names[:_MOST_NAMES] + ["..."] * (len(names) > _MOST_NAMES)),
         )
