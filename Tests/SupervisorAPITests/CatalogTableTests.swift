@@ -49,7 +49,7 @@ struct CatalogTableTests {
        "backoff": {"kind": "linear", "seconds": 1.5, "factor": 2.5, "max_seconds": 9.5, "jitter": 0.5},
        "resources": {"cpus": 0.5}, "require": ["a=b c"], "directory": "/a priority=1",
        "stdin": "\(upload)", "inputs": "\(upload)", "args": ["x"], "artifacts": ["out"], "input_from": {"in": "a"},
-       "array_size": 4, "secret_env": {"A": "a"}}
+       "secret_env": {"A": "a"}}
       """)
     for field in JobField.options {
       var given: JSONObject = ["id": "j", "runner": "r", "payload": ""]

@@ -293,6 +293,10 @@ private func callClusterWork(_ node: Peer, _ peer: PeerCallTests.Recorder) async
   try await peer.returning([LeasedJob]()) {
     try await node.call(Calls.reportTimedWork, (lease, TimedReport(timed), next: order))
   }
+  let leftovers = try #require(LeftoverProcesses(count: 2, names: ["sleep"]))
+  try await peer.returning([LeasedJob]()) {
+    try await node.call(Calls.reportLeftovers, (lease, TimedReport(timed), leftovers, next: order))
+  }
   try await node.call(Calls.checkHealth)
   try await peer.returning(true) { try await node.call(Calls.stopWork, lease) }
   try await peer.returning(run) { try await node.call(Calls.currentRun) }
