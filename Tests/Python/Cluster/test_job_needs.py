@@ -7,9 +7,9 @@ import time
 
 import pytest
 from harness import SHORT_DELAYS, Cluster, settled, submit
-from live_nodes import BINARY, STORES, Node, Sandbox, job, wait_for
+from live_nodes import BINARY, KEY, STORES, Node, Sandbox, job, wait_for
 
-from hero_supervisor import Client
+from hero_supervisor import Client, Job
 
 GPUS = 'echo "[${CUDA_VISIBLE_DEVICES-unset}]"'
 on_both_stores = pytest.mark.parametrize("shared", STORES, indirect=True)
@@ -189,6 +189,27 @@ def test_directory(node):
     assert settled(node, "work.fetch", runner="default", worker="old", features=["args", "files", "secrets"]) == []
     node.call("service.create", name="w", runner="default", worker=True, payload=f"{BINARY} worker --runner default")
     assert output(node, "remote") == str(home)
+
+
+@on_sqlite
+def test_definitions_and_the_client_take_the_fields(node):
+    fields = {"resources": {"cpus": 3}, "require": ["fast"], "directory": "/usr"}
+    fields |= {"payload": "echo $HERO_CPUS $HERO_NODE $PWD", "runner": "default"}
+    file = {
+        "name": "needs",
+        "schedules": [{"name": "yearly", "cron": "@yearly", "job": fields}],
+        "templates": [{"name": "sized", "steps": {"a": fields}}],
+    }
+    (node.sandbox.path / "hero.yaml").write_text(json.dumps(file))
+    (node.sandbox.path / "steps.yaml").write_text(json.dumps({"steps": {"a": fields}}))
+    node.cli("apply", "-f", "hero.yaml")
+    for source in ["--template", "sized"], ["--pipeline", "steps.yaml"]:
+        assert node.cli("job", "run", *source).stdout == "3 n2 /usr\n"
+    assert output(node, node.cli("schedule", "trigger", "yearly").stdout.strip()) == "3 n2 /usr"
+    with Client(node.address, KEY) as client:
+        client.run(Job(id="python", **fields))
+        assert client.get("python").resources == {"cpus": 3}
+    assert output(node, "python") == "3 n2 /usr"
 
 
 @on_sqlite
