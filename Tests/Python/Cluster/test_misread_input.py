@@ -21,7 +21,8 @@ def test_a_crontab_warns_that_its_user_is_not_kept():
     assert done.returncode == 0
     assert all('may not be "nobody"' in text and "--executor" in text for text in (done.stdout, done.stderr))
     done = convert(*arguments, "--executor", "as-nobody")
-    assert "executor: as-nobody" in done.stdout and "warning" not in done.stderr
+    assert "executor: as-nobody" in done.stdout
+    assert [line.partition(",")[0] for line in done.stderr.splitlines()] == ["note: unlike cron"]
 
 
 def test_doubtful_crontab_lines_are_named():
