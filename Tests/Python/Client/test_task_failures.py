@@ -198,6 +198,7 @@ class FailureTests(Cases, TaskCase):
         for name in yearly.name, "backup":
             self.assertRaisesRegex(Conflict, "another name", app.set_schedule, name, yearly, every="1h")
             self.assertRaises(Conflict, app.delete_schedule, name)
+        self.assertRaisesRegex(Conflict, "from that file and run `apply --disown`", app.delete_schedule, yearly.name)
         self.assertRaisesRegex(TypeError, "missing a required", app.set_schedule, "x", attempt, every="1h")
         self.assertRaisesRegex(TypeError, "cron or every", app.set_schedule, "x", yearly)
         delayed = attempt.options(run_at="1h").job("x")

@@ -95,12 +95,14 @@ def _own(client: Client, name: str) -> Optional[Mapping[str, Any]]:
         present = client.schedule(name)
     except NotFound:
         return None
+    remedy = "use another name"
     if present.get("owner"):
         problem = f"is applied under the name {present['owner']!r}"
+        remedy += ", or remove it from that file and run `apply --disown`"
     elif present.get("source") == "config":
         problem = "is defined in a node's configuration"
     elif present.get("template") or present["job"]["executor"] != EXECUTOR:
         problem = "does not run a task"
     else:
         return present
-    raise rpc_error(-32004, f"schedule {name!r} {problem}; use another name", {"schedule": name})
+    raise rpc_error(-32004, f"schedule {name!r} {problem}; {remedy}", {"schedule": name})

@@ -680,11 +680,16 @@ class Client:
         runner_defaults: Optional[Mapping[str, Any]] = None,
         dry_run: bool = False,
         prune: bool = False,
+        adopt: Optional[str] = None,
+        disown: bool = False,
     ) -> dict[str, Any]:
         """Sets definitions as `hero-supervisor apply` does. Returns the `changes` and `warnings`.
 
         Webhooks, services, templates and runner defaults are pruned only if they are given, even empty. It does not
         wait for services to start.
+
+        :param adopt: a former name, whose entries are taken over.
+        :param disown: entries of this name that are no longer given lose their owner, instead of being deleted.
         """
         lists = {"runners": [dict(item) for item in runners], "schedules": [dict(item) for item in schedules]}
         if webhooks is not None:
@@ -696,6 +701,10 @@ class Client:
         params = {"name": name, **lists, "dry_run": dry_run, "prune": prune}
         if runner_defaults is not None:
             params["runner_defaults"] = dict(runner_defaults)
+        if adopt is not None:
+            params["adopt"] = adopt
+        if disown:
+            params["disown"] = True
         return dict(self.call("config.apply", params))
 
     def export_config(self, name: Optional[str] = None) -> dict[str, Any]:
@@ -933,9 +942,13 @@ class Client:
         while (self.call("node.decommission", {"node": node}))["state"] != "decommissioned":
             pass
 
-    def rebalance(self, *, dry_run: bool = False) -> list[dict[str, Any]]:
-        """Spreads the queues evenly over the nodes. Returns the moves; one that failed has an `error`."""
-        return list((self.call("cluster.rebalance", {"dry_run": dry_run}))["moves"])
+    def rebalance(self, *, dry_run: bool = False, services: bool = False) -> list[dict[str, Any]]:
+        """Spreads the queues evenly over the nodes. Returns the moves; one that failed has an `error`.
+
+        :param services: move a service. Each call moves only one.
+        """
+        params = {"dry_run": dry_run, "services": True} if services else {"dry_run": dry_run}
+        return list((self.call("cluster.rebalance", params))["moves"])
 
     def forget_node(self, node: str, *, dead: bool = False) -> None:
         """Forgets a node that is gone for good, with the jobs that only it has.
