@@ -1,8 +1,8 @@
 """A child's end of the socket to its worker. Each message is a line of JSON.
 
 The worker sends requests, `cancel` with the cause of an interruption, and the `deaths` of an earlier process. The child
-sends a first line once the app is imported, outcomes, and a `warning` for the worker's log. Calls that share the
-process have a number, `call`, in all their messages, and also send their output.
+sends a first line once the app has started, or a `start_error`, then outcomes, and a `warning` for the worker's log.
+Calls that share the process have a number, `call`, in all their messages, and also send their output.
 """
 
 from __future__ import annotations

@@ -11,7 +11,7 @@ import os
 import resource
 import signal
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from . import _django_db, _task_connection, _task_entry, _task_failures, _task_logging
@@ -179,8 +179,19 @@ def _new_loop() -> asyncio.AbstractEventLoop:
     return loop
 
 
+@contextlib.contextmanager
+def _reporting_failure(channel: Channel, problem: str) -> Iterator[None]:
+    """The exit status would not tell the worker the cause, and a thread of the app can prevent the exit."""
+    try:
+        yield
+    except Exception as error:
+        channel.send({"start_error": f"{problem}: {type(error).__name__}: {error}".rstrip(": \n")})
+        raise
+
+
 def _serve(settings: Mapping[str, Any], channel: Channel, loop: asyncio.AbstractEventLoop, directory: str) -> None:
-    app = import_app(settings)
+    with _reporting_failure(channel, "cannot import the app"):
+        app = import_app(settings)
     if settings.get("only_describe"):
         channel.send(_describe(app, directory))
         channel.wait()
@@ -190,7 +201,8 @@ def _serve(settings: Mapping[str, Any], channel: Channel, loop: asyncio.Abstract
         if "stray" in settings:
             # Threads start on demand. With fewer, calls that wait in them would hold up the DNS lookups of all others.
             loop.set_default_executor(ScopedExecutor(settings["async_concurrency"] + 32, "asyncio"))
-        run_start_hooks(app, loop.run_until_complete)
+        with _reporting_failure(channel, "an on_process_start hook failed"):
+            run_start_hooks(app, loop.run_until_complete)
     _Runner(app, channel, loop if is_usable(loop) else _new_loop(), settings).serve()
 
 

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Mapping, Sequence
 from typing import Any, Callable, NamedTuple, Optional
 
+from ._cancelling import cancel
 from ._outcome import log
 from ._task_entry import start_with_fallback
 from ._task_process import TaskProcess
@@ -44,10 +45,11 @@ class Pool:
     async def start(self, count: int, on_growth: Callable[[], None]) -> None:
         """:raise OSError: if one of the first processes cannot start."""
         self._on_growth = on_growth
-        starts = [start_with_fallback(self._grow, self._settings) for _ in range(count)]
-        for error in await asyncio.gather(*starts, return_exceptions=True):
-            if error:
-                raise error
+        starts = [asyncio.ensure_future(start_with_fallback(self._grow, self._settings)) for _ in range(count)]
+        try:
+            await asyncio.gather(*starts)
+        finally:
+            await cancel(*starts)
 
     def group_of(self, job: LeasedJob) -> Optional[Group]:
         """Returns `None` for a job that needs a process to itself."""
@@ -84,6 +86,10 @@ class Pool:
 
     def _is_too_large(self, process: TaskProcess) -> bool:
         return 0 < (self._settings["max_memory_per_child"] or 0) < process.resident_bytes
+
+    def kill_after(self, seconds: float) -> None:
+        for process in self._processes:
+            process.kill_after(seconds)
 
     async def close(self) -> None:
         if logging := [replacement for replacement, process in self._replacements.items() if process.deaths]:

@@ -26,6 +26,8 @@ _READ_BYTES = 64 << 10
 #: The most that an unprivileged process can make a pipe hold.
 _PIPE_BYTES = 1 << 20
 _WAKE_SECONDS = 0.1
+#: How long a child that has not started gets to exit. It has no task, and a start hook may block for minutes.
+_UNSTARTED_GRACE = 1.0
 
 
 def python_command(module: str, function: str, settings: Mapping[str, Any]) -> list[str]:
@@ -78,6 +80,7 @@ class TaskProcess(asyncio.BufferedProtocol):
         #: The CPU time that was used before the current task.
         self._cpu_seconds = 0.0
         self.is_usable = True
+        self._has_started = False
         #: Whether a task has left the process unfit for another.
         self.is_spent = False
         self.tasks_run = self.resident_bytes = 0
@@ -89,11 +92,15 @@ class TaskProcess(asyncio.BufferedProtocol):
         threading.Thread(target=self._wait_for_exit, daemon=True).start()
 
     async def start(self) -> dict[str, Any]:
-        """Waits until the child has imported the app, and returns its first line."""
+        """Waits until the child has imported the app and run its start hooks, and returns its first line."""
         self._transport, _ = await self._loop.create_unix_connection(lambda: self, sock=self._socket)
-        if error := (await self._response).get("error"):
-            raise ChildProcessError(f"cannot import the app: {error}")
-        return self._response.result()
+        first = await self._response
+        if "start_error" in first:
+            raise ChildProcessError(first["start_error"])
+        if "error" in first:
+            raise ChildProcessError(f"cannot start the app: {first['error']}")
+        self._has_started = True
+        return first
 
     def run(self, request: Mapping[str, Any], output: Optional[Output]) -> asyncio.Future[Outcome]:
         self._output, self._response = output, self._loop.create_future()
@@ -187,7 +194,7 @@ class TaskProcess(asyncio.BufferedProtocol):
         self.is_usable = False
         with contextlib.suppress(OSError):
             self._socket.shutdown(socket.SHUT_WR)  # An idle child exits, and runs its `atexit` handlers.
-        self.kill_after(self._grace)
+        self.kill_after(self._grace if self._has_started else _UNSTARTED_GRACE)
 
     def _respond(self, outcome: Outcome) -> None:
         for name in self._pipes if self._readable.poll(0) else ():

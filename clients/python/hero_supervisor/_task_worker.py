@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from typing import Any, Optional, Union
 
 from . import _outcome, _task_json, _task_unset
+from ._cancelling import cancel
 from ._isolation import Threads
 from ._outcome import Outcome, log
 from ._sharing.calls import SharedCall
@@ -23,6 +24,8 @@ from .worker import Worker
 
 #: Bounds the warnings if tasks keep setting variables with new names.
 _MAX_UNDONE = 100
+#: The time between checks for a stop while the first processes start.
+_START_CHECK_SECONDS = 0.1
 
 
 class TaskWorker(Worker):
@@ -40,18 +43,28 @@ class TaskWorker(Worker):
         self._undone: set[str] = set()
 
     async def serve(self) -> None:
+        """A node takes the first `work.*` call as proof that a new version works, so none precedes `_prepare`."""
+        preparing = asyncio.ensure_future(self._prepare())
         try:
-            await self._check_runners()
-            await self._check_key()
-            await self.pool.start(self._concurrency, self._wake)
-            sharing = f", async concurrency {self.pool.calls_per_process}" if self._shares else ""
-            log.info("worker ready: runner %s, concurrency %d%s", ", ".join(self._runners), self._concurrency, sharing)
-            await super().serve()
+            while not (preparing.done() or self._is_stopping):
+                await asyncio.wait([preparing], timeout=_START_CHECK_SECONDS)
+            if preparing.done():
+                preparing.result()
+                await super().serve()
         except ChildProcessError:
             if not self._is_stopping:  # The signal also ends a child whose interpreter is still starting.
                 raise
         finally:
+            await cancel(preparing)
             await self.pool.close()
+            await self._client.close()
+
+    async def _prepare(self) -> None:
+        await self._check_runners()
+        await self._check_key()
+        await self.pool.start(self._concurrency, self._wake)
+        sharing = f", async concurrency {self.pool.calls_per_process}" if self._shares else ""
+        log.info("worker ready: runner %s, concurrency %d%s", ", ".join(self._runners), self._concurrency, sharing)
 
     def stop(self) -> None:
         super().stop()
