@@ -87,10 +87,6 @@ class Pool:
     def _is_too_large(self, process: TaskProcess) -> bool:
         return 0 < (self._settings["max_memory_per_child"] or 0) < process.resident_bytes
 
-    def kill_after(self, seconds: float) -> None:
-        for process in self._processes:
-            process.kill_after(seconds)
-
     async def close(self) -> None:
         if logging := [replacement for replacement, process in self._replacements.items() if process.deaths]:
             await asyncio.wait(logging, timeout=_LAST_LOG_SECONDS)
