@@ -12,7 +12,6 @@ services:
     directory: /srv/shop
     env: {PGDATABASE: shop}
     command: exec .venv/bin/python manage.py hero_worker --concurrency 2
-    check: {command: .venv/bin/python manage.py check, interval: 1m, timeout: 30s}
     stop_grace: 70s
   shop-web:
     runner: shop
