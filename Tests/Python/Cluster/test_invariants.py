@@ -6,15 +6,20 @@ from guarantees.history import (
     JOBS,
     LEASED,
     PINNED,
+    UNPINNED,
     Alert,
     Excuse,
     History,
     Outcome,
     Pause,
     Problem,
+    Release,
+    Sighting,
     Span,
+    SpentAttempt,
     Status,
     clock,
+    handover,
 )
 from guarantees.invariants import INVARIANTS, violations
 from ledger import Entry
@@ -104,6 +109,22 @@ def lost_between(start, end):
     return [gone("job"), put("submissions", "job", 95), ROLLBACK, allowed(COMMITS), listed(COMMITS, 110, END, text)]
 
 
+def released(flaw=None, **fields):
+    return add("releases", Release("v2", flaw, start=100, end=120, **fields))
+
+
+def seen(name, version, moment):
+    return add("sightings", Sighting(moment, moment + 0.1, name, version))
+
+
+def spent(moment):
+    return add("spent_attempts", SpentAttempt("shop-0", moment, "lost"))
+
+
+def worker(node, version, text):
+    return ran(f"service:workers:{node}:{version}", text.replace(" at ", f" {node} "))
+
+
 FAILED = put("outcomes", "job", Outcome("failed", 2, 3, None))
 TWICE = ran("job", "start n1 2, start n2 101, end n2 102")
 THRICE = ran("job", "start n1 2, start n1 101, start n1 202, end n1 203")
@@ -113,6 +134,9 @@ CRASH = [allowed(DOWN), add("required_problems", Problem(*DOWN, 15, must_stay=Tr
 STANDSTILL = [still("own", 100, 300), paused(100, 300)]
 ROLLBACK = add("rollbacks", Span(start=90, end=100))
 LINK, COMMITS = ("link_down", "n3"), ("commits_lost", "database")
+LICENSED, HANDOVER = "service:licensed", add("excuses", handover("service:licensed", "n1", 98, 102))
+RESTORED, BAD_WEB = ran(f"{WEB}:v1", "start n1 2, start n1 110"), ran(f"{WEB}:v2", "fail n1 102, fail n1 103")
+INTERRUPTED, NEW_WORKER = ran("shop-0", "start n1 95, start n2 104"), worker("n1", "v2", "start at 105")
 
 # By the one invariant that must reject them.
 BAD = {
@@ -172,8 +196,43 @@ BAD = {
         "it had no job lease to lose": [ran("own-0", "start n1 2, start n1 101"), killed("n1", 100, names=LEASED)],
         "a service restarts": [ran(WEB, "start n1 2, start n1 101"), killed("n1", 100, names=JOBS)],
         "it restarts instead of moving": [ran(WEB, "start n1 2, start n1 101"), killed("n1", 100, moves=True)],
+        "a service restarts long after its runner's handover": [ran(LICENSED, "start n2 200, start n3 300"), HANDOVER],
+        "it restarts twice for one handover": [ran(LICENSED, "start n2 2, start n3 101, start n2 102"), HANDOVER],
+        "it ran on the former owner": [ran(LICENSED, "start n1 2, start n3 101"), HANDOVER],
+        "it belongs to another runner": [ran(WEB, "start n2 2, start n3 101"), HANDOVER],
+        "a worker restarts when runners move": [
+            worker("n1", "v1", "start at 2, start at 101"),
+            killed("n1", 100, names=UNPINNED),
+        ],
+        "a deployment restarts the old version": [released(), RESTORED, ran(f"{WEB}:v2", "start n1 102")],
+        "it starts the new one twice": [released(), ran(f"{WEB}:v2", "start n1 102, start n1 110")],
+        "an undo restarts a copy that was not replaced": [
+            released("workers"),
+            worker("n1", "v2", "fail at 102"),
+            worker("n2", "v1", "start at 2, start at 110"),
+        ],
+        "it restarts one twice": [released("web"), BAD_WEB, ran(f"{WEB}:v1", "start n1 2, start n1 110, start n1 112")],
+        "it restarts one much later": [released("web"), BAD_WEB, ran(f"{WEB}:v1", "start n1 2, start n1 200")],
+        "it restarts another service": [released("web", is_disturbed=True), ran(PINNED, "start n1 2, start n1 110")],
+        "a deployment interrupts a job that is no task": [released(), NEW_WORKER, TWICE],
+        "it interrupts a task of another worker": [released(), worker("n2", "v2", "start at 105"), INTERRUPTED],
+        "the new worker loses a task": [released(), NEW_WORKER, ran("shop-0", "start n1 106, start n2 110")],
     },
     "the_pinned_service_stays": {"it moves": [ran(PINNED, "start n1 2, start n2 101"), killed("n1", 100)]},
+    "only_the_deployed_version_runs": {
+        "the old version outlasts a deployment": [released(), seen("workers", "v1", 121)],
+        "the schedule keeps it": [released(), seen("schedule", "v1", 121)],
+        "the new one runs before it": [released(), seen("web", "v2", 99)],
+        "a bad version outlasts its undo": [released("web"), seen("workers", "v2", 121)],
+        "it reaches the schedule meanwhile": [released("web"), seen("schedule", "v2", 110)],
+    },
+    "a_bad_version_halts_at_its_first_copy": {
+        "two workers fail": [released("workers"), worker("n1", "v2", "fail at 102"), worker("n2", "v2", "fail at 104")],
+    },
+    "deployments_spend_no_attempts": {
+        "a task is lost": [released(), spent(105)],
+        "it had started just before": [released("web"), add("episodes", Span(start=90, end=130)), spent(95)],
+    },
     "gaps_are_bounded": {
         "jobs stand still": [still("own", 100, 112)],
         "they do beyond the bound": [still("own", 100, 134), paused(100, 121)],
@@ -231,6 +290,14 @@ GOOD = {
     "a kill precedes the acknowledgement": [ENDED_TWICE, killed("n1", 100)],
     "both sides of a split run a job": [OVERLAP, killed("n1", 100, splits=True)],
     "a service moves": [ran(WEB, "start n1 2, start n2 101"), killed("n1", 100, moves=True)],
+    "a service follows its runner's handover": [ran(LICENSED, "start n2 2, start n3 101"), HANDOVER],
+    "a deployment interrupts a task": [released(), NEW_WORKER, INTERRUPTED],
+    "both versions run during it": [released(), seen("workers", "v1", 119), seen("workers", "v2", 101)],
+    "the new one runs afterwards": [released(), seen("web", "v2", 200), seen("schedule", "v2", 200)],
+    "a bad version is undone": [released("web"), BAD_WEB, RESTORED, seen("web", "v2", 102), seen("web", "v1", 200)],
+    "a fault keeps it from launching": [released("web", is_disturbed=True), RESTORED],
+    "a fault costs a task an attempt": [released(is_disturbed=True), spent(105)],
+    "an earlier one does": [released(), spent(50)],
     "jobs wait for a lease": [still("own", 100, 126), paused(100, 121)],
     "a crash is reported": [*CRASH, *reported(DOWN, 102)],
     "no node is left to report it": [*CRASH, *STANDSTILL, add("blackouts", Span(start=100, end=290))],

@@ -3,6 +3,8 @@
 from live_nodes import RPCError, wait_for
 from service_probes import wait_for_state
 
+from .history import SERVICE
+
 NOT_FOUND = -32002
 UNFINISHED = ("created", "queued", "running")
 
@@ -153,6 +155,7 @@ class CrowdedService(Case):
         jobs = [work.submit(f"licensed-{index}", self.runner, work.first_gate) for index in range(2)]
         wait_for("the licenses to be taken", lambda: all(map(work.starts, jobs)))
         work.add_service(self.runner, self.runner, resources={"licenses": 1})
+        work.observer.roaming[self.runner] = SERVICE + self.runner
 
     def check(self):
         """Some node has room, since the orders that take a node away also end the long jobs."""

@@ -29,6 +29,8 @@ def play(plan, sandbox, new_store):
             scene.note(f"== {' + '.join(event.title for event in events)}")
             overlap(*events) if len(events) == 2 else run(scene, *events)
             scene.settle()
+            for event in events:
+                event.conclude()
             scene.work.await_progress()
         played += events
     scene.note("== checks")

@@ -1,5 +1,6 @@
 """Undoes the orders after the last event, lets all work end, and completes the history."""
 
+import re
 import time
 from datetime import datetime
 
@@ -9,7 +10,7 @@ from live_nodes import wait_for
 from . import reports
 from .cases import UNFINISHED
 from .feature import for_all
-from .history import Outcome, Span
+from .history import TASKS, Outcome, Span, SpentAttempt
 from .invariants import FIRING_SECONDS, firing_times
 
 
@@ -27,6 +28,7 @@ def finish(scene, work, events):
     await_recovery(scene)
     stop_work(scene, work)
     scene.history.outcomes = outcomes(scene)
+    scene.history.spent_attempts = list(spent_attempts(scene))
     scene.history.progress |= work.streams.successes()
     scene.history.entries = ledger.entries(work.app)
 
@@ -59,6 +61,13 @@ def stop_work(scene, work):
     scene.linger(lambda: max(firing_times(jobs(runner="own")), default=0) > probed.end - FIRING_SECONDS, time.time())
     scene.call("schedule.pause", name="pipeline")
     scene.linger(lambda: not any(jobs(status=status) for status in UNFINISHED * 2), time.time() + scene.patience)
+
+
+def spent_attempts(scene):
+    for name in [name for name in scene.history.outcomes if re.fullmatch(TASKS, name)]:
+        for attempt in scene.call("job.get", job_id=name)["attempts"]:
+            if attempt.get("cause") not in (None, "interrupted"):
+                yield SpentAttempt(name, datetime.fromisoformat(attempt["started_at"]).timestamp(), attempt["cause"])
 
 
 def outcomes(scene):

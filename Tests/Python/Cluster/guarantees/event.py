@@ -35,8 +35,10 @@ class Event:
     refuses_writes = False
     # Whether it is an order that waits for a job of its own.
     waits_for_job = False
+    # Whether it applies a new version of the application.
+    deploys = False
     # What the whole plan needs for its sake, and the variables of all nodes.
-    needs_volumes = needs_loop_devices = needs_network = needs_standby = False
+    needs_volumes = needs_loop_devices = needs_network = needs_standby = needs_own_directories = False
     variables = {}
     # The kinds of problem that it may make true. `require` names those that it must.
     problems = ()
@@ -71,6 +73,9 @@ class Event:
 
     def recover(self):
         pass
+
+    def conclude(self):
+        """Runs once the overlapping event is over too, and all members are back."""
 
     def verify(self):
         """Checks after the last event that this one's effect has lasted, and then undoes it."""

@@ -431,7 +431,7 @@ class Upgrade(RestartInPlace):
 
 class LostDisk(Event):
     title, is_exclusive, problems = "Lost disk", True, (*OF_ABSENCE, "dependency_missing", "queue_unserved")
-    needs_peer_with = ("sqlite",)
+    needs_peer_with, needs_own_directories = ("sqlite",), True
 
     def begin(self):
         scene = self.scene
@@ -440,6 +440,7 @@ class LostDisk(Event):
             for node in self.lost:
                 scene.stop(node, signal.SIGKILL)
         scene.cluster.wipe(*self.lost)
+        scene.work.disks_were_lost(self.lost)
         if scene.is_shared:
             # No node is left to see that the others have died, so the new ones wait for their leases.
             # A firing that the kill interrupted cannot create its job until then.
@@ -453,6 +454,7 @@ class LostDisk(Event):
 
     def recover(self):
         self.scene.start(*self.lost)
+        self.scene.work.disks_were_replaced(self.lost)
 
 
 class Restore(Event):

@@ -120,6 +120,12 @@ class Features:
     def before_files_vanish(self):
         pass
 
+    def disks_were_lost(self, nodes):
+        pass
+
+    def disks_were_replaced(self, nodes):
+        pass
+
     def busy_peer(self, owner):
         peers = self.find(jobs.Peers)
         names = {peers.get(name)["attempts"][0]["node"] for name in peers.held} - {owner.name}

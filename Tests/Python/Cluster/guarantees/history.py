@@ -15,7 +15,11 @@ ALL, SERVICES, JOBS, FIRINGS = ".*", f"{SERVICE}.*", f"(?!{SERVICE}).*", ".*@.*"
 # The jobs that can have a job lease. Those of the runner `own` and of the schedules run on their owner.
 LEASED = f"(?!(steady-)?own-|{FIRINGS}){JOBS}"
 PINNED = f"{SERVICE}pinned"
-UNPINNED, ALL_BUT_PINNED = f"(?!{PINNED}){SERVICES}", f"(?!{PINNED}).*"
+# The application's services, whose names in the ledger come from `copy_name`, and the jobs of its workers.
+WEB, WORKERS, TASKS = f"{SERVICE}web(:.*)?", f"{SERVICE}workers:.*", "(steady-)?shop-.*"
+# A copy of a service on all nodes is bound to its node like a pinned one.
+UNPINNED, ALL_BUT_PINNED = f"(?!{PINNED}|{WORKERS}){SERVICES}", f"(?!{PINNED}|{WORKERS}).*"
+FIRST_VERSION = "v1"
 
 # A job as the cluster has it at the end. The times are those of its last attempt, or None.
 Outcome = namedtuple("Outcome", "status started ended log")
@@ -23,6 +27,10 @@ Outcome = namedtuple("Outcome", "status started ended log")
 Status = namedtuple("Status", "time node items")
 # A message of the default webhook that opens or resolves a problem.
 Alert = namedtuple("Alert", "time is_open kind subject cause")
+# A version of one of the application's services that was found running, or of its schedule, at some time in between.
+Sighting = namedtuple("Sighting", "start end name version")
+# An attempt of a task that has not completed, and counts towards `max_attempts`.
+SpentAttempt = namedtuple("SpentAttempt", "job started cause")
 
 
 @dataclass(kw_only=True)
@@ -62,6 +70,25 @@ class Excuse(Scope):
     moves: bool = False
     # Whether two clusters, or two sides of one, do not know of each other's attempts.
     splits: bool = False
+
+
+def handover(names, former_owner, start, end):
+    """A service that runs away from its runner's owner is placed again when the runner gets another.
+
+    On the former owner, it has the excuse of the event that took the runner from there.
+    """
+    return Excuse(names, place=f"(?!{former_owner}$){NODES}", start=start, end=end)
+
+
+@dataclass
+class Release(Span):
+    """From the `apply` of a version until only that one may run, or only the former one if it has a flaw."""
+
+    version: str
+    # The service that does not work in it.
+    flaw: str | None = None
+    # Whether another event overlaps it.
+    is_disturbed: bool = False
 
 
 @dataclass
@@ -107,6 +134,8 @@ class History:
     alerts: list = field(default_factory=list)
     # By job whose row a failover lost: from the promotion until it was last found running.
     orphans: dict = field(default_factory=dict)
+    sightings: list = field(default_factory=list)
+    spent_attempts: list = field(default_factory=list)
     # While the probes and the schedule ran.
     probed: Span = field(default_factory=Span)
     # Each event, or pair that overlaps, until the cluster had recovered.
@@ -117,6 +146,7 @@ class History:
     # What the events may and must cause.
 
     excuses: list = field(default_factory=list)
+    releases: list = field(default_factory=list)
     pauses: list = field(default_factory=list)
     allowed_problems: list = field(default_factory=list)
     required_problems: list = field(default_factory=list)
@@ -138,6 +168,11 @@ class History:
     def gaps(self, probe):
         times = sorted([self.probed.start, *filter(self.probed.has, self.progress[probe]), self.probed.end])
         return [Span(start=start, end=end) for start, end in zip(times, times[1:], strict=False)]
+
+
+def copy_name(copy, version):
+    """`copy` is `web`, or `workers:` and a node. So the first start of a version is no restart."""
+    return f"{SERVICE}{copy}:{version}"
 
 
 def clock(moment):

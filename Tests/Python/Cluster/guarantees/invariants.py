@@ -6,7 +6,7 @@ import re
 from datetime import datetime
 
 from . import reports
-from .history import PINNED, SERVICE, Span, clock
+from .history import FIRST_VERSION, PINNED, SERVICE, TASKS, WORKERS, Excuse, Span, clock
 
 FIRING_SECONDS = 10
 # How long the cluster may take to repair itself after the database has lost commits.
@@ -105,12 +105,14 @@ def orphans_are_killed(history):
 
 
 def every_rerun_has_its_own_excuse(history):
+    known = [*history.excuses, *interruptions(history)]
     for name, own in history.entries_by_name().items():
         starts = [entry for entry in own if entry.word == "start"]
         reruns = [(a, b) for a, b in itertools.pairwise(starts) if not a.time < history.retries.get(name, 0) < b.time]
         choices = [
-            {number for number, excuse in enumerate(history.excuses) if excuses(history, excuse, own, *rerun)}
+            {number for number, excuse in enumerate(known) if excuses(history, excuse, own, *rerun)}
             | {("rollback", span.start) for span in history.rollbacks if is_forgotten(history, span, own, *rerun)}
+            | {("undo", each.version) for each in history.releases if is_restored(history, each, *rerun)}
             for rerun in reruns
         ]
         if not can_differ(choices):
@@ -144,6 +146,33 @@ def is_forgotten(history, rollback, entries, earlier, later):
     return has_ended or rollback.has(earlier.time, LAUNCH_SECONDS)
 
 
+def launches(history, release, names):
+    """The first entry of each copy and version that was launched during a release."""
+    found = {}
+    for entry in history.entries:
+        if entry.word in ("start", "fail") and release.has(entry.time, LAUNCH_SECONDS):
+            found.setdefault(entry.job, entry)
+    return [entry for name, entry in found.items() if re.fullmatch(names, name)]
+
+
+def interruptions(history):
+    """A task may start again each time that a release replaces the worker which runs it."""
+    for release in history.releases:
+        for entry in launches(history, release, WORKERS):
+            yield Excuse(TASKS, place=entry.node, start=release.start, end=entry.time)
+
+
+def is_restored(history, release, earlier, later):
+    """Whether a copy starts again because a bad version has replaced it. A fault may keep that one from launching."""
+    if not release.flaw or not earlier.job.startswith(SERVICE) or not release.has(later.time, LAUNCH_SECONDS):
+        return False
+    copy, _, version = earlier.job.rpartition(":")
+    if version != version_at(history, release.start):
+        return False
+    replacements = launches(history, release, f"{copy}:{release.version}")
+    return release.is_disturbed or any(earlier.time < entry.time < later.time for entry in replacements)
+
+
 def can_differ(choices, used=frozenset()):
     """Whether each set can contribute another member."""
     return not choices or any(can_differ(choices[1:], used | {choice}) for choice in choices[0] - used)
@@ -153,6 +182,38 @@ def the_pinned_service_stays(history):
     for entry in history.entries:
         if entry.job == PINNED and entry.node != "n1":
             yield f"the pinned service ran on {entry.node} at {clock(entry.time)}"
+
+
+def version_at(history, moment):
+    deployed = [release.version for release in history.releases if not release.flaw and release.end <= moment]
+    return [FIRST_VERSION, *deployed][-1]
+
+
+def only_the_deployed_version_runs(history):
+    """A bad version never reaches the schedule."""
+    wrong = {}
+    for seen in history.sightings:
+        releases = [each for each in history.releases if each.start <= seen.end and seen.start <= each.end]
+        arriving = [each.version for each in releases if not (each.flaw and seen.name == "schedule")]
+        if seen.version not in (version_at(history, seen.start), *arriving):
+            wrong.setdefault((seen.name, seen.version), f"{seen.name} had {seen.version} at {clock(seen.start)}")
+    yield from wrong.values()
+
+
+def a_bad_version_halts_at_its_first_copy(history):
+    for release in history.releases:
+        nodes = [entry.node for entry in launches(history, release, f"{SERVICE}{release.flaw}:(.*:)?{release.version}")]
+        if len(nodes) > 1 and not release.is_disturbed:
+            yield f"{release.version} has replaced {release.flaw} on {', '.join(nodes)}"
+
+
+def deployments_spend_no_attempts(history):
+    for release in history.releases:
+        # Its long task starts before the command, and earlier events may still cost older tasks an attempt.
+        start = next((episode.start for episode in history.episodes if episode.has(release.start)), release.start)
+        for attempt in () if release.is_disturbed else history.spent_attempts:
+            if start <= attempt.started <= release.end:
+                yield f"{attempt.job} has spent its attempt of {clock(attempt.started)}: {attempt.cause}"
 
 
 def gaps_are_bounded(history):
@@ -173,6 +234,9 @@ INVARIANTS = (
     orphans_are_killed,
     every_rerun_has_its_own_excuse,
     the_pinned_service_stays,
+    only_the_deployed_version_runs,
+    a_bad_version_halts_at_its_first_copy,
+    deployments_spend_no_attempts,
     gaps_are_bounded,
     reports.problems_are_true,
     reports.faults_are_reported,

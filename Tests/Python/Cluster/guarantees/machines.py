@@ -2,6 +2,7 @@
 
 from volumes import Volume
 
+from .directories import Directories
 from .loop_volume import LoopVolume
 from .network import Network
 
@@ -11,6 +12,10 @@ class Machines:
         self.sandbox, events = sandbox, plan.events
         self.variables = {name: value for event in events for name, value in event.variables.items()}
         self.network = Network(sandbox) if any(event.needs_network for event in events) else None
+        must_differ = any(event.needs_own_directories for event in events)
+        self.directories = Directories(sandbox, must_differ) if plan.has_application else None
+        # All nodes that have been launched, also those that are still joining or have left.
+        self.nodes = []
         self.has_loop_devices = any(event.needs_loop_devices for event in events)
         has_volumes = self.has_loop_devices or any(event.needs_volumes for event in events)
         names = [f"n{number + 1}" for number in range(plan.most_nodes) if has_volumes]
@@ -24,7 +29,9 @@ class Machines:
         return volume
 
     def launch(self, node, command):
-        wrapper = self.network.wrapper(node) if self.network else []
+        if node not in self.nodes:
+            self.nodes.append(node)
+        wrapper = [word for part in (self.directories, self.network) if part for word in part.wrapper(node)]
         process = self.sandbox.spawn(node.name, [*wrapper, *command], **node.variables, **self.variables)
         if self.has_loop_devices:
             self.volumes[node.name].adopt(process)

@@ -8,7 +8,7 @@ from datetime import datetime
 
 from harness import is_locked
 
-from .history import Alert, Status
+from .history import Alert, Sighting, Status, handover
 
 INTERVAL = 2
 
@@ -26,6 +26,10 @@ class Observer:
         self.scene, self.history = scene, scene.history
         # By probe, the file that a service locks while it runs.
         self.services = {}
+        # By service and version of the application, the file that its copies lock.
+        self.versions = {}
+        # By runner: the pattern of its services that may run away from its owner, and that owner with when it was seen.
+        self.roaming, self.owners = {}, {}
         self.cursor, self.seen_events, self.seen_messages = {}, set(), set()
 
     def start(self):
@@ -37,6 +41,7 @@ class Observer:
         scene.call("webhook.create", name="default", url=f"http://127.0.0.1:{server.server_port}/", allow_private=True)
         scene.repeat(INTERVAL, self.read_status)
         scene.repeat(INTERVAL, self.read_outcomes)
+        scene.repeat(1, self.read_owners)
         scene.repeat(0.25, self.probe_services)
 
     def receive(self, message_id, message):
@@ -67,6 +72,32 @@ class Observer:
                 recorded = datetime.fromisoformat(event["at"]).timestamp()
                 self.history.acknowledgements.setdefault(event["job"], []).append((recorded, time.time()))
 
+    def read_owners(self):
+        node, since = next(reversed(self.scene.available), None), time.time()
+        for status in node and node.try_call("get_all_runner_status") or []:
+            runner, owner = status["name"], status.get("node")
+            if runner not in self.roaming or not owner:
+                continue
+            former, seen = self.owners.get(runner, (owner, since))
+            self.owners[runner] = (owner, since)
+            if owner == former:
+                continue
+            self.scene.note(f"{runner} has gone from {former} to {owner}")
+            # A move has its own excuse.
+            if self.scene.heirs.get(runner) != owner:
+                # The node that was asked may have been the last to know.
+                self.history.excuses.append(handover(self.roaming[runner], former, seen - INTERVAL, time.time()))
+
+    def read_schedule(self):
+        node, since = next(reversed(self.scene.available), None), time.time()
+        if schedule := node and node.try_call("schedule.get", name="shop"):
+            version = schedule["job"]["payload"].removeprefix("echo ")
+            self.history.sightings.append(Sighting(since, time.time(), "schedule", version))
+
     def probe_services(self):
+        for (name, version), path in list(self.versions.items()):
+            since = time.time()
+            if is_locked(path):
+                self.history.sightings.append(Sighting(since, time.time(), name, version))
         for probe, path in list(self.services.items()):
             self.history.progress.setdefault(probe, []).extend([time.time()] if is_locked(path) else [])

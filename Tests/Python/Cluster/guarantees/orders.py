@@ -7,7 +7,7 @@ import time
 from harness import members, wait_for_postgres
 
 from .event import Event
-from .history import ALL, SERVICES, UNPINNED
+from .history import ALL, SERVICES, TASKS, UNPINNED
 from .scene import NODE_LEASE
 
 
@@ -29,6 +29,7 @@ class Move(Event):
             def has_moved(runner=runner):
                 heirs = [node for node in scene.available if not scene.is_drained(node)]
                 self.heir = next((node for node in heirs if node not in besides), None) or next(iter(heirs), None)
+                scene.heirs[runner] = self.heir and self.heir.name
                 if self.heir and not self.other:
                     return scene.call("runner.move", name=runner, node=self.heir.name) or True
                 if self.heir:
@@ -39,7 +40,7 @@ class Move(Event):
 
 
 class Join(Event):
-    title, adds_node = "Join", True
+    title, adds_node, needs_own_directories = "Join", True, True
     # A node that starts later than this after another may be its replacement.
     group_seconds = 20
 
@@ -86,7 +87,8 @@ class Emptying(Event):
     def choose(self):
         scene = self.scene
         self.target = scene.take(self.target, [node for node in scene.cluster.nodes if not scene.is_drained(node)])
-        scene.excuse(SERVICES, place=self.target.name)
+        # Its workers are services, and interrupt the tasks that outlast their `stop_grace`.
+        scene.excuse(f"{SERVICES}|{TASKS}", place=self.target.name)
 
     def launch(self, *arguments):
         scene, self.arguments, self.process = self.scene, arguments, None

@@ -8,13 +8,14 @@ import re
 from harness import SAFE_LEASE
 from live_nodes import STORES
 
+from .deployments import DEPLOYMENTS
 from .events import FAULTS
 from .failovers import FAILOVERS
 from .features import table
 from .orders import ORDERS
 from .partial_faults import PARTIAL_FAULTS
 
-EVENTS = {event.name(): event for event in (*FAULTS, *FAILOVERS, *PARTIAL_FAULTS, *ORDERS)}
+EVENTS = {event.name(): event for event in (*FAULTS, *FAILOVERS, *PARTIAL_FAULTS, *ORDERS, *DEPLOYMENTS)}
 SIZES, USUAL_SIZE = range(2, 7), 3
 # The node lease, the gossip profile, the round trip to PostgreSQL and `History.margin`. Job leases keep their default.
 SETTINGS = {
@@ -91,6 +92,10 @@ class Plan:
     @property
     def needs_standby(self):
         return any(event.needs_standby for event in self.events)
+
+    @property
+    def has_application(self):
+        return self.settings != EVERY_FEATURE
 
     @property
     def values(self):

@@ -27,6 +27,8 @@ class Scene:
         self.sandbox, self.new_store, self.is_shared = sandbox, new_store, plan.store == "postgres"
         machines = Machines(sandbox, plan)
         self.network, self.volumes = machines.network, machines.volumes
+        self.directories, self.machines = machines.directories, machines.nodes
+        self.has_deployments = any(event.deploys for event in plan.events)
         if plan.needs_standby:
             self.new_store = ReplicatedStores(sandbox)
         elif self.network:
@@ -48,6 +50,8 @@ class Scene:
         self.taken = set()
         # The process that was drained, by node. A full restart ends a drain.
         self.drains = {}
+        # By runner, the node to which an operator has just moved it.
+        self.heirs = {}
         # The nodes that run, but cannot start anything. Two events may break the same one.
         self.broken = []
         self.history = History(margin=settings.get("margin", 10))
@@ -210,11 +214,16 @@ class Scene:
             (is_pin_ordered, history.pauses, Pause(PINNED, is_ordered=True)),
             (self.first not in serving, history.allowed_problems, Problem("service_unplaced", "pinned")),
         ]
+        self.keep_spans(self, states)
+
+    def keep_spans(self, caller, states):
+        """Each state is whether it holds, a list of the history, and the span that lasts for as long as it holds."""
         for number, (holds, spans, span) in enumerate(states):
-            if holds and number not in self.lasting:
-                spans.append(self.lasting.setdefault(number, span))
-            elif not holds and number in self.lasting:
-                self.lasting.pop(number).close()
+            key = (caller, number)
+            if holds and key not in self.lasting:
+                spans.append(self.lasting.setdefault(key, span))
+            elif not holds and key in self.lasting:
+                self.lasting.pop(key).close()
 
     def outlasts_job_leases(self, since):
         """A lease is renewed after a third of its time, and its job is killed after nine tenths."""
@@ -244,6 +253,7 @@ class Scene:
         self.add(self.history.episodes, Span())
         yield
         self.lacked_nodes = False
+        self.heirs.clear()
         while self.unsettled:
             self.unsettled.pop().close()
 
@@ -271,11 +281,11 @@ class Scene:
         with contextlib.suppress(OSError, HTTPException, RPCError, IndexError):
             return self.available[-1].call(method, **params)
 
-    def command(self, *arguments):
+    def command(self, *arguments, log="command"):
         """Starts the command line, with the endpoints of the nodes that are available now."""
         self.note(f"$ {' '.join(arguments)}")
         endpoints = ",".join(node.cli_endpoint for node in [self.node, *self.available[-2::-1]])
-        return self.sandbox.spawn("command", [self.first.binary, *arguments], HERO_ENDPOINTS=endpoints, HERO_SECRET=KEY)
+        return self.sandbox.spawn(log, [self.first.binary, *arguments], HERO_ENDPOINTS=endpoints, HERO_SECRET=KEY)
 
     def owners(self):
         return {status["name"]: status["node"] for status in self.peek("get_all_runner_status") or []}

@@ -14,9 +14,10 @@ from harness import is_locked
 from live_nodes import job, wait_for
 
 from . import ending, invariants, reports
+from .application import Application
 from .cases import CASES
 from .feature import for_all
-from .history import SERVICE, Span
+from .history import FIRST_VERSION, SERVICE, Span
 from .observer import Observer
 from .streams import Streams
 
@@ -47,7 +48,8 @@ class Work:
         self.runners = ["own", "default", "remote", "spread"]
         # It holds the long jobs of the cases, which are not replaced once they have ended.
         self.first_gate = self.gate("cases")
-        self.cases = [case(self) for case in CASES]
+        self.application = Application(self)
+        self.cases = [self.application, *(case(self) for case in CASES)]
 
     def arrange(self):
         scene, first = self.scene, self.scene.first
@@ -68,7 +70,9 @@ class Work:
         self.add_service("movable", "own")
         for_all(self.cases, lambda case: case.arrange())
         for probe in self.observer.services:
-            wait_for(f"{probe} to start", lambda probe=probe: self.starts(probe))
+            wait_for(
+                f"{probe} to start", lambda probe=probe: self.starts(probe) or self.starts(f"{probe}:{FIRST_VERSION}")
+            )
         self.streams.start()
         self.history.probed = Span()
 
@@ -191,6 +195,13 @@ class Work:
     def outage_began(self):
         """One job on the worker ends now, and its result has to wait."""
         self.brief.open()
+
+    def disks_were_lost(self, nodes):
+        self.application.wipe(nodes)
+
+    def disks_were_replaced(self, nodes):
+        self.scene.settle()
+        self.application.reinstall_if_needed(nodes)
 
     def killing(self):
         return contextlib.nullcontext()
