@@ -4,19 +4,14 @@ import os
 import signal
 import textwrap
 
-import pytest
 from worker_case import WorkerCase
 
 PRELUDE = """
-import asyncio, functools, multiprocessing, os, pathlib, sys, threading, time
+import asyncio, functools, multiprocessing, os, pathlib, sys, time
 from hero_supervisor import JobFailed, NotFound
 def hold(*_):
     (directory / "started").touch()
     while not (directory / "go").exists(): time.sleep(0.02)
-    return "done"
-def end_unaware(job):
-    (directory / "started").touch()
-    threading.Event.wait(job.cancelled)  # The worker does not count this as an observation.
     return "done"
 async def greet(job, word="hello"): return word
 async def leave(job): sys.exit(2)
@@ -139,8 +134,8 @@ class FunctionTests(FunctionCase):
         for code, status in [
             ("def function(job): hold(); return str(job.cancelled.is_set())", "queued"),
             ("async def function(job):\n try: await asyncio.to_thread(hold)\n except: return 'half'", "queued"),
-            ("def function(job): job.cancelled.is_set(); return end_unaware(job)", "completed"),
-            ("def function(job): raise JobFailed(end_unaware(job))", "failed"),
+            ("def function(job): job.cancelled.is_set(); return hold()", "completed"),
+            ("def function(job): raise JobFailed(hold())", "failed"),
         ]:
             with self.subTest(code):
                 self.setUp()
@@ -149,9 +144,8 @@ class FunctionTests(FunctionCase):
                 self.assertEqual(self.worker.wait(60), 0)
                 self.assertEqual(self.client.status(job).status, status)
 
-    @pytest.mark.timing
     def test_a_third_signal_kills_a_stuck_worker(self):
-        self.force_shutdown("def function(job): (directory / 'started').touch(); time.sleep(600)")
+        self.force_shutdown("function = hold")
         self.worker.terminate()
         self.assertEqual(self.worker.wait(60), -signal.SIGTERM)
 

@@ -12,7 +12,7 @@ import traceback
 from collections.abc import Awaitable
 from typing import Any, Callable, NoReturn, Optional, Union
 
-from . import _forced_stop, _outcome
+from . import _outcome
 from ._isolation import Threads
 from ._outcome import Outcome, log
 from .types import LeasedJob
@@ -52,8 +52,6 @@ class Execution:
         self._verdict: Optional[Outcome] = None
         #: The task that is awaiting the executor, while it does.
         self._awaiting: Optional[asyncio.Task[Any]] = None
-        #: The thread that is calling the executor, while it does.
-        self._thread_id: Optional[int] = None
 
     async def run(self, job: LeasedJob) -> Optional[Outcome]:
         """Returns the outcome once the function has ended, or `None` if the job should go back to its queue."""
@@ -87,14 +85,6 @@ class Execution:
     def kill_after(self, seconds: float) -> None:
         """A thread cannot be killed."""
 
-    def force_end(self) -> None:
-        asyncio.get_running_loop().call_later(_forced_stop.RAISE_SECONDS, self._interrupt_thread)
-
-    def _interrupt_thread(self) -> None:
-        """A function that has seen the cancellation is already cleaning up."""
-        if (thread_id := self._thread_id) and not self._cancellation.was_observed:
-            self._cancellation.was_observed = _forced_stop.raise_in_thread(thread_id)
-
     def _cancel_task(self) -> None:
         if self._awaiting:
             self._cancellation.was_observed = True
@@ -108,11 +98,7 @@ class Execution:
     def _call(self) -> Union[Outcome, Awaitable[object]]:
         pid = os.getpid()
         try:
-            try:
-                self._thread_id = threading.get_ident()
-                value = self._executor(self._job)
-            finally:
-                self._thread_id = None
+            value = self._executor(self._job)
         except BaseException as error:
             if os.getpid() != pid:
                 _exit_child(error)

@@ -7,7 +7,7 @@ import contextlib
 from collections.abc import Sequence
 from typing import Any, Optional, Union
 
-from . import _forced_stop, _outcome, _task_json, _task_unset
+from . import _outcome, _task_json, _task_unset
 from ._cancelling import cancel
 from ._isolation import Threads
 from ._outcome import Outcome, log
@@ -195,10 +195,6 @@ class _TaskExecution:
         self._has_lost_lease = True
         if self._running:
             self._running.kill_after(seconds)
-
-    def force_end(self) -> None:
-        if self._running:
-            self._running.kill_after(_forced_stop.KILL_SECONDS)
 
     def _time_out(self, job: LeasedJob) -> None:
         self.cancel({"error": f"timed out after {float(job.timeout)} s", "cause": "timeout"})

@@ -15,7 +15,7 @@ import time
 from collections.abc import Awaitable, Mapping, Sequence
 from typing import Any, Callable, Optional, Protocol, TypeVar, Union
 
-from . import _forced_stop, _outcome
+from . import _outcome
 from ._async.calls import AsyncCalls
 from ._async.client import AsyncClient
 from ._cancelling import cancel
@@ -73,9 +73,6 @@ class _Execution(Protocol):
 
     def kill_after(self, seconds: float) -> None:
         """Limits the time that cancelled code has to clean up."""
-
-    def force_end(self) -> None:
-        """Ends cancelled code as far as possible, because the process is about to exit."""
 
 
 class Worker:
@@ -137,9 +134,6 @@ class Worker:
         self._is_stopping = False
         self._is_cancelling = False
         self._slot_freed: Optional[asyncio.Future[None]] = None
-        #: Both start with the second stop signal.
-        self._exit_timer: Optional[threading.Timer] = None
-        self._abandoning: Optional[asyncio.Task[None]] = None
 
     def executor(self, name: str) -> Callable[[F], F]:
         """Returns a decorator that registers a function as the executor with this name."""
@@ -155,17 +149,13 @@ class Worker:
     def run(self) -> None:
         """Runs jobs until SIGTERM or Ctrl-C, then waits for the running ones.
 
-        A second signal cancels them, and they go back to their queue. A function in a thread that does not look at
-        `job.cancelled` gets `TaskInterrupted` after half a second; if it ends earlier, its result stands. If this
-        method cannot return within two seconds, it ends the process.
+        A second signal cancels them. A job whose function observes that goes back to its queue; otherwise its result
+        stands. A third signal kills the process.
         """
         try:
             run_loop(self._run())
         except asyncio.CancelledError:
             log.warning("worker stopped after cancelling its jobs")
-        finally:
-            if self._exit_timer:
-                self._exit_timer.cancel()
 
     async def _run(self) -> None:
         if threading.current_thread() is not threading.main_thread():
@@ -178,46 +168,20 @@ class Worker:
                 this.cancel()
                 for number in STOP_SIGNALS:
                     signal.signal(number, signal.SIG_DFL)
-                self._force_stop()
             else:
                 log.info("worker stopping; a second signal cancels its jobs")
                 self.stop()
 
         for number in STOP_SIGNALS:
             loop.add_signal_handler(number, on_signal)
-        self._exit_timer = None
         await self.serve()
-
-    def _force_stop(self) -> None:
-        if self._exit_timer:  # A third signal was already pending.
-            return
-        for work in self._jobs.values():
-            work.force_end()
-        self._abandoning = asyncio.ensure_future(self._abandon_jobs())
-        self._exit_timer = _forced_stop.start_exit_timer()
-
-    async def _abandon_jobs(self) -> None:
-        await asyncio.sleep(_forced_stop.ABANDON_SECONDS)
-        has_stuck_jobs = not all(work.is_reporting for work in self._jobs.values())
-        reports = {
-            task if work.is_reporting else asyncio.ensure_future(work.abandon()): work.job.id
-            for task, work in self._jobs.items()
-        }
-        if not reports:
-            return
-        _, late = await asyncio.wait(reports, timeout=_forced_stop.DISCARD_SECONDS - _forced_stop.ABANDON_SECONDS)
-        for task in late:
-            log.error("discarding the outcome of job %s, which may run again: no node has accepted it", reports[task])
-        if has_stuck_jobs:
-            _forced_stop.exit_process()
-        await cancel(*late)
 
     def stop(self) -> None:
         """Stops fetching jobs; `run` and `serve` return once the running ones have ended. Thread-safe."""
         self._is_stopping = True
 
     async def serve(self) -> None:
-        """Runs jobs on the current event loop until `stop`. Cancelling it cancels the jobs, and waits for them.
+        """Runs jobs on the current event loop until `stop`. Cancelling it acts like the second signal in `run`.
 
         :raise RPCError: if nodes reject the worker, for example for its key. Running jobs finish first.
         """
@@ -451,7 +415,7 @@ class _Work:
         self._is_stopped = self._has_ended = self._is_held = False
         self._on_held = on_held
         self._gives_up_at = math.inf
-        self.is_reporting = False
+        self._is_reporting = False
         self._renewer: Optional[asyncio.Task[None]] = None
         self._uploader: Optional[asyncio.Task[None]] = None
 
@@ -573,7 +537,7 @@ class _Work:
 
     @property
     def stoppable_lease(self) -> Optional[str]:
-        return None if self.is_reporting or self._is_held or self._execution.is_cancelled else self._lease.text
+        return None if self._is_reporting or self._is_held or self._execution.is_cancelled else self._lease.text
 
     def stop(self) -> None:
         self._is_stopped = True
@@ -582,15 +546,6 @@ class _Work:
     def interrupt(self) -> None:
         """Cancels the function because the worker is shutting down."""
         self._execution.cancel()
-
-    def force_end(self) -> None:
-        self._execution.force_end()
-
-    async def abandon(self) -> None:
-        """Reports a job whose code may still run. The process must exit next, since another attempt can start."""
-        log.warning("job %s did not end in time after it was cancelled", self.job.id)
-        self.interrupt()
-        await self._report(await self._execution.run(self.job))  # Only returns the verdict.
 
     async def _keep_renewing(self) -> None:
         """Renews the lease at a third of its time, until it is lost. A node that returns may revive an expired one."""
@@ -643,7 +598,7 @@ class _Work:
         if state == "lost":
             self._is_lost = True
             self._execution.kill_after(self._lease.cleanup_time)
-            if not self.is_reporting:  # Otherwise work.finish may have ended the lease.
+            if not self._is_reporting:  # Otherwise work.finish may have ended the lease.
                 log.warning("lost the lease of job %s", self.job.id)
         else:
             self._lease.renew(since)
@@ -662,7 +617,7 @@ class _Work:
 
     async def _report(self, outcome: Optional[_outcome.Outcome]) -> None:
         """Reports the job's outcome, or releases the job if there is none."""
-        self.is_reporting = True
+        self._is_reporting = True
         try:
             await (self._finish(outcome) if outcome else self._release())
         except WrongState:
