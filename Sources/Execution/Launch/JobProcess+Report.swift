@@ -14,7 +14,7 @@ extension JobProcess {
     report.masked = MaskCounts(stdout: stdout, stderr: stderr, result: report.end.isSuccess ? stdout : 0)
     report.times = clock.times
     if !isStreamed { report.output = output }
-    if !report.end.isSuccess || hasMoreThanResult { report.unstored = unstoredPieces }
+    if !report.end.isSuccess || hasMoreThanResult { report.unstored = takeLastPieces() }
     return report
   }
 

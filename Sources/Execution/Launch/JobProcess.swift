@@ -58,6 +58,7 @@ package actor JobProcess {
   private(set) var usage: ResourceUsage?
   /// After `run`: the processes that outlived a successful main process, and were killed.
   private(set) var leftovers: LeftoverProcesses?
+  private var hasTakenLastPieces = false
   private let oomKills: OOMKillCounter
   private let oomKillsAtStart: Int?
 
@@ -197,6 +198,9 @@ package actor JobProcess {
   /// wins.
   package func stop(_ reason: String) { end(.stopped(reason)) }
 
+  /// Sends the signal of a stop in progress once more.
+  func repeatStop() { if cause != nil { launcher?.kill(SIGTERM) } }
+
   /// Kills all of the job's processes immediately.
   package func kill(_ reason: String) {
     if cause == nil { cause = .stopped(reason) }
@@ -318,6 +322,8 @@ package actor JobProcess {
       let pieces = next.next(stdout, stderr)
       hasPieces = true
       try await keep(pieces)
+      // The report's pieces overwrite these with longer ones, whose end a reader would otherwise get twice.
+      if hasTakenLastPieces { return }
       spool = next
       stdout.release(upTo: spool.stdoutBytesStored)
       stderr.release(upTo: spool.stderrBytesStored)
@@ -329,9 +335,15 @@ package actor JobProcess {
   }
 
   /// The output that is not known to be stored.
-  var unstoredPieces: [OutputPiece] {
+  private var unstoredPieces: [OutputPiece] {
     var next = spool
     return next.next(stdout, stderr)
+  }
+
+  /// Returns the output that the attempt's report must store. A write that is still in flight no longer counts.
+  func takeLastPieces() -> [OutputPiece] {
+    hasTakenLastPieces = true
+    return unstoredPieces
   }
 
   /// Standard output as the job's result.

@@ -117,7 +117,7 @@ struct WorkspaceFiles: Sendable {
   private func replaceEnd(of report: inout AttemptReport, by end: AttemptEnd) async {
     report.end = end
     // The output is no longer implied by the result.
-    if let process = attempt.process { report.unstored = await process.unstoredPieces }
+    if let process = attempt.process { report.unstored = await process.takeLastPieces() }
   }
 
   /// Returns the paths that do not exist. If an entry cannot be collected, uploads the others before it throws.
