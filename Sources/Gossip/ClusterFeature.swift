@@ -53,6 +53,9 @@ package struct ClusterFeature: Hashable, Sendable, CustomStringConvertible {
   package static let leaseOfMove = Self(9, "a node lease for a move of the store")
   package static let waitFor = Self(9, "a job with wait_for")
   package static let leftovers = Self(9, "a report of leftover processes")
+  /// Never require it, since that would end the way back to 0.5.0.
+  package static let placementOverrides = Self(9, "a service's move away from its runner")
+  package static let workerTracking = Self(9, "a report about a worker service")
 }
 
 extension MemberProfile {

@@ -39,6 +39,7 @@ extension RecordKind {
   package static let settledRevision = RecordKind(rawValue: 49)
   package static let haltedRollout = RecordKind(rawValue: 50)
   package static let serviceSite = RecordKind(rawValue: 75)
+  package static let placementOverride = RecordKind(rawValue: 85)
   package static let template = RecordKind(rawValue: 51)
   package static let templateOwner = RecordKind(rawValue: 52)
   package static let nodeResources = RecordKind(rawValue: 58)
@@ -75,6 +76,7 @@ extension RecordKind {
     .nameReservation: (.store, nil),
     .login: (.store, nil),
     .serviceSite: (.store, .standard),
+    .placementOverride: (.store, .standard),
     .scheduleProblem: (.store, .standard),
     .failureStreak: (.store, .standard),
     .firingGap: (.store, .standard),

@@ -17,6 +17,7 @@ package final class ServiceDirectory: Sendable {
   private let state = Mutex(State())
   private let settled = RecordCache<Int>(.settledRevision) { $0.text.flatMap { Int($0) } }
   private let sites = RecordCache<ServiceSite>(.serviceSite) { try? ServiceSite(wireBytes: $0.body) }
+  private let overrides = RecordCache<PlacementOverride>(.placementOverride) { PlacementOverride(body: $0.body) }
 
   package init() {}
 
@@ -42,6 +43,10 @@ package final class ServiceDirectory: Sendable {
     return ServiceSite(serviceID: service.id)
   }
 
+  package func override(of service: Service) -> PlacementOverride? {
+    overrides[service.name.rawValue].flatMap { $0.serviceID == service.id ? $0 : nil }
+  }
+
   /// Returns, once, the log names of deleted services, except of those whose copies may still write.
   package func takeObsoleteLogs(except active: Set<ServiceName>) -> [String] {
     state.withLock { state in
@@ -60,7 +65,9 @@ package final class ServiceDirectory: Sendable {
 
   /// Ignores records of other kinds.
   package func learn(_ record: Record) {
-    guard settled.learn(record) || sites.learn(record) || record.kind == .service else { return }
+    guard settled.learn(record) || sites.learn(record) || overrides.learn(record) || record.kind == .service else {
+      return
+    }
     let name = ServiceName(trusted: record.name.rawValue)
     let observers: [@Sendable (ServiceName) -> Void] = state.withLock { state in
       guard record.kind == .service else { return state.observers }

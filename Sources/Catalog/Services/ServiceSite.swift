@@ -4,12 +4,12 @@ import JobModel
 /// What nodes have noted about the place of a `one` service. Users' calls never write it.
 package struct ServiceSite: Hashable, Sendable {
   package let serviceID: Int
-  /// The node that last got the right to start it. Noted only for a service with a directory or a pin.
+  /// The node that last got the right to start it under a pin, or whose `directory` has its latest data.
   package private(set) var node: NodeName?
   /// The pin under which it got that right, after all former nodes had confirmed their stop.
   private(set) var pinID = 0
   package private(set) var movedFrom: NodeName?
-  /// The nodes on which it kept failing, or found no room, while its runner had the epoch `epoch`.
+  /// The nodes on which it kept failing while its runner had the epoch `epoch`.
   private var failedNodes: [NodeName] = []
   private var epoch: UInt64 = 0
 
@@ -43,8 +43,10 @@ package struct ServiceSite: Hashable, Sendable {
   }
 
   package func avoids(_ candidate: NodeName, epoch: UInt64) -> Bool {
-    epoch == self.epoch && failedNodes.count < Self.mostTries && failedNodes.contains(candidate)
+    epoch == self.epoch && !isProgramAtFault(epoch: epoch) && failedNodes.contains(candidate)
   }
+
+  package func isProgramAtFault(epoch: UInt64) -> Bool { epoch == self.epoch && failedNodes.count >= Self.mostTries }
 }
 
 extension ServiceSite: WireValue {
