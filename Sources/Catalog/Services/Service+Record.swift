@@ -19,6 +19,7 @@ extension Service {
     id = Int(object["id"]?.intValue ?? 0)
     previous = ServiceRevision(object["previous"], name: name)
     if previous == nil, object["previous"]?.isNull == false { return nil }
+    earlier = ServiceRevision(object["rollback"], name: name)
     pin.id = Int(object["pin_id"]?.intValue ?? 0)
     pin.formerNodes = (object["former_nodes"]?.arrayValue ?? []).compactMap {
       $0.stringValue.map(NodeName.init(trusted:))
@@ -39,6 +40,7 @@ extension Service {
     if healthyAfterSeconds > 0 { object["healthy_after"] = .double(healthyAfterSeconds) }
     if sizedAt > 0 { object["sized_at"] = .int(sizedAt) }
     if let previous { object["previous"] = previous.stored }
+    if let earlier { object["rollback"] = earlier.stored }
     if let runnerStop { object["runner_stop"] = .string(runnerStop.rawValue) }
     return JSON.object(object).serialized()
   }
@@ -50,9 +52,14 @@ extension ServiceRevision {
       let fields = json?["program"]?.objectValue, let program = try? ServiceProgram(Params(fields), name: name)
     else { return nil }
     self.init(id: Int(id), number: Int(number), program: program)
+    replacedAt = json?["replaced_at"]?.intValue.map { Timestamp(milliseconds: $0) }
   }
 
   fileprivate var stored: JSON {
-    ["id": .int(Int64(id)), "number": .int(Int64(number)), "program": .object(program.members)]
+    var object: JSONObject = [
+      "id": .int(Int64(id)), "number": .int(Int64(number)), "program": .object(program.members),
+    ]
+    if let replacedAt { object["replaced_at"] = .int(replacedAt.milliseconds) }
+    return .object(object)
   }
 }

@@ -37,6 +37,8 @@ package struct Service: Hashable, Sendable {
   package var current: ServiceRevision
   /// What copies run until the change to `current` reaches them. Once that is settled, only a rollback uses it.
   package var previous: ServiceRevision?
+  /// The last settled revision whose program differs from that of `previous`, or without one, of `current`.
+  package var earlier: ServiceRevision?
   /// Set by `service.stop`.
   package var isStopped = false
   /// Set by `stop_runner`.
@@ -59,8 +61,35 @@ package struct Service: Hashable, Sendable {
   package var isMovable: Bool { isFloating && current.program.directory == nil }
 
   /// The revision whose program a rollback restores.
-  package var rollbackTarget: ServiceRevision? {
-    previous?.program.isSame(as: current.program) == false ? previous : nil
+  package var rollbackTarget: ServiceRevision? { lastRevision(differingFrom: current.program) }
+
+  private func lastRevision(differingFrom program: ServiceProgram) -> ServiceRevision? {
+    [previous, earlier].compactMap(\.self).first { !$0.program.isSame(as: program) }
+  }
+
+  /// Returns the service with a new revision. One that never settled does not become `previous`, so the last good one
+  /// outlasts any number of bad ones.
+  package func revised(to program: ServiceProgram, isSettled: Bool, at now: Timestamp) -> Service {
+    var result = self
+    result.current = ServiceRevision(number: current.number + 1, program: program)
+    if isSettled {
+      (result.previous, result.earlier) = (current, rollbackTarget)
+      result.previous?.replacedAt = now
+    }
+    // There is no copy to replace.
+    if !shouldRun || count == 0 { (result.previous, result.earlier) = (nil, result.rollbackTarget) }
+    return result
+  }
+
+  /// Like `revised`, but a return to the program of `previous` abandons an unfinished change. The copies that the change
+  /// has not reached then keep running.
+  package func changed(to program: ServiceProgram, isSettled: Bool, at now: Timestamp) -> Service {
+    var result = revised(to: program, isSettled: isSettled, at: now)
+    if !isSettled, let previous, previous.program.isSame(as: program) {
+      result.current = ServiceRevision(id: previous.id, number: result.current.number, program: program)
+      (result.previous, result.earlier) = (nil, earlier)
+    }
+    return result
   }
 
   /// What to tell the user of a cluster if a move would separate the service from its files.
@@ -86,6 +115,8 @@ package struct ServiceRevision: Hashable, Sendable {
   /// Counts from 1, for people.
   package let number: Int
   package let program: ServiceProgram
+  /// When it stopped being the current one; `nil` if an older release did that.
+  package var replacedAt: Timestamp?
 
   package init(id: Int = .random(in: 1..<1 << 53), number: Int, program: ServiceProgram) {
     (self.id, self.number, self.program) = (id, number, program)

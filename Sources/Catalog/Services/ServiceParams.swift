@@ -60,8 +60,10 @@ extension Service: Definition {
 }
 
 extension ServiceProgram {
+  /// The fields whose change replaces the copies.
+  package static let fields = Service.fields.filter { !["nodes", "node", "count", "healthy_after"].contains($0) }
   static let jobFields = ["runner", "executor", "payload", "args", "env_vars", "secret_env"]
-  /// A record holds two programs.
+  /// A record holds up to three programs.
   private static let maximumBytes = 15_360
   private static let maximumWorkerRunners = 100
 

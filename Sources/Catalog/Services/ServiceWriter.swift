@@ -10,7 +10,9 @@ package struct ServiceWriter: Sendable {
   let records: RecordWriter
 
   static let maximumServices = 500
-  private static let kinds: [RecordKind] = [.service, .serviceOwner, .settledRevision, .haltedRollout, .serviceSite]
+  private static let kinds: [RecordKind] = [
+    .service, .serviceOwner, .settledRevision, .haltedRollout, .serviceSite, .placementOverride,
+  ]
 
   private var directory: ServiceDirectory { host.overrides.services }
 
@@ -56,22 +58,15 @@ package struct ServiceWriter: Sendable {
     }
   }
 
-  /// Returns to the previous program, and keeps all other settings.
+  /// Returns to the last different program, and keeps all other settings.
   package func rollBack(_ name: ServiceName, _ access: any CatalogAccess) async throws {
     try await redefine(name, access) { (present) throws(JSONRPCError) in
-      guard let previous = present.rollbackTarget
-      else {
+      guard let previous = present.rollbackTarget else {
         throw .wrongState(
-          "Service \"\(name)\" has no previous program; none is left after a restart, an update while it is stopped, "
-            + "or the rollback of an unfinished update",
+          "Service \"\(name)\" has no previous program that differs from its current one",
           data: ["service": .string(name.rawValue)])
       }
-      var result = revising(present, to: previous.program)
-      // The copies that an unfinished change has not reached keep running.
-      if !directory.isSettled(present) {
-        result.current = ServiceRevision(id: previous.id, number: result.current.number, program: previous.program)
-        result.previous = nil
-      }
+      var result = present.changed(to: previous.program, isSettled: directory.isSettled(present), at: .now)
       let size = previous.program.resources
       if size != present.current.program.resources { result.sizedAt = size.isEmpty ? 0 : Timestamp.now.milliseconds }
       return result
@@ -97,7 +92,7 @@ package struct ServiceWriter: Sendable {
   /// Also starts a stopped service.
   package func restart(_ name: ServiceName, _ access: any CatalogAccess) async throws(JSONRPCError) {
     try await change(name, access) { (latest) throws(JSONRPCError) in
-      latest = revising(latest, to: latest.current.program)
+      latest = latest.revised(to: latest.current.program, isSettled: directory.isSettled(latest), at: .now)
       latest.isStopped = false
       latest.runnerStop = nil
     }
@@ -188,20 +183,14 @@ package struct ServiceWriter: Sendable {
         present.key, "has the runner \"\(present.runner)\"; delete the service to change that")
     }
     let program = wanted.current.program
-    var result = program.isSame(as: present.current.program) ? present : revising(present, to: program)
+    var result = present
+    if !program.isSame(as: present.current.program) {
+      result = present.changed(to: program, isSettled: directory.isSettled(present), at: .now)
+    }
     if program.resources != present.current.program.resources { result.sizedAt = wanted.sizedAt }
     (result.nodes, result.count) = (wanted.nodes, wanted.count)
     result.healthyAfterSeconds = wanted.healthyAfterSeconds
     result.pin.move(to: wanted.pin.node, site: directory.site(of: present))
-    return result
-  }
-
-  /// A revision that never settled does not become `previous`, so the last good one outlasts any number of bad ones.
-  private func revising(_ present: Service, to program: ServiceProgram) -> Service {
-    var result = present
-    if directory.isSettled(present) { result.previous = present.current }
-    if !present.shouldRun || present.count == 0 { result.previous = nil }
-    result.current = ServiceRevision(number: present.current.number + 1, program: program)
     return result
   }
 

@@ -101,7 +101,7 @@ const signalButton = name => actionButton("service.signal", "Signal …", async 
     [`Sent ${answer.signal} to ${signalled.length} of the copies of ${name}.`, ...failed.map(({node, reason}) => `Not on ${node}: ${reason}.`)].join(" "));
 }, {label: `Signal ${name}`});
 
-function buttons({name, count, previous_revision: previousRevision, stopped_by: stoppedBy}, refresh) {
+function buttons({name, count, previous_revision: previousRevision, previous_replaced_at: replacedAt, stopped_by: stoppedBy}, refresh) {
   const button = (action, done, question) => {
     const method = `service.${action.toLowerCase().replace(" ", "")}`;
     return actionButton(method, question ? `${action} …` : action, async () => {
@@ -113,7 +113,8 @@ function buttons({name, count, previous_revision: previousRevision, stopped_by: 
   return [
     button("Scale", "scaled", {fields: [field("Copies on each node", input)]}),
     previousRevision !== undefined && button("Roll back", "rolled back", {
-      text: "It returns to the program from before its last update. Running copies are replaced one at a time.",
+      text: `It returns to the program of revision ${previousRevision}${replacedAt ? `, which was replaced on ${new Date(replacedAt).toLocaleString()}` : ""}. `
+        + "Running copies are replaced one at a time.",
     }),
     stoppedBy ? button("Start", "started") : [
       button("Restart", "is restarting", {text: "Its copies are replaced one at a time."}),

@@ -17,7 +17,10 @@ extension ServiceStatus {
     var object: JSONObject = ["name": .string(service.name.rawValue)]
     for member in service.members.members { object[member.key] = member.value }
     object["revision"] = .int(Int64(service.current.number))
-    if let target = service.rollbackTarget { object["previous_revision"] = .int(Int64(target.number)) }
+    if let target = service.rollbackTarget {
+      object["previous_revision"] = .int(Int64(target.number))
+      if let time = target.replacedAt { object["previous_replaced_at"] = .time(time) }
+    }
     object["state"] = .string(state.rawValue)
     let held = namingHolders ? holders.map { ", held by \($0)" } : nil
     object["reason"] = reason.map { JSON.string($0 + (held ?? "")) } ?? JSON.null
