@@ -218,7 +218,8 @@ package actor Node {
       let (server, address, api) = try await listen(registry, store, records.keeper, auth)
       apiPort = address.port
       let workers = NodeWorkerAccess(
-        configuration, server: server, address: address, keys: auth.workerKeys, on: loop, logger: logger)
+        configuration, server: server, address: address, keys: auth.workerKeys, leases: registry.leases, on: loop,
+        logger: logger)
       // After a restart in place, clients wait until the node is ready.
       if handover != nil { await server.setAccepting(false) }
       let restart = InPlaceRestart(

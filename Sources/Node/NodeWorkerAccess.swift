@@ -25,6 +25,7 @@ actor NodeWorkerAccess: WorkerAccess {
   private nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   private nonisolated let keys: WorkerKeys
+  private let leases: WorkerLeases
   private let server: HTTPServer
   private let needsClientCertificates: Bool
   private let logger: Logger
@@ -35,12 +36,13 @@ actor NodeWorkerAccess: WorkerAccess {
 
   init(
     _ configuration: NodeConfiguration, server: HTTPServer, address: SocketAddress, keys: WorkerKeys,
-    on loop: EventLoop, logger: Logger
+    leases: WorkerLeases, on loop: EventLoop, logger: Logger
   ) {
     let tls = configuration.api.tls
     let direct = Route(endpoint: "\(tls == nil ? "http" : "https")://\(configuration.apiAddress(port: address.port))")
     self.loop = loop
     self.keys = keys
+    self.leases = leases
     self.server = server
     self.logger = logger
     self.direct = direct
@@ -48,22 +50,24 @@ actor NodeWorkerAccess: WorkerAccess {
     route = tls == nil && address.isLoopback ? direct : nil
   }
 
-  func issue(service: String, runners: [RunnerName]) async -> WorkerCredentials {
+  func issue(service: String, runners: [RunnerName], activity: WorkerActivity) async -> WorkerCredentials {
     if route == nil {
       do { try await listen(with: Self.makeCertificates()) } catch {
         logger.error("cannot listen on loopback for worker services", metadata: ["reason": "\(error)"])
       }
     }
     let chosen = route ?? direct
-    return WorkerCredentials(
-      endpoint: chosen.endpoint, key: keys.issue(service: service, runners: runners), files: chosen.files)
+    let key = keys.issue(service: service, runners: runners, activity: activity)
+    return WorkerCredentials(endpoint: chosen.endpoint, key: key, files: chosen.files)
   }
 
-  nonisolated func restore(_ key: String, service: String, runners: [RunnerName]) {
-    keys.admit(key, service: service, runners: runners)
+  nonisolated func restore(_ key: String, service: String, runners: [RunnerName], activity: WorkerActivity) {
+    keys.admit(key, service: service, runners: runners, activity: activity)
   }
 
   nonisolated func revoke(_ key: String) { keys.revoke(key) }
+
+  func end(_ abandoned: [WorkLease], isPlanned: Bool) async { await leases.end(abandoned, isPlanned: isPlanned) }
 
   /// Opens the loopback listener. After a restart in place, it gets its former socket and certificates.
   func listen(with certificates: WorkerCertificates) async throws {

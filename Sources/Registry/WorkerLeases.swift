@@ -148,6 +148,27 @@ package actor WorkerLeases: NodeActor {
     _ = try await askHolder(of: lease) { try await $0.call(Calls.reportWork, (lease, report, next: nil)) }
   }
 
+  /// Ends the leases of a worker service's process that is gone. Any that cannot be ended within seconds will expire.
+  /// - Parameter isPlanned: whether the node has stopped the process. Otherwise its jobs count as lost.
+  package func end(_ leases: [WorkLease], isPlanned: Bool) async {
+    await services.loop.withTimeout(.seconds(5)) {
+      _ = await leases.concurrentMap { await self.end($0, isPlanned: isPlanned) }
+    }
+  }
+
+  private func end(_ lease: WorkLease, isPlanned: Bool) async {
+    do throws(SupervisorError) {
+      if isPlanned { return try await interrupt(lease) }
+      try await askHolder(of: lease) { [view] holder in
+        if view.ownership.supports(.workerTracking, holder.name) { try await holder.call(Calls.reportLoss, lease) }
+      }
+    } catch .leaseOver {
+    } catch {
+      services.logger.warning(
+        "cannot end the lease of a worker that is gone", metadata: ["job": "\(lease.job)", "reason": "\(error)"])
+    }
+  }
+
   /// Ends the lease of a job that its worker has killed because it could not renew the lease.
   package func reportFence(_ lease: WorkLease) async throws(SupervisorError) {
     _ = try await askHolder(of: lease) {

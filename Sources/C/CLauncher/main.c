@@ -357,7 +357,7 @@ static void supervise(struct order *order, struct main_process *job) {
       kill_all(order, job);
       break;
     }
-    if (got_sigterm && (!job->has_ended || (waits_for_all && !is_stopping))) {
+    if (got_sigterm && (!job->has_ended || waits_for_all || is_stopping)) {
       got_sigterm = 0;
       is_stopping = forward_stop(order, job);
     }

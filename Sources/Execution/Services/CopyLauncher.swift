@@ -72,9 +72,7 @@ struct CopyLauncher: Sendable {
   {
     var job = program.job
     let executor = try executor(of: program)
-    if program.stopsOnlyMainProcess, executor.configuration.runsShellScripts {
-      job = job.with(payload: PlainCommand.withExec(job.payload))
-    }
+    if executor.configuration.runsShellScripts { job = job.with(payload: PlainCommand.withExec(job.payload)) }
     let secrets = try secrets(of: job)
     let workspace = Workspace(in: workspaces, for: executor, groups)
     var variables = settings.environment(
@@ -134,8 +132,8 @@ struct CopyLauncher: Sendable {
     // A worker lets its jobs finish, and they run in sessions of their own.
     order.stopsOnlyMainGroup = setup.program.workerAccess != nil
     order.stopsOnlyMainProcess = setup.program.stopsOnlyMainProcess
-    return try spawn(
-      order, setup, in: setup.group, readsInput: setup.input != nil, grace: setup.program.stopGrace, onExec: onExec)
+    let grace = setup.program.stopGrace + (setup.program.workerAccess == nil ? .zero : CopyProgram.interruptionTime)
+    return try spawn(order, setup, in: setup.group, readsInput: setup.input != nil, grace: grace, onExec: onExec)
   }
 
   /// Runs a check, which cancellation kills.

@@ -40,6 +40,11 @@ package struct CopyProgram: Sendable {
   package var workerAccess: (any WorkerAccess)?
   /// The further runners for which those are valid.
   package var workerRunners: [RunnerName] = []
+  /// For a worker: whether it is healthy only once it has called a `work` method, as its predecessor did.
+  package var mustCall = false
+
+  /// How long a worker lives beyond its grace period, to interrupt its jobs after a second stop signal.
+  package static let interruptionTime = Duration.seconds(2)
 
   package init(service: String, replica: Int, job: Job) {
     self.service = service

@@ -10,7 +10,20 @@ package struct CopyStatus: Hashable, Sendable {
     case stopped
   }
 
+  /// Whether a worker has called a `work` method.
+  package enum FirstCall: Sendable {
+    /// It has not, and may be a program that only submits jobs.
+    case optional
+    /// It is not healthy until it does.
+    case awaited
+    case made
+    /// It was awaited in vain.
+    case missed
+  }
+
   package var state = State.starting
+  /// A restart in place forgets it, until the worker's next call.
+  package var firstCall = FirstCall.optional
   /// The process ID of its launcher, while it runs.
   package var launcher: Int32?
   /// When the current process executed its program.
@@ -32,6 +45,8 @@ package struct CopyStatus: Hashable, Sendable {
   package var launchingSince: ContinuousClock.Instant?
   /// Whether it was restarted without a delay after its latest failure.
   package var restartsImmediately = false
+  /// Whether any of its processes has executed the program.
+  package var hasLaunched = false
   /// Whether any of its processes became healthy.
   package var wasHealthy = false
   /// How the last process ended, with its last error lines, masked.

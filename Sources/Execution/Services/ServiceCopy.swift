@@ -19,7 +19,14 @@ package actor ServiceCopy {
   private var policy = RestartPolicy()
   private var process: JobProcess?
   private var running: CopyLauncher.Setup?
-  private var workerKey: String?
+  private var worker: CopyWorker?
+  /// Sends a worker the second stop signal.
+  private var interruption: Task<Void, Never>?
+  private var hasInterrupted = false
+  /// Whether an unfinished change has yet to replace it.
+  private var isOutdated = false
+  /// Whether the current process would be healthy if it had made its first call.
+  private var hasPassed = false
   private var stdout = LineAssembler()
   private var stderr = LineAssembler()
   /// How long the latest process ran.
@@ -38,12 +45,14 @@ package actor ServiceCopy {
     self.logs = logs
     self.logName = logName
     changes = Waiters(on: execution.loop)
+    if program.mustCall, program.workerAccess != nil { facts.firstCall = .awaited }
   }
 
   package var status: CopyStatus {
     var current = facts
     current.failures = policy.failures(at: .now)
     if awaitsExec { current.started = .now }
+    if worker?.activity.lastCall != nil { current.firstCall = .made }
     return current
   }
 
@@ -66,11 +75,27 @@ package actor ServiceCopy {
     changes.resumeAll()
     launcher.processes.gate.dismiss(ObjectIdentifier(self))
     if !force {
-      await process?.stop("stopped")
+      await terminate("stopped")
     } else if !exchange(&isKilled, with: true) {
       await process?.kill("killed")
     }
     await keeping?.value
+  }
+
+  private func terminate(_ reason: String) async {
+    if worker != nil, process != nil, interruption == nil {
+      interruption = Task(executorPreference: loop) { [loop, grace = program.stopGrace] in
+        if (try? await loop.sleep(for: grace)) != nil { await self.interruptWorker() }
+      }
+    }
+    await process?.stop(reason)
+  }
+
+  /// Repeats the signal to a worker that is stopping, so that it interrupts its jobs before it is killed.
+  package func interruptWorker() async {
+    guard interruption != nil, !exchange(&hasInterrupted, with: true) else { return }
+    note("the grace period is over; repeating the stop signal")
+    await process?.repeatStop()
   }
 
   /// The resident memory of its processes; `nil` if none runs.
@@ -107,6 +132,8 @@ package actor ServiceCopy {
   /// This setting changes without a new copy.
   package func setHealthyAfter(_ time: Duration) { program.healthyAfter = time }
 
+  package func setOutdated(_ value: Bool) { isOutdated = value }
+
   /// Returns why no process of this copy could start on this node, as far as that is known without a launch.
   package func obstacle() async -> String? { await launcher.obstacle(to: program) }
 
@@ -115,6 +142,7 @@ package actor ServiceCopy {
     while !isStopping || process != nil {
       if facts.started == nil { facts.launchingSince = .now }
       let end = await runOnce()
+      await endWorker()
       facts.launchingSince = nil
       guard !isStopping else {
         note(end.reason)
@@ -154,7 +182,6 @@ package actor ServiceCopy {
   }
 
   private func runOnce() async -> CopyEnd {
-    defer { if let key = workerKey.take() { program.workerAccess?.revoke(key) } }
     do throws(CopyLauncher.Failure) {
       let setup = try await prepare()
       let end = await supervise(setup)
@@ -168,14 +195,22 @@ package actor ServiceCopy {
     }
   }
 
-  private var workerRunners: [RunnerName] { [program.job.runner] + program.workerRunners }
+  private func endWorker() async {
+    interruption.take()?.cancel()
+    hasInterrupted = false
+    facts.firstCall = status.firstCall
+    guard let count = await worker.take()?.end(isPlanned: isStopping || launcher.isFenced(program)), count > 0 else {
+      return
+    }
+    note("the worker has left \(count) unfinished job\(count == 1 ? "" : "s")")
+  }
 
   private func prepare() async throws(CopyLauncher.Failure) -> CopyLauncher.Setup {
     if let running { return running }
     await launcher.processes.waitUntilThawed()
-    let credentials = await program.workerAccess?.issue(service: program.service, runners: workerRunners)
-    workerKey = credentials?.key
-    return try await launcher.prepare(program, credentials: credentials, holding: resources)
+    let issued = await CopyWorker.issue(for: program)
+    worker = issued?.worker
+    return try await launcher.prepare(program, credentials: issued?.credentials, holding: resources)
   }
 
   private func supervise(_ setup: CopyLauncher.Setup) async -> CopyEnd {
@@ -193,7 +228,9 @@ package actor ServiceCopy {
     guard let process else { return CopyEnd(reason: "stopped") }
     facts.launcher = process.pid
     await process.forwardOutput { bytes, isStderr in self.assumeIsolated { $0.receive(bytes, isStderr: isStderr) } }
+    hasPassed = false
     let watching = Task(executorPreference: loop) { await self.watchHealth(setup) }
+    let calls = facts.firstCall == .awaited ? Task(executorPreference: loop) { await self.awaitFirstCall() } : nil
     let access = setup.executor.confinement.map { rules in
       Task(executorPreference: loop) { await self.watchAccess(under: rules) }
     }
@@ -208,9 +245,11 @@ package actor ServiceCopy {
     log(stdout.finish(), .stdout)
     log(stderr.finish(), .stderr)
     watching.cancel()
+    calls?.cancel()
     gate.dismiss(owner)
     access?.cancel()
     await watching.value
+    await calls?.value
     await access?.value
     return end
   }
@@ -224,7 +263,7 @@ package actor ServiceCopy {
 
   private func noteExec() {
     guard awaitsExec else { return }
-    (facts.started, facts.launchingSince) = (.now, nil)
+    (facts.started, facts.launchingSince, facts.hasLaunched) = (.now, nil, true)
     changes.resumeAll()
   }
 
@@ -278,10 +317,12 @@ package actor ServiceCopy {
       // A node that cannot start the check could not start a successor either.
       if end.isShortage { continue }
       delay = schedule.note(passed: end.isSuccess, uptime: uptime)
-      if !end.isSuccess { facts.healthySince = nil }
-      if schedule.needsRestart {
+      if !end.isSuccess { (facts.healthySince, hasPassed) = (nil, false) }
+      // The check may read the files of the new version, and a restart would load them.
+      let isSpared = isOutdated && worker?.isActive == true
+      if schedule.needsRestart, !isSpared {
         enter(.stopping)
-        await process?.stop("the check failed \(schedule.failures) times (\(end.explanation))")
+        await terminate("the check failed \(schedule.failures) times (\(end.explanation))")
         return
       }
       // Advice does not wait for the end of the start period.
@@ -291,7 +332,19 @@ package actor ServiceCopy {
     }
   }
 
+  private func awaitFirstCall() async {
+    let limit = max(.seconds(TestDelays.capped(120)), program.check?.startPeriod ?? .zero)
+    while status.firstCall == .awaited, facts.uptime ?? .zero < limit {
+      guard await survives(.milliseconds(100)) else { return }
+    }
+    facts.firstCall = status.firstCall == .made ? .made : .missed
+    if facts.firstCall == .missed { note("it has not asked for jobs, unlike the copy that it replaced") }
+    if hasPassed, facts.state == .starting { becomeHealthy() }
+  }
+
   private func becomeHealthy() {
+    hasPassed = true
+    if facts.firstCall == .awaited { return }
     policy.noteHealthy()
     facts.wasHealthy = true
     enter(.healthy)
@@ -328,7 +381,7 @@ package actor ServiceCopy {
       start = KeptCopy.Start(
         process: kept, job: running.program.job, workspace: "\(running.workspace.name)",
         payloadFile: running.payloadFile,
-        environment: running.order.environment, workerKey: workerKey, stdout: WireBytes(stdout.unfinished),
+        environment: running.order.environment, workerKey: worker?.key, stdout: WireBytes(stdout.unfinished),
         stderr: WireBytes(stderr.unfinished))
     }
     return KeptCopy(status: facts, policy: policy, start: start)
@@ -336,10 +389,13 @@ package actor ServiceCopy {
 
   /// In place of `start`: continues a kept copy.
   package func resume(_ adopted: AdoptedCopy, holding resources: NodeResources?) {
+    let firstCall = facts.firstCall
     (facts, policy) = (adopted.kept.status, adopted.kept.policy)
+    facts.hasLaunched = facts.started != nil || facts.wasHealthy
+    if !facts.wasHealthy { facts.firstCall = firstCall }
     if let kept = adopted.kept.start, let parts = adopted.parts {
-      (process, running, workerKey) = (parts.process, launcher.setup(of: program, kept, parts), kept.workerKey)
-      if let workerKey { program.workerAccess?.restore(workerKey, service: program.service, runners: workerRunners) }
+      (process, running) = (parts.process, launcher.setup(of: program, kept, parts))
+      worker = CopyWorker.restore(kept.workerKey, for: program)
       receive(kept.stdout.bytes, isStderr: false)
       receive(kept.stderr.bytes, isStderr: true)
     } else {

@@ -17,8 +17,11 @@ package struct WorkerCredentials: Sendable {
 
 /// Admits the processes of worker services to the jobs of their runners.
 package protocol WorkerAccess: Sendable {
-  func issue(service: String, runners: [RunnerName]) async -> WorkerCredentials
+  func issue(service: String, runners: [RunnerName], activity: WorkerActivity) async -> WorkerCredentials
   /// Admits a key that was issued before a restart in place.
-  func restore(_ key: String, service: String, runners: [RunnerName])
+  func restore(_ key: String, service: String, runners: [RunnerName], activity: WorkerActivity)
   func revoke(_ key: String)
+  /// Ends the leases of a worker whose processes are all gone, so that its jobs need not wait for them to expire.
+  /// - Parameter isPlanned: whether it was stopped, which costs its jobs no attempt.
+  func end(_ leases: [WorkLease], isPlanned: Bool) async
 }

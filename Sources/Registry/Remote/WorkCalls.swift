@@ -44,6 +44,8 @@ extension Calls {
   /// Like `reportTimedWork`, for an attempt whose leftover processes were killed.
   static let reportLeftovers = Call<(WorkLease, TimedReport, LeftoverProcesses, WorkOrder?), [LeasedJob]>(
     "work.reportLeftovers")
+  /// Reports that the worker which holds a lease has died.
+  static let reportLoss = Call<WorkLease, Void>("work.reportLoss")
   /// Tells what keeps a claim from starting on this node. A node of 0.4.0 responds with an error.
   static let shortfall = Call<SlotClaim, Shortfall>("work.shortfall")
   /// Stops a job that this node executes for the caller. Returns whether it has the job.
@@ -100,6 +102,7 @@ extension LocalJobs {
       report.leftovers = leftovers
       return try await finish(lease, report, next: next)
     }
+    calls.serve(Calls.reportLoss) { lease in try await jobs.finish(lease, AttemptReport(.expired)) }
     calls.serve(Calls.shortfall) { claim in await jobs.shortfalls.ownShortfall(of: claim) }
     calls.serve(Calls.stopWork) { lease in await clusterWork.stop(lease) }
   }

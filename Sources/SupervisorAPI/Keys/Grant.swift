@@ -16,6 +16,8 @@ struct Grant: Hashable, CatalogAccess {
   var generations: [TemplateName: Int64] = [:]
   var isAdmin = false
   var limitedSince: Timestamp?
+  /// For the key of a worker service: where its calls and leases are recorded.
+  var worker: WorkerActivity?
 
   /// A grant without restrictions.
   static let everything = Grant(runners: nil)

@@ -6,16 +6,16 @@ package final class WorkerKeys: Sendable {
   private static let prefix = "hero-service-"
 
   /// By the key's hash, so that the timing of a lookup reveals nothing.
-  private let holders = Mutex<[[UInt8]: (service: String, runners: [RunnerName])]>([:])
+  private let holders = Mutex<[[UInt8]: (service: String, runners: [RunnerName], activity: WorkerActivity)]>([:])
 
-  package func issue(service: String, runners: [RunnerName]) -> String {
+  package func issue(service: String, runners: [RunnerName], activity: WorkerActivity) -> String {
     let key = Self.prefix + Authenticator.makeSecret()
-    admit(key, service: service, runners: runners)
+    admit(key, service: service, runners: runners, activity: activity)
     return key
   }
 
-  package func admit(_ key: String, service: String, runners: [RunnerName]) {
-    holders.withLock { $0[CreatedKey.hash(of: key)] = (service, runners) }
+  package func admit(_ key: String, service: String, runners: [RunnerName], activity: WorkerActivity) {
+    holders.withLock { $0[CreatedKey.hash(of: key)] = (service, runners, activity) }
   }
 
   package func revoke(_ key: String) {
@@ -26,6 +26,7 @@ package final class WorkerKeys: Sendable {
 
   func state(of key: String) -> Authenticator.KeyState {
     guard let holder = holders.withLock({ $0[CreatedKey.hash(of: key)] }) else { return .unknown }
-    return .valid([.user], Grant(runners: Set(holder.runners)), label: .service(holder.service))
+    return .valid(
+      [.user], Grant(runners: Set(holder.runners), worker: holder.activity), label: .service(holder.service))
   }
 }

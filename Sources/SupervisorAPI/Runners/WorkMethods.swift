@@ -19,6 +19,7 @@ extension SupervisorAPI {
           fields: ["secret", "runner", "worker", "executors", "features", "max", "wait_seconds"])
         let request = try params.workRequest()
         try grant.require(request.runner)
+        grant.worker?.noteCall()
         let jobs = try await mapErrors { () async throws(SupervisorError) in
           try await registry.leases.fetch(request, until: call.hangUp)
         }
@@ -27,7 +28,7 @@ extension SupervisorAPI {
           await giveBack(jobs)
           throw error
         }
-        await deliver(jobs, into: &bytes)
+        await deliver(jobs, to: grant.worker, into: &bytes)
       },
       "work.renew": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(params, call, fields: ["secret", "leases"])
@@ -37,7 +38,10 @@ extension SupervisorAPI {
         let leases = try elements.indices.map { index throws(JSONRPCError) in
           try Self.lease(elements[index], params.field("leases[\(index)]"), grant)
         }
+        // A restart in place forgets the leases, and so does a report that has failed.
+        grant.worker?.hold(leases)
         let states = try await renew(leases)
+        for (lease, state) in zip(leases, states) where state == .lost { grant.worker?.release(lease) }
         return .array(zip(elements, states).map { ["lease": $0, "state": .string($1.rawValue)] })
       },
       "work.output": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
@@ -62,6 +66,8 @@ extension SupervisorAPI {
         let lease = try Self.lease(try params.required("lease", "a lease"), params.field("lease"), grant)
         let (outcome, usage) = (try params.workOutcome(), try params.resourceUsage())
         let output = try params.inlineOutput(atMost: registry.leases.maxInlineOutputBytes)
+        // If the worker dies now, the node's report must not overtake this one.
+        grant.worker?.release(lease)
         if let advice = try params.failureAdvice() {
           try await mapErrors { () async throws(SupervisorError) in
             try await registry.leases.finish(lease, outcome, usage: usage, advice: advice)
@@ -85,7 +91,7 @@ extension SupervisorAPI {
           let jobs = try await mapErrors { () async throws(SupervisorError) in
             try await registry.leases.finish(lease, outcome, usage: usage, output: output, fetching: request)
           }
-          return await deliver(jobs, into: &bytes)
+          return await deliver(jobs, to: grant.worker, into: &bytes)
         }
         try await mapErrors { () async throws(SupervisorError) in
           try await registry.leases.finish(lease, outcome, usage: usage, output: output)
@@ -98,6 +104,7 @@ extension SupervisorAPI {
         let isFenced = try params.bool("fenced", default: false)
         if isFenced, hasStarted { throw params.invalid("fenced", expected: "to come without started") }
         let lease = try Self.lease(try params.required("lease", "a lease"), params.field("lease"), grant)
+        grant.worker?.release(lease)
         try await mapErrors { () async throws(SupervisorError) in
           if isFenced { return try await registry.leases.reportFence(lease) }
           if hasStarted { try await registry.leases.interrupt(lease) } else { try await registry.giveBack(lease) }
@@ -114,7 +121,11 @@ extension SupervisorAPI {
 
   /// Encodes leased jobs for their worker, and requeues those that the response has no room for. A job fails if its
   /// secrets are unavailable or no response could hold it.
-  private func deliver(_ jobs: [LeasedJob], into bytes: inout [UInt8]) async {
+  private func deliver(_ jobs: [LeasedJob], to worker: WorkerActivity?, into bytes: inout [UInt8]) async {
+    guard worker?.hold(jobs.map(\.lease)) != false else {
+      await giveBack(jobs)
+      return JSON.array([]).write(into: &bytes)
+    }
     // The rest is for the envelope, and for the reports of the same batch.
     let capacity = maximumResponseBytes - min(1024, maximumResponseBytes / 8)
     bytes.append(UInt8(ascii: "["))
@@ -163,6 +174,7 @@ extension SupervisorAPI {
       throw .invalidParams(field: field, expected: "a lease returned by work.fetch", got: value)
     }
     try grant.require(lease.runner)
+    grant.worker?.noteCall()
     return lease
   }
 

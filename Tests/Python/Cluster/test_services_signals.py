@@ -57,6 +57,13 @@ def test_only_the_main_process_gets_signals(node, executor):
     assert lines(node, "web") == ["up a; b x", "reloaded", "finished"]
 
 
+def test_a_single_program_gets_signals_without_a_stop_target(node):
+    create(node, "web", '/usr/bin/python3 -c "$SERVER" x', env_vars={"SERVER": SERVER, "MODE": "m"})
+    output(node, "web")
+    node.cli("service", "signal", "web", "HUP")
+    assert output(node, "web", 2)[1] == "reloaded"
+
+
 def test_a_shell_gets_no_signal_and_is_warned_of(node):
     created = node.cli("service", "create", "web", "-r", "r", "--stop-target", "main", "cd /; sleep 600")
     assert "still the shell" in created.stderr
