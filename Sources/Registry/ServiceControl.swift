@@ -29,14 +29,21 @@ package actor ServiceControl: NodeActor {
   package func serviceStatuses(_ services: [Service]) async -> [ServiceStatus] {
     if services.isEmpty { return [] }
     let names = services.map(\.name)
+    let workers = services.filter(\.current.program.isWorker).map(\.name)
     let ownership = view.ownership
     let answers = await router.askAll(ownership.present(with: .services), within: .seconds(2)) { peer in
       let found = try await NodeCopies.fetch(of: names, measuring: true, from: peer, ownership)
-      return (found: found, hints: found.copies.isEmpty ? nil : try? await peer.call(Calls.serviceHints, names))
+      if found.copies.isEmpty { return (found: found, hints: [ServiceHints](), warnings: [[String]]()) }
+      let asksAboutWorkers = !workers.isEmpty && ownership.supports(.workerTracking, peer.name)
+      return (
+        found: found, hints: (try? await peer.call(Calls.serviceHints, names)) ?? [],
+        warnings: asksAboutWorkers ? (try? await peer.call(Calls.workerWarnings, workers)) ?? [] : []
+      )
     }
     let copies = Dictionary(grouping: answers.values.flatMap(\.found.copies), by: { $0.service })
     let delays = Dictionary(grouping: answers.values.flatMap(\.found.delays), by: { $0.service })
-    let hints = Dictionary(grouping: answers.values.flatMap { $0.hints ?? [] }, by: { $0.service })
+    let hints = Dictionary(grouping: answers.values.flatMap(\.hints), by: { $0.service })
+    let warnings = Dictionary(answers.values.flatMap { zip(workers, $0.warnings) }, uniquingKeysWith: +)
     let unreachable = (answers.unreachable + ownership.failedMembers).sorted()
     let isDatabaseDown = await local.abilities.shared != nil ? self.services.store.unavailability() != nil : false
     var statuses: [ServiceStatus] = []
@@ -44,11 +51,25 @@ package actor ServiceControl: NodeActor {
       statuses.append(
         await serviceKeeper.status(
           of: service, copies: copies[service.name] ?? [], delay: delays[service.name]?.first,
-          hints: hints[service.name] ?? [], unreachable: unreachable,
+          hints: hints[service.name] ?? [], warnings: warnings[service.name] ?? [], unreachable: unreachable,
           isDatabaseDown: isDatabaseDown))
     }
     return statuses
   }
+
+  /// See `ServiceKeeper.displaced`.
+  package func services(displacedFrom drained: NodeName) async -> [DisplacedService] {
+    await serviceKeeper.displaced(from: drained, among: serviceStatuses(local.overrides.services.all))
+  }
+
+  /// Returns the moves that would spread the services evenly; `nil` if a member is too old to follow them.
+  package func spreadingMoves() async -> [ServiceMove]? {
+    guard view.ownership.allSupport(.placementOverrides) else { return nil }
+    let movable = local.overrides.services.all.filter(\.isMovable)
+    return await serviceKeeper.spreadingMoves(among: serviceStatuses(movable))
+  }
+
+  package func make(_ move: ServiceMove) async { await serviceKeeper.make(move) }
 
   /// Sends a signal to the main processes of a service's copies.
   /// - Parameter chosen: `nil` for all live nodes. A node that is named must have a copy.

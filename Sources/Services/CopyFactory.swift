@@ -16,7 +16,10 @@ package struct CopyFactory: Sendable {
     )
   }
 
-  func copy(_ replica: Int, of service: Service, _ definition: ServiceProgram, isExclusive: Bool, logger: Logger)
+  func copy(
+    _ replica: Int, of service: Service, _ definition: ServiceProgram, isExclusive: Bool, mustCall: Bool = false,
+    logger: Logger
+  )
     -> ServiceCopy
   {
     var program = CopyProgram(service: service.name.rawValue, replica: replica, job: definition.job)
@@ -33,6 +36,7 @@ package struct CopyFactory: Sendable {
     program.isExclusive = isExclusive
     program.healthyAfter = service.healthyAfter
     if definition.isWorker { program.workerAccess = workerAccess }
+    program.mustCall = mustCall
     program.workerRunners = definition.workerRunners
     return ServiceCopy(program, execution: execution, logs: logs, logName: service.logName, logger: logger)
   }

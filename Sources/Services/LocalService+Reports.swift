@@ -44,15 +44,11 @@ extension LocalService {
   /// The jobs and services that hold what a copy waits for.
   var holders: String? { oldestWait?.holders }
 
-  /// For how long all copies have waited for resources that jobs hold; `nil` if one has started.
-  var crowdedTime: Duration? {
-    let times = replicas.values.map { $0.resources?.couldFit == true ? $0.resources?.waitingTime : nil }
-    return times.contains(nil) ? nil : times.compactMap(\.self).min()
-  }
-
-  /// Why a copy has not started, or has not been replaced.
-  var delay: NodeCopies.Delay? {
-    permitDelay ?? waitingReason.map { NodeCopies.Delay(service: service.name, reason: $0, isLasting: false) }
+  /// Why a copy has not started, is not ready, or has not been replaced.
+  func delay() async -> NodeCopies.Delay? {
+    let awaitsWorker = await statuses().contains { $0.firstCall == .awaited && $0.state == .starting }
+    let reason = waitingReason ?? (awaitsWorker ? "waiting for the worker on \(node) to ask for jobs" : nil)
+    return permitDelay ?? reason.map { NodeCopies.Delay(service: service.name, reason: $0, isLasting: false) }
   }
 
   private var waitingReason: String? {

@@ -66,7 +66,7 @@ extension LocalService {
   private func replace(_ number: Int, with service: Service, canHalt: Bool) async {
     let revision = service.current
     let obstacle = await obstacle(toReplacing: number, with: service)
-    let longestRun = await replicas[number]?.copy.status.longestRun ?? .zero
+    let status = await replicas[number]?.copy.status
     guard isCurrent(service), let old = replicas[number], !old.isStopping else { return abandonReplacement() }
     if replacement?.replica != number || replacement?.revisionID != revision.id {
       abandonReplacement()
@@ -89,8 +89,10 @@ extension LocalService {
       extra?.acquire()
     }
     if replacement?.extra?.isWaiting == true { return }
-    let mustLast = old.mustLast || longestRun >= service.healthyAfter
-    stop(number, kills: false, successor: Successor(revision: revision, mustLast: mustLast, extra: replacement?.extra))
+    let successor = Successor(
+      revision: revision, mustLast: old.mustLast || status?.longestRun ?? .zero >= service.healthyAfter,
+      mustCall: status?.firstCall == .made || status?.firstCall == .awaited, extra: replacement?.extra)
+    stop(number, kills: false, successor: successor)
     replacement = nil
   }
 

@@ -22,6 +22,8 @@ actor LocalService {
   struct Successor {
     let revision: ServiceRevision
     var mustLast = false
+    /// See `CopyProgram.mustCall`.
+    var mustCall = false
     /// What it needs beyond the resources of the copy that it replaces.
     var extra: CopyResources?
   }
@@ -57,6 +59,11 @@ actor LocalService {
   private(set) var permitDelay: NodeCopies.Delay?
   /// For the log of the next copy that starts.
   private var notice: String?
+  /// Since when no copy has been able to start.
+  var blockedSince: ContinuousClock.Instant?
+  /// The latest search for an obstacle to a start.
+  var probe: (isRunning: Bool, obstacle: String?) = (false, nil)
+  let probeEnds: Waiters
 
   /// How long a silent peer delays a start with SQLite, and before it is reported with PostgreSQL.
   private static var patience: Duration { .seconds(5) }
@@ -77,6 +84,7 @@ actor LocalService {
     self.loop = loop
     self.logger = logger
     stops = Waiters(on: loop)
+    probeEnds = Waiters(on: loop)
   }
 
   var isOccupied: Bool { !replicas.isEmpty || permit != .absent }
@@ -122,8 +130,11 @@ actor LocalService {
     let free = slots.allocator.capacity.amounts.subtracting(slots.allocator.declared)
     let isDeferred = unclaimed.exceeding(free.subtracting(promised)).names.contains { promised[$0] > 0 }
     deferredSince = isDeferred ? deferredSince ?? .now : nil
-    if count == 0 || service.nodes == .all { permit = .absent }
-    for replica in replicas.values { await replica.copy.setHealthyAfter(service.healthyAfter) }
+    if count == 0 || service.nodes == .all { (permit, blockedSince) = (.absent, nil) }
+    for replica in replicas.values {
+      await replica.copy.setHealthyAfter(service.healthyAfter)
+      await replica.copy.setOutdated(replica.revision.id != service.current.id)
+    }
     for (number, replica) in replicas where replica.isExclusive && service.pin.node == node {
       replicas[number]?.isExclusive = false
       await replica.copy.releaseFromLease()
@@ -138,6 +149,8 @@ actor LocalService {
     (count, permit) = (0, .absent)
     for number in replicas.keys { stop(number, kills: kills) }
   }
+
+  func interruptWorkers() async { for replica in replicas.values { await replica.copy.interruptWorker() } }
 
   /// Kills the copies that depend on the node's lease.
   func fence() {
@@ -171,7 +184,8 @@ actor LocalService {
   private func start(_ number: Int, _ next: Successor, inheriting inherited: CopyResources? = nil) async {
     guard number < count, replicas[number] == nil, !needsPermit else { return }
     let (revision, size) = (next.revision, next.revision.program.resources)
-    let copy = factory.copy(number, of: service, revision.program, isExclusive: isExclusive, logger: logger)
+    let copy = factory.copy(
+      number, of: service, revision.program, isExclusive: isExclusive, mustCall: next.mustCall, logger: logger)
     let resources =
       CopyResources.combining([inherited, next.extra].compactMap(\.self), into: size) ?? request(size, like: inherited)
     replicas[number] = Replica(
@@ -237,8 +251,11 @@ actor LocalService {
 
   func resume(_ kept: KeptReplica, _ adopted: AdoptedCopy) async {
     let (revision, rank) = (kept.service.current, kept.slot?.claim.copy)
-    let copy = factory.copy(kept.number, of: service, revision.program, isExclusive: kept.isExclusive, logger: logger)
     let latest = records.directory[service.name]
+    // The handover does not say whether a worker's predecessor has fetched jobs. Assuming it costs only time.
+    let mustCall = latest.map { !records.directory.isSettled($0) && $0.current.id == revision.id } == true
+    let copy = factory.copy(
+      kept.number, of: service, revision.program, isExclusive: kept.isExclusive, mustCall: mustCall, logger: logger)
     // The handover does not say whether the copy must last. One that has halted a change must not resume it too early.
     var halt: RolloutHalt?
     if let latest { halt = await records.rollout(of: latest).halt }
@@ -251,7 +268,9 @@ actor LocalService {
     if kept.hasPermit { permit = .granted }
     await copy.resume(adopted, holding: kept.slot?.resources)
     guard kept.isStopping else { return }
-    stop(kept.number, kills: false, successor: kept.hasSuccessor ? latest.map { Successor(revision: $0.current) } : nil)
+    stop(
+      kept.number, kills: false,
+      successor: kept.hasSuccessor ? latest.map { Successor(revision: $0.current, mustCall: true) } : nil)
   }
 
   // MARK: Resources
@@ -318,6 +337,8 @@ actor LocalService {
         text + (service.isFloating ? "; keep it on one node with `service update \(service.name) --node NAME`" : "")
       logger.warning("\(notice ?? text)")
     }
+    // `ServicePlacement.review` decides when the directory on this node begins to hold the service.
+    if service.isFloating, !service.isMovable { return }
     tasks.start { [records, service, site] in await records.replaceSite(known, of: service, with: site) }
   }
 }

@@ -31,6 +31,10 @@ struct RolloutRecords: Sendable {
     await keeper.replace(record?.isRemoved == true ? nil : record, of: subject, with: site.wireBytes)
   }
 
+  func setOverride(_ override: PlacementOverride?, of service: Service) async {
+    await write(.placementOverride, of: service, override?.body)
+  }
+
   func setHalt(_ halt: RolloutHalt?, of service: Service) async {
     await write(.haltedRollout, of: service, halt?.wireBytes)
   }

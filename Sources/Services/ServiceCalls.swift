@@ -7,6 +7,10 @@ extension Calls {
   static let serviceDetails = Call<([ServiceName], Bool), NodeCopies>("services.details")
   /// 0.4.0 does not serve it.
   package static let serviceHints = Call<[ServiceName], [ServiceHints]>("services.hints")
+  /// Warns of the worker copies that have stopped waiting for their first call.
+  package static let workerWarnings = Call<[ServiceName], [[String]]>("services.workerWarnings")
+  /// Whether this node could run the services with these names and ids.
+  static let admitServices = Call<([ServiceName], [Int]), NodeAdmission>("services.admit")
   /// Takes the service, its id, the signal's name and a replica.
   package static let signalService = Call<(ServiceName, Int, String, Int?), [SignalOutcome]>("services.signal")
   /// Whether this node knows the pin with this id, and has no copy of the service left.
@@ -28,6 +32,8 @@ extension ServiceKeeper {
       await self.details(of: names, measuresMemory: measuresMemory)
     }
     calls.serve(Calls.serviceHints) { names in await self.hints(about: names) }
+    calls.serve(Calls.workerWarnings) { names in await self.workerWarnings(about: names) }
+    calls.serve(Calls.admitServices) { names, ids in await self.admission(of: names, ids: ids) }
     calls.serve(Calls.signalService) { name, id, signal, replica in
       await self.send(signal, to: name, id: id, replica: replica)
     }

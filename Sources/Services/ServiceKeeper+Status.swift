@@ -13,7 +13,7 @@ extension ServiceKeeper {
 
   func details(of names: [ServiceName], measuresMemory: Bool) async -> NodeCopies {
     var details = NodeCopies(copies: await reports(of: names, measuresMemory: measuresMemory))
-    for name in names { if let delay = await kept[name]?.delay { details.delays.append(delay) } }
+    for name in names { if let delay = await kept[name]?.delay() { details.delays.append(delay) } }
     return details
   }
 
@@ -29,6 +29,18 @@ extension ServiceKeeper {
           newPathCount: paths.count))
     }
     return hints
+  }
+
+  func workerWarnings(about names: [ServiceName]) async -> [[String]] {
+    var warnings: [[String]] = []
+    for name in names {
+      let isIdle = await kept[name]?.statuses().contains { $0.firstCall == .missed } == true
+      let text =
+        "a copy of service \(name) on \(node) has not asked for jobs, unlike the copy that it replaced; "
+        + "check `service logs \(name)`"
+      warnings.append(isIdle ? [text] : [])
+    }
+    return warnings
   }
 
   /// The services with confined copies here; `nil` if this node confines nothing.
@@ -50,13 +62,15 @@ extension ServiceKeeper {
 
   /// - Parameter isDatabaseDown: whether this node cannot reach its shared store.
   package func status(
-    of service: Service, copies: [CopyReport], delay: NodeCopies.Delay?, hints: [ServiceHints], unreachable: [NodeName],
+    of service: Service, copies: [CopyReport], delay: NodeCopies.Delay?, hints: [ServiceHints], warnings: [String],
+    unreachable: [NodeName],
     isDatabaseDown: Bool
   ) async -> ServiceStatus {
     let halt = await records?.rollout(of: service).halt
     let ownership = view.ownership
     var facts = ServiceStatus.Circumstances(
       sites: sites(of: service), isSettled: directory.isSettled(service), halt: halt, delay: delay, hints: hints)
+    facts.warnings = warnings.sorted()
     facts.drained = Set(copies.map(\.node).filter { !ownership.takesRunners($0.member) })
     if ownership.members.count > 1 { facts.site = directory.site(of: service) }
     if service.isFloating, lifecycle.isSuspended, copies.isEmpty {
@@ -102,7 +116,8 @@ extension ServiceKeeper {
           remedy +=
             "; it restarts without a delay unless you raise its healthy_after above the time that it takes to fail"
         }
-        if service.nodes == .one, !service.isMovable, view.ownership.members.count > 1 {
+        let isHeld = service.pin.node != nil || directory.site(of: service).node == node
+        if service.nodes == .one, !service.isMovable, isHeld, view.ownership.members.count > 1 {
           remedy +=
             "; if \(node) is at fault, copy the service's files and run `service update \(service.name) --node NAME`"
         }

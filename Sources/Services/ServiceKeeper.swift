@@ -27,9 +27,9 @@ package actor ServiceKeeper {
   private var wasFenced = false
   /// The copies from before a restart in place, until `start`.
   private var adopted: [(kept: KeptReplica, copy: AdoptedCopy)] = []
-
-  /// After this many failures of all its copies, a service may try another node.
-  private static var failuresBeforeMove: Int { 5 }
+  private var isReviewing = false
+  /// When peers may next be asked to take the services that cannot run here.
+  var nextSearch = ContinuousClock.now
 
   package init(
     node: NodeName, local: LocalNode, peers: ServicePeers, lifecycle: NodeLifecycle, tasks: BackgroundTasks,
@@ -91,7 +91,6 @@ package actor ServiceKeeper {
       let isFenced = service.isFloating && lifecycle.isSuspended
       let runsHere = !isFenced && (lingers || sites(of: service).nodes.contains(node))
       await copies.keep(runsHere ? service.count : 0, of: service, leaving: promised)
-      if runsHere, service.triesOtherNodes(in: view.ownership) { await reviewSite(of: service, copies, records) }
       promised = promised.adding(await copies.unclaimed)
       if isFenced || awaitsRunner(service) {
         let capacity = local.execution.slots.allocator.capacity.amounts
@@ -99,6 +98,7 @@ package actor ServiceKeeper {
       }
     }
     local.execution.slots.promise(promised)
+    if !kept.isEmpty, !exchange(&isReviewing, with: true) { tasks.start { await self.review(records) } }
     for (name, copies) in kept where directory[name] == nil {
       await copies.stopAll(kills: false)
       guard await !copies.isOccupied, kept[name] === copies else { continue }
@@ -133,21 +133,10 @@ package actor ServiceKeeper {
     return false
   }
 
-  /// Notes that a service keeps failing here, so that it tries another node.
-  private func reviewSite(of service: Service, _ copies: LocalService, _ records: RolloutRecords) async {
-    let statuses = await copies.statuses()
-    guard !statuses.isEmpty, directory.isSettled(service), let claim = view.claim(of: service.runner) else { return }
-    let known = directory.site(of: service)
-    var site = known
-    if statuses.allSatisfy({ $0.failures >= Self.failuresBeforeMove }) {
-      site.noteFailing(on: node, epoch: claim.epoch)
-      if site != known {
-        logger.warning("service keeps failing on this node", metadata: ["service": "\(service.name)"])
-      }
-    } else if statuses.allSatisfy({ $0.state == .healthy && $0.failures == 0 && $0.uptime ?? .zero > .seconds(300) }) {
-      site.noteWorking(on: node)
-    }
-    if site != known { tasks.start { [site] in await records.replaceSite(known, of: service, with: site) } }
+  /// It may wait for peers and disks, which must not delay starts and stops.
+  private func review(_ records: RolloutRecords) async {
+    await reviewPlacements(records)
+    isReviewing = false
   }
 
   /// After a restart of all nodes, a runner may be unknown until its owner returns or that node's lease ends.
@@ -165,11 +154,9 @@ package actor ServiceKeeper {
     }
   }
 
-  /// - Parameter site: replaces the stored one.
-  func sites(of service: Service, heir: NodeName? = nil, site: ServiceSite? = nil) -> ServiceSites {
+  func sites(of service: Service, heir: NodeName? = nil) -> ServiceSites {
     ServiceSites(
-      service, ownership: view.ownership, local: local, held: packing.holdings(before: service.name), heir: heir,
-      site: site)
+      service, ownership: view.ownership, local: local, held: packing.holdings(before: service.name), heir: heir)
   }
 
   /// The services that would change their node if a queue moved, by queue.
@@ -202,6 +189,9 @@ package actor ServiceKeeper {
     var chosen: [LocalService] = []
     for copies in kept.values where await copies.hasWorkers || !onlyWorkers { chosen.append(copies) }
     for copies in chosen { await copies.stopAll(kills: false) }
+    let lastCall = deadline - CopyProgram.interruptionTime
+    for copies in chosen { await copies.waitForStops(atMost: lastCall - ContinuousClock.now) }
+    for copies in chosen { await copies.interruptWorkers() }
     for copies in chosen { await copies.waitForStops(atMost: deadline - ContinuousClock.now) }
     for copies in chosen { await copies.stopAll(kills: true) }
     for copies in chosen { await copies.waitForStops() }

@@ -5,14 +5,14 @@ struct ServiceSites {
   private(set) var nodes: [NodeName] = []
   /// Why there are none, although the service is not stopped.
   private(set) var obstacle: String?
+  /// Only for an unpinned `one` service.
+  private(set) var placement: ServicePlacement?
 
   /// - Parameters:
   ///   - held: what older services take from each node.
   ///   - heir: the node to which the runner is about to move, if any.
-  ///   - site: replaces the stored one.
   init(
-    _ service: Service, ownership: Ownership, local: LocalNode, held: ServicePacking.Holdings, heir: NodeName? = nil,
-    site: ServiceSite? = nil
+    _ service: Service, ownership: Ownership, local: LocalNode, held: ServicePacking.Holdings, heir: NodeName? = nil
   ) {
     guard service.shouldRun, service.count > 0 else { return }
     let runner = service.runner
@@ -37,27 +37,28 @@ struct ServiceSites {
       if obstacle == nil { nodes = [pinned] }
       return
     }
-    let (owner, epoch) = (heir ?? claim.ownerName, heir == nil ? claim.epoch : claim.epoch + 1)
-    let site =
-      service.triesOtherNodes(in: ownership)
-      ? site ?? local.overrides.services.site(of: service) : ServiceSite(serviceID: service.id)
-    let prefersOwner = service.nodes == .one && settings.nodes.isMet(by: local.labels[owner])
-    if prefersOwner, size.isEmpty, !site.avoids(owner, epoch: epoch) {
-      nodes = [owner]
-      return
-    }
     let matching = ownership.present(with: .services).filter { settings.nodes.isMet(by: local.labels[$0]) }
     let eligible = matching.filter { ownership.takesRunners($0.member) }
-    let fitting = site.preferred(
-      among: size.isEmpty ? eligible : Self.fitting(eligible, service, held: held, local: local), epoch: epoch)
-    guard let winner = Rendezvous.winner(of: runner.rawValue, among: fitting.map(\.member)) else {
-      obstacle = matching.isEmpty ? "no live node has the labels of runner \(runner)" : "all its nodes are drained"
-      if !eligible.isEmpty { obstacle = "it needs \(size), which no available node has" }
-      return
+    func fitting(copies: [Int]) -> [NodeName] {
+      size.isEmpty ? eligible : Self.fitting(eligible, service, copies: copies, held: held, local: local)
     }
-    // The owner of a cluster runner need not have its labels.
-    let single = prefersOwner && fitting.contains(owner) ? owner : winner.nodeName
-    nodes = service.nodes == .one ? [single] : fitting
+    if service.nodes == .all {
+      nodes = fitting(copies: [])
+    } else {
+      let (owner, directory) = (heir ?? claim.ownerName, local.overrides.services)
+      // The owner of a cluster runner need not have its labels.
+      placement = ServicePlacement(
+        runner: runner, epoch: heir == nil ? claim.epoch : claim.epoch + 1,
+        owner: settings.nodes.isMet(by: local.labels[owner]) ? owner : nil, candidates: fitting(copies: [1]),
+        fitting: fitting(copies: [service.count, 1]), needsResources: !size.isEmpty, hasDirectory: !service.isMovable,
+        avoidsFailedNodes: ownership.members.count > 1 && ownership.allSupport(.serviceControls), pin: service.pin,
+        site: directory.site(of: service),
+        override: ownership.allSupport(.placementOverrides) ? directory.override(of: service) : nil)
+      nodes = placement?.node.map { [$0] } ?? []
+    }
+    guard nodes.isEmpty else { return }
+    obstacle = matching.isEmpty ? "no live node has the labels of runner \(runner)" : "all its nodes are drained"
+    if !eligible.isEmpty { obstacle = "it needs \(size), which no available node has" }
   }
 
   private static func obstacle(at pinned: NodeName, _ ownership: Ownership) -> String? {
@@ -66,12 +67,13 @@ struct ServiceSites {
     return ownership.takesRunners(pinned.member) ? nil : "its node \(pinned) is drained"
   }
 
-  /// Returns the nodes that are large enough. A `one` service prefers those where other services leave it room.
-  private static func fitting(_ nodes: [NodeName], _ service: Service, held: ServicePacking.Holdings, local: LocalNode)
-    -> [NodeName]
-  {
+  /// Returns the nodes where older services leave room for the first number of `copies` that fits anywhere, or else the
+  /// nodes that are large enough.
+  private static func fitting(
+    _ nodes: [NodeName], _ service: Service, copies: [Int], held: ServicePacking.Holdings, local: LocalNode
+  ) -> [NodeName] {
     let size = service.current.program.resources
-    for wanted in [size.times(service.count), size] where service.nodes == .one {
+    for wanted in copies.map(size.times) {
       let roomy = nodes.filter { wanted.adding(held[$0] ?? ResourceAmounts()).fits(in: local.labels[$0].resources) }
       if !roomy.isEmpty { return roomy }
     }
@@ -81,12 +83,5 @@ struct ServiceSites {
       return large
     }
     return nodes.filter { previous.program.resources.fits(in: local.labels[$0].resources) }
-  }
-}
-
-extension Service {
-  /// Whether it leaves a node on which it keeps failing. An older member would not know that it is next.
-  func triesOtherNodes(in ownership: Ownership) -> Bool {
-    isMovable && ownership.members.count > 1 && ownership.allSupport(.serviceControls)
   }
 }

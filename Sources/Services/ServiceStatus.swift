@@ -38,6 +38,7 @@ package struct ServiceStatus: Sendable {
     var halt: RolloutHalt?
     var delay: NodeCopies.Delay?
     var hints: [ServiceHints] = []
+    var warnings: [String] = []
     /// The drained nodes, which keep their copies until their jobs have ended.
     var drained: Set<NodeName> = []
     /// `nil` for a node without peers.
@@ -56,7 +57,9 @@ package struct ServiceStatus: Sendable {
     self.service = service
     self.copies = copies.sorted(by: CopyReport.isOrdered)
     self.unreachable = unreachable
-    warnings = Self.warnings(about: service, copies: self.copies, site: facts.site) + facts.hints.compactMap(\.warning)
+    warnings =
+      Self.warnings(about: service, copies: self.copies, site: facts.site) + facts.hints.compactMap(\.warning)
+      + facts.warnings
     let lingering = copies.filter { facts.drained.contains($0.node) && $0.state != .stopping }.map(\.node)
     let hosts = Set(facts.sites.nodes + (service.shouldRun ? lingering : [])).count
     desired = (service.nodes == .one ? min(1, hosts) : hosts) * service.count

@@ -337,6 +337,11 @@ private func callClusterWork(_ node: Peer, _ peer: PeerCallTests.Recorder) async
   }
   let hints = ServiceHints(service: service, node: usage.node, holders: "job a", newPaths: ["/srv/v2"], newPathCount: 6)
   try await peer.returning([hints]) { try await node.call(Calls.serviceHints, [service]) }
+  try await peer.returning([["w"]]) { try await node.call(Calls.workerWarnings, [service]) }
+  try await peer.returning(NodeAdmission(room: ResourceAmounts(["gpus": 1]), obstacles: [nil, "o"])) {
+    try await node.call(Calls.admitServices, ([service, service], [7, 8]))
+  }
+  try await node.call(Calls.reportLoss, lease)
   try await peer.returning(true) { try await node.call(Calls.hasLeftService, (service, 8)) }
   let logged = ServiceLogLine(unixMilliseconds: 1, replica: 2, stream: .stderr, text: "x")
   try await peer.returning(NodeLogPage(node: usage.node, lines: [logged], next: 3)) {

@@ -72,6 +72,12 @@ package struct Allocator: Sendable {
     return rest
   }
 
+  /// What a further copy of a service could have now. It would wait only behind other copies.
+  package var spareForServices: ResourceAmounts {
+    let ahead = waiting.keys.filter { $0.copy != nil && couldFit($0) }
+    return ahead.reduce(free) { $0.subtracting($1.size ?? ResourceAmounts()) }
+  }
+
   /// What the job of another runner could have now, without delaying a waiter.
   package var spare: ResourceAmounts {
     if let limit, slotsInUse >= limit { return ResourceAmounts() }

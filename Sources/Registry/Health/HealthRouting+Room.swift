@@ -19,20 +19,6 @@ extension HealthRouting {
     services.tasks.start { await self.seekRoom(for: sorted) }
   }
 
-  /// Likewise for the services that cannot start here. They are ahead of all jobs on arrival, so one sample suffices.
-  func moveCrowdedServices() async {
-    guard !isSeekingRoomForServices else { return }
-    let nodes = await services.serviceKeeper.candidatesForCrowdedServices()
-    if nodes.isEmpty { return }
-    isSeekingRoomForServices = true
-    services.tasks.start { await self.seekRoomForServices(among: Array(nodes)) }
-  }
-
-  private func seekRoomForServices(among nodes: [NodeName]) async {
-    await services.serviceKeeper.moveCrowdedServices(to: spareResources(of: nodes))
-    isSeekingRoomForServices = false
-  }
-
   private func shouldLeave(_ runner: Runner) async -> Bool {
     guard await runner.isCrowdedOut else { return false }
     for other in await local.runners.values where other.queue === runner.queue {

@@ -11,7 +11,6 @@ actor HealthRouting: NodeActor, SiteDirectory {
   private nonisolated let jobs: LocalJobs
   var moving: Set<QueueName> = []
   var isSeekingRoom = false
-  var isSeekingRoomForServices = false
   /// Since when this node's own store has refused work for lack of space.
   private var fullSince: ContinuousClock.Instant?
 
@@ -38,7 +37,6 @@ actor HealthRouting: NodeActor, SiteDirectory {
       if services.lifecycle.unreadiness == nil, view.cluster != nil {
         await moveStrandedQueues()
         await moveCrowdedQueues()
-        await moveCrowdedServices()
       }
       await detours.ownFailures.wait(after: seen, atMost: .seconds(1))
     }

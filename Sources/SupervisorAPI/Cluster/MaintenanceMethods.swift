@@ -6,13 +6,16 @@ import Supervisor
 extension SupervisorAPI {
   var maintenanceMethods: [String: Method<APICall>] {
     [
-      "node.status": Method(parameters: ["node"], byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
+      "node.status": Method(parameters: ["node"], byName: ["secret", "services"]) {
+        (params, call) async throws(JSONRPCError) in
         _ = try authenticator.admit(params, call)
         let node: NodeName = try params.name("node")
+        let listsServices = try params.bool("services", default: false)
+        let displaced = listsServices ? await registry.services.services(displacedFrom: node) : nil
         return try await mapErrors { () async throws(SupervisorError) in
           JSON.nodeStatus(
             try await registry.operations.status(ofNode: node),
-            restart: try await registry.restarts.lastRestart(of: node))
+            restart: try await registry.restarts.lastRestart(of: node), services: displaced)
         }
       },
       "node.restart": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
@@ -34,25 +37,46 @@ extension SupervisorAPI {
           try await mapErrors { () async throws(SupervisorError) in try await registry.operations.decommission(node) })
       },
       "cluster.rebalance": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        _ = try authenticator.admit(params, call, fields: ["secret", "dry_run"])
+        _ = try authenticator.admit(params, call, fields: ["secret", "dry_run", "services"])
         let isDryRun = try params.bool("dry_run", default: false)
+        if try params.bool("services", default: false) { return try await spreadServices(isDryRun: isDryRun) }
         let moves = try await mapErrors { () async throws(SupervisorError) in
           try await registry.operations.rebalance(isDryRun: isDryRun)
         }
-        return ["moves": .array(moves.map(JSON.move))]
+        var result: JSONObject = ["moves": .array(moves.map(JSON.move))]
+        if let planned = await registry.services.spreadingMoves(), !planned.isEmpty {
+          result["service_moves"] = .array(planned.map { JSON.move($0, isMade: false) })
+        }
+        return .object(result)
       },
     ]
+  }
+
+  /// Makes only the first move, since each restarts a service.
+  private func spreadServices(isDryRun: Bool) async throws(JSONRPCError) -> JSON {
+    guard let planned = await registry.services.spreadingMoves() else {
+      throw .wrongState("Services can be spread only once every member has version 0.6.0 or later", data: [:])
+    }
+    let made = isDryRun ? nil : planned.first
+    if let made { await registry.services.make(made) }
+    return ["moves": .array([]), "service_moves": .array(planned.map { JSON.move($0, isMade: $0 == made) })]
   }
 }
 
 extension JSON {
-  fileprivate static func nodeStatus(_ status: NodeStatus, restart last: RestartReport? = nil) -> JSON {
+  fileprivate static func nodeStatus(
+    _ status: NodeStatus, restart last: RestartReport? = nil, services: [DisplacedService]? = nil
+  ) -> JSON {
     var object: JSONObject = [
       "node": .string(status.node.rawValue), "state": .string(status.state), "draining": .bool(status.isDraining),
       "idle": .bool(status.holdings?.isIdle == true), "holds": status.holdings.map(holdings) ?? .null,
     ]
     if let obstacle = status.obstacle { object["obstacle"] = .string(obstacle) }
     if let last { object["restart"] = restart(last) }
+    if let services {
+      object["services"] = .array(
+        services.map { ["name": .string($0.name.rawValue), "obstacle": $0.obstacle.map(JSON.string) ?? .null] })
+    }
     return .object(object)
   }
 
@@ -73,6 +97,13 @@ extension JSON {
       ("finished", held.finished), ("webhooks", held.webhooks),
     ]
     return .object(JSONObject(members: counts.map { (key: $0, value: JSON.int(Int64($1))) }))
+  }
+
+  fileprivate static func move(_ move: ServiceMove, isMade: Bool) -> JSON {
+    [
+      "service": .string(move.service.rawValue), "from": .string(move.from.rawValue), "to": .string(move.to.rawValue),
+      "made": .bool(isMade),
+    ]
   }
 
   fileprivate static func move(_ move: QueueMove) -> JSON {
