@@ -51,6 +51,10 @@ struct WorkerContacts {
     touch(&contacts[id, default: Contact(at: now)])
   }
 
+  func lastCall(for runner: RunnerName) -> ContinuousClock.Instant? {
+    contacts.lazy.filter { $0.key.runner == runner }.map(\.value.at).max()
+  }
+
   /// Returns the connected or busy workers that support such a job.
   func workers(for work: WorkKind, busy: Set<WorkerName>, at now: ContinuousClock.Instant) -> [WorkerName] {
     let capable = contacts.filter { id, contact in

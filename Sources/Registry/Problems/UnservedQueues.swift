@@ -10,7 +10,7 @@ extension LocalJobs {
   /// - Parameter known: the runners for which this problem is open already.
   func unservedQueues(among names: [RunnerName], known: Set<String> = []) async -> [Problem] {
     // A worker's long poll may still hang at the former owner.
-    let awaitsWorkers = local.lastAdoption.withLock { $0 }.map { $0.duration(to: .now) < .seconds(40) } ?? false
+    let awaitsWorkers = local.lastAdoption.withLock { $0 }.map { $0.duration(to: .now) < Self.workerPatience } ?? false
     if local.overrides.isHeld || services.lifecycle.isPausedForMove { return [] }
     var problems: [Problem] = []
     let hosted = await local.runners
@@ -28,8 +28,8 @@ extension LocalJobs {
       for needs in await runners[0].queue.waitingNeeds {
         var found: [Problem] = []
         for runner in active {
-          if awaitsWorkers, !known.contains(runner.name.rawValue), await missingWorker(for: needs, runner) != nil {
-            break
+          if !known.contains(runner.name.rawValue), await missingWorker(for: needs, runner) != nil {
+            if await awaitsWorkers ? true : isBetweenCopies(runner) { break }
           }
           guard let (reason, remedy) = await obstacle(to: needs, at: runner) else { break }
           let cause = await ownJob(of: runner, with: needs).map { MessageText.naming($0, in: reason) } ?? reason
@@ -44,6 +44,20 @@ extension LocalJobs {
       }
     }
     return problems
+  }
+
+  private static var workerPatience: Duration { .seconds(40) }
+
+  /// Whether a runner has just lost its last worker, and has a service that will start the next.
+  private func isBetweenCopies(_ runner: Runner) async -> Bool {
+    guard await !runner.queue.hasFetcher(of: runner.name), let last = workerContacts.lastCall(for: runner.name),
+      last.duration(to: .now) < Self.workerPatience
+    else { return false }
+    return local.overrides.services.all.contains {
+      let program = $0.current.program
+      return $0.shouldRun && $0.count > 0 && program.isWorker
+        && ($0.runner == runner.name || program.workerRunners.contains(runner.name))
+    }
   }
 
   package func obstacle(to needs: Backlog.Needs, at runner: Runner) async -> (cause: String, remedy: String)? {
