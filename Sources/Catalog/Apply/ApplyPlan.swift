@@ -7,36 +7,12 @@ import JobModel
 
 /// The changes that bring the cluster to some definitions. Planning checks all of them, and changes nothing.
 package struct ApplyPlan: Sendable {
-  package struct Change: Sendable {
-    let noun: String
-    let value: any Definition
-    /// The owner when the plan was made.
-    let formerOwner: ApplyRequest.Owner?
-    let before: JSON?
-    let after: JSON?
-    /// The secrets that are deleted with it.
-    package var secrets: [String] = []
-    var isPruned = false
-
-    package var name: ExactText { value.key }
-    package var action: String {
-      after == nil ? "delete" : before == nil ? "create" : formerOwner == nil ? "adopt" : "update"
-    }
-
-    package var json: JSON {
-      var object: JSONObject = [
-        "kind": .string(noun), "name": .string(name.rawValue), "action": .string(action), "before": before ?? .null,
-        "after": after ?? .null,
-      ]
-      if !secrets.isEmpty { object["secrets"] = .array(secrets.map { .string($0) }) }
-      return .object(object)
-    }
-  }
-
-  /// Changes that are written together. Either all or none of them are deletions.
+  /// Changes that are written together. Either all or none of them are about leftovers.
   package struct Batch: Sendable {
     package let kind: DefinitionKind
     package let changes: [Change]
+
+    package var isDeferred: Bool { changes[0].isDeferred }
   }
 
   package private(set) var batches: [Batch] = []
@@ -52,16 +28,21 @@ package struct ApplyPlan: Sendable {
   /// By noun: what was applied under this name and is no longer wanted.
   private var leftovers: [String: [any Definition]] = [:]
 
-  package init(_ request: ApplyRequest, prunes: Bool, _ catalog: CatalogWriters, _ access: any CatalogAccess)
-    async throws
-  {
+  package init(_ request: ApplyRequest, _ catalog: CatalogWriters, _ access: any CatalogAccess) async throws {
     (self.request, self.catalog, self.access) = (request, catalog, access)
     for kind in DefinitionKind.all { try await planWanted(kind, kind.writer(catalog)) }
     for kind in DefinitionKind.all.reversed() {
-      if prunes { try await planDeletions(kind, kind.writer(catalog)) }
-      for value in leftovers[kind.noun] ?? [] where !prunes && value.runners.allSatisfy(access.allows) {
-        warnings.append("\(kind.noun) \(value.key.rawValue) is no longer in the file; it remains until it is pruned")
+      switch request.leftovers {
+      case .prune: try await planDeletions(kind, kind.writer(catalog))
+      case .disown: try planDisowning(kind, kind.writer(catalog))
+      case .keep:
+        for value in leftovers[kind.noun] ?? [] where value.runners.allSatisfy(access.allows) {
+          warnings.append("\(kind.noun) \(value.key.rawValue) is no longer in the file; it remains until it is pruned")
+        }
       }
+    }
+    if let adopted = request.adopted, !changes.contains(where: { $0.action == "adopt" }), adopted != .application {
+      warnings.append("no entry of the file was applied under the name \"\(adopted)\"")
     }
     try await checkScheduledTemplates()
     let runners = outcomes[DefinitionKind.runner.noun]?.values.compactMap { $0 as? RunnerDefinition } ?? []
@@ -109,7 +90,7 @@ package struct ApplyPlan: Sendable {
     let configured: Set<ExactText> = isRelevant ? Set(try await writer.configured()) : []
     let stored = await writer.stored()
     var all = Dictionary(stored.map { ($0.key, $0) }) { $1 }
-    var changes: [Change] = []
+    var (changes, skipped): ([Change], [ExactText]) = ([], [])
     var pacer = Pacer(on: catalog.schedules.host.loop)
     for case let value as Writer.Value in request.definitions[kind.noun] ?? [] {
       await pacer.pace()
@@ -121,21 +102,40 @@ package struct ApplyPlan: Sendable {
       }
       if configured.contains(name) { throw kind.conflict(name, "is defined in a node's configuration") }
       let former = await kind.owner(of: name, catalog)
-      if present != nil, let former, former != request.owner {
-        throw kind.conflict(name, "was applied under the name \"\(former)\"")
+      if present != nil, let former, former != request.owner, former != request.adopted {
+        throw JSONRPCError.conflict(
+          "The \(kind.noun) \"\(name.rawValue)\" was applied under the name \"\(former)\"; adopt it from that name, "
+            + "or rename it", data: [kind.noun: .string(name.rawValue), "owner": .string(former.rawValue)])
+      }
+      if former == nil, !request.owner.isOfApplication, request.adopted != .application,
+        await writer.isApplications(name, present: present)
+      {
+        all[name] = present
+        skipped.append(name)
+        continue
       }
       let checked = try await writer.check(value, over: present, in: &self)
       all[name] = writer.outcome(of: value, checked: checked)
       let (before, after) = (present?.definition, checked.definition)
       warnings += settingWarnings(about: all[name] ?? value, of: kind)
-      guard before != after || former == nil else { continue }
-      changes.append(Change(noun: kind.noun, value: value, formerOwner: former, before: before, after: after))
+      guard before != after || former != request.owner else { continue }
+      var change = Change(
+        noun: kind.noun, value: value, formerOwner: former, owner: request.owner, before: before, after: after)
+      if let old = present as? Service, let new = checked as? Service {
+        change.restarts = old.current.id != new.current.id && old.shouldRun && min(old.count, new.count) > 0
+      }
+      changes.append(change)
+    }
+    if !skipped.isEmpty {
+      warnings.append(
+        "skipped the \(kind.naming(skipped)), which an application manages; remove such entries from the file, or "
+          + "adopt them from the name \"\(ApplyRequest.Owner.application)\"")
     }
     guard all.count <= max(kind.limit, stored.count) else {
       throw JSONRPCError.wrongState("The limit of \(kind.limit) \(kind.list) would be exceeded", data: [:])
     }
     try await writer.checkRoom(for: changes.compactMap { $0.value as? Writer.Value })
-    add(changes, of: kind)
+    add(changes, of: kind, followingServices: kind.followsServices)
     outcomes[kind.noun] = all
     guard let wanted = request.definitions[kind.noun] else { return }
     let kept = configured.union(wanted.map { $0.key })
@@ -178,17 +178,32 @@ package struct ApplyPlan: Sendable {
       }
       changes.append(
         Change(
-          noun: kind.noun, value: value, formerOwner: request.owner, before: value.definition, after: rest?.definition,
+          noun: kind.noun, value: value, formerOwner: request.owner, owner: request.owner, before: value.definition,
+          after: rest?.definition,
           secrets: secrets, isPruned: true))
       outcomes[kind.noun]?[value.key] = rest
     }
-    add(changes, of: kind)
+    add(changes, of: kind, followingServices: true)
     for (name, value) in outcomes[kind.noun, default: [:]].sorted(by: { $0.key > $1.key }) {
       for runner in value.neededRunners { users[runner] = "\(kind.noun) \"\(name.rawValue)\"" }
     }
   }
 
-  private mutating func add(_ changes: [Change], of kind: DefinitionKind) {
+  private mutating func planDisowning<Writer: DefinitionWriter>(_ kind: DefinitionKind, _ writer: Writer) throws {
+    var changes: [Change] = []
+    for case let value as Writer.Value in leftovers[kind.noun] ?? [] {
+      for runner in value.runners { try access.require(runner) }
+      changes.append(
+        Change(
+          noun: kind.noun, value: value, formerOwner: request.owner, owner: nil, before: value.definition,
+          after: value.definition))
+    }
+    add(changes, of: kind, followingServices: true)
+  }
+
+  private mutating func add(_ planned: [Change], of kind: DefinitionKind, followingServices: Bool) {
+    var changes = planned
+    for index in changes.indices { changes[index].isDeferred = followingServices && request.isServicesOnly }
     for start in stride(from: 0, to: changes.count, by: kind.batchSize) {
       batches.append(Batch(kind: kind, changes: Array(changes[start...].prefix(kind.batchSize))))
     }
@@ -196,7 +211,7 @@ package struct ApplyPlan: Sendable {
 
   /// Makes a batch durable. The owner is recorded first, so that an interruption leaves nothing that cannot be pruned.
   package func make(_ batch: Batch) async throws {
-    let (kind, owner) = (batch.kind, request.owner)
+    let (kind, owner) = (batch.kind, batch.changes[0].owner)
     let planned = Dictionary(batch.changes.map { ($0.name, $0) }) { $1 }
     try await catalog.records.change([kind.ownerRecord], each: batch.changes.map(\.name)) {
       (subject, known, _) throws(JSONRPCError) in
@@ -205,8 +220,9 @@ package struct ApplyPlan: Sendable {
       guard present == planned[subject.name]?.formerOwner else {
         throw kind.conflict(subject.name, "was changed by another call")
       }
-      return .set(body: Array(owner.rawValue.utf8))
+      return owner.map { .set(body: Array($0.rawValue.utf8)) } ?? .remove(body: [])
     }
+    if owner == nil { return }
     try await write(batch.changes, kind.writer(catalog))
   }
 

@@ -8,9 +8,23 @@ package struct ApplyRequest: Sendable {
   struct Owner: Name {
     let rawValue: String
     init(trusted: String) { rawValue = trusted }
+
+    /// Stands for the applications that have created their own schedules.
+    static let application = Owner(trusted: "application")
+
+    /// Whether it is the name under which a Python application applies its periodic tasks.
+    var isOfApplication: Bool { rawValue.utf8.starts(with: "tasks-".utf8) }
   }
 
+  /// What becomes of the definitions that were applied under the same name, and are not in the request.
+  enum Leftovers { case keep, prune, disown }
+
   let owner: Owner
+  /// The owner whose definitions it may take over.
+  let adopted: Owner?
+  let leftovers: Leftovers
+  /// Whether only services and what they need are changed.
+  let isServicesOnly: Bool
   /// By `DefinitionKind.noun`. A kind that the client may not know is absent.
   private(set) var definitions: [String: [any Definition]] = [:]
 
@@ -18,6 +32,11 @@ package struct ApplyRequest: Sendable {
 
   package init(_ params: Params, _ catalog: CatalogWriters) throws {
     owner = try params.name("name")
+    adopted = try params.optionalName("adopt")
+    let (prunes, disowns) = (try params.bool("prune", default: false), try params.bool("disown", default: false))
+    if prunes, disowns || adopted != nil { throw params.invalid("prune", expected: "to come without adopt and disown") }
+    leftovers = prunes ? .prune : disowns ? .disown : .keep
+    isServicesOnly = try params.bool("services_only", default: false)
     let now = catalog.schedules.host.scheduleTime
     for kind in DefinitionKind.all where kind.isKnownToAllClients || params.optional(kind.list) != nil {
       definitions[kind.noun] = try Self.entries(of: kind, in: params).map { try kind.parse($0, now) }

@@ -33,6 +33,12 @@ package struct DefinitionExport: Sendable {
     }
     let defaults = all.lazy.compactMap { $0 as? RunnerDefaults }.first ?? RunnerDefaults()
     warnings = all.compactMap { Self.warning(about: $0, defaults) }
+    let ofApplications = owner == nil ? all.filter { ($0 as? Schedule)?.callsTask == true }.map(\.key) : []
+    if !ofApplications.isEmpty {
+      warnings.append(
+        "an application has created the \(DefinitionKind.schedule.naming(ofApplications)); remove such entries from the "
+          + "file, or it takes them from the application on a new cluster")
+    }
     warnings += await Self.warnings(aboutRunnersOf: all, catalog.schedules.host)
     warnings += await Self.refusals(among: all.compactMap { $0 as? Schedule }, catalog.schedules.host)
   }

@@ -24,6 +24,8 @@ package struct DefinitionKind: Sendable {
   package var isSingle = false
   /// Whether a job that exceeds its runner's resources only causes a warning, as in the kind's own methods.
   var toleratesLargeJobs = false
+  /// Whether it waits until the services work, if the client asks for that.
+  var followsServices = false
   /// How many may exist in the cluster.
   var limit = Int.max
   var batchSize = 500
@@ -45,18 +47,18 @@ package struct DefinitionKind: Sendable {
     parse: { entry, _ in try RunnerDefinition(entry) }, writer: { $0.runners })
   package static let template = DefinitionKind(
     noun: "template", fields: Template.fields, record: .template, ownerRecord: .templateOwner, scopes: ["user"],
-    feature: .templates,
+    feature: .templates, followsServices: true,
     limit: TemplateWriter.maximumTemplates, parse: { entry, _ in try Template.validated(entry) },
     writer: { $0.templates })
   package static let schedule = DefinitionKind(
     noun: "schedule", fields: ["job"] + Schedule.fields, record: .schedule, ownerRecord: .scheduleOwner,
     scopes: ["user"], feature: .apply,
-    isKnownToAllClients: true, toleratesLargeJobs: true, limit: ScheduleWriter.maximumSchedules,
+    isKnownToAllClients: true, toleratesLargeJobs: true, followsServices: true, limit: ScheduleWriter.maximumSchedules,
     parse: { try Schedule(entry: $0, at: $1) },
     writer: { $0.schedules })
   package static let webhook = DefinitionKind(
     noun: "webhook", fields: StoredWebhook.fields, record: .webhook, ownerRecord: .webhookOwner, scopes: ["admin"],
-    feature: .storedWebhooks,
+    feature: .storedWebhooks, followsServices: true,
     limit: WebhookWriter.maximumWebhooks, parse: { entry, _ in try StoredWebhook(entry) }, writer: { $0.webhooks })
   package static let service = DefinitionKind(
     noun: "service", fields: Service.fields, record: .service, ownerRecord: .serviceOwner,
@@ -66,6 +68,12 @@ package struct DefinitionKind: Sendable {
 
   /// Its key in a file and in `config.apply`.
   package var list: String { isSingle ? noun : noun + "s" }
+
+  /// Names the first few of some definitions, as in "schedules a, b and 3 more".
+  func naming(_ names: [ExactText]) -> String {
+    let rest = names.count > 5 ? " and \(names.count - 5) more" : ""
+    return "\(names.count == 1 ? noun : list) \(names.prefix(5).map(\.rawValue).joined(separator: ", "))\(rest)"
+  }
 
   /// Returns what a node would store for an entry, with its defaults; `nil` if the entry is invalid.
   package func definition(of entry: JSONObject) -> JSON? {
@@ -112,6 +120,8 @@ protocol DefinitionWriter: Sendable {
   func stored() async -> [Value]
   /// The names that a node's configuration defines.
   func configured() async throws -> [ExactText]
+  /// Whether an application has created the definition of this name, which no file owns, or has lately deleted it.
+  func isApplications(_ name: ExactText, present: Value?) async -> Bool
   /// Checks what the key needs besides access to the runner.
   func authorize(_ value: Value, _ access: any CatalogAccess) throws
   /// Throws if the definition cannot be stored. Returns it as it would be.
@@ -134,6 +144,7 @@ protocol DefinitionWriter: Sendable {
 }
 
 extension DefinitionWriter {
+  func isApplications(_ name: ExactText, present: Value?) async -> Bool { false }
   func outcome(of value: Value, checked: Value) -> Value { value }
   func checkRoom(for values: [Value]) async throws {}
   func checkDeletion(of value: Value, in plan: ApplyPlan) async throws -> [String] { [] }

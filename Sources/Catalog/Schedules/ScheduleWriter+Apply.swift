@@ -3,6 +3,9 @@ import JSONRPC
 import JobModel
 
 extension Schedule {
+  /// Such a schedule is an application's own, unless a file or a configuration defines it.
+  var callsTask: Bool { template == nil && job.executor == .task }
+
   init(entry: Params, at now: Int64) throws {
     self = try entry.schedule(named: try entry.name("name"), over: nil, at: now)
     try entry.refuseMisleadingCron(of: self)
@@ -18,6 +21,12 @@ extension ScheduleWriter: DefinitionWriter {
 
   func configured() -> [ExactText] {
     stored().filter { host.schedules.notes(of: $0.name).source == .config }.map(\.key)
+  }
+
+  func isApplications(_ name: ExactText, present: Schedule?) async -> Bool {
+    if let present { return present.callsTask }
+    guard let record = await records.keeper?.record(.schedule, name.rawValue) else { return false }
+    return record.isRemoved && record.body == Self.applicationTombstone
   }
 
   func authorize(_ schedule: Schedule, _ access: any CatalogAccess) throws {

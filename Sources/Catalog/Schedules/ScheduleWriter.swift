@@ -19,8 +19,11 @@ package struct ScheduleWriter: Sendable {
   static let maximumSchedules = 2000
   private static let noteKinds: [RecordKind] = [.lastFiring, .scheduleOwner, .failureStreak] + ScheduleNotes.kinds
 
+  /// Keeps a file that was exported before an application deleted its schedule from bringing that back.
+  static let applicationTombstone = Array("application".utf8)
+
   let host: any CatalogHost
-  private let records: RecordWriter
+  let records: RecordWriter
 
   package init(host: any CatalogHost, records: RecordWriter) { (self.host, self.records) = (host, records) }
 
@@ -108,7 +111,12 @@ package struct ScheduleWriter: Sendable {
 
   package func delete(_ schedules: [Schedule]) async throws(JSONRPCError) {
     // The owner goes later, so that an interruption leaves nothing that cannot be pruned.
-    try await records.remove([.schedule], each: schedules.map(\.key))
+    let ofTasks = Set(schedules.filter(\.callsTask).map(\.key))
+    try await records.change([.schedule], each: schedules.map(\.key)) { (subject, known, all) throws(JSONRPCError) in
+      guard known?.isRemoved == false else { return nil }
+      let hasOwner = all[Record.Subject(kind: .scheduleOwner, name: subject.name)]?.isRemoved == false
+      return .remove(body: ofTasks.contains(subject.name) && !hasOwner ? Self.applicationTombstone : [])
+    }
     try await records.remove(Self.noteKinds, each: schedules.map(\.key))
   }
 

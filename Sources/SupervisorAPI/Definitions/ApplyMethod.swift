@@ -22,17 +22,18 @@ extension SupervisorAPI {
   }
 
   private func apply(_ params: Params, _ call: APICall) async throws(JSONRPCError) -> JSON {
-    let fields = ["secret", "name"] + DefinitionKind.all.map(\.list) + ["dry_run", "prune"]
+    let fields =
+      ["secret", "name"] + DefinitionKind.all.map(\.list) + ["dry_run", "prune", "adopt", "disown", "services_only"]
     let grant = try authenticator.admit(params, call, fields: fields)
     try grant.refuseWorkerService()
-    let (isDryRun, prunes) = (try params.bool("dry_run", default: false), try params.bool("prune", default: false))
+    let isDryRun = try params.bool("dry_run", default: false)
     func requireScope(for kind: DefinitionKind) throws(JSONRPCError) {
       try requireScopes(of: kind, params, call)
     }
     let plan = try await mapCatalogErrors {
       let request = try await SideThreads.requests.run { [catalog] in try ApplyRequest(params, catalog) }
       for kind in DefinitionKind.all where kind.isConfidential && request.defines(kind) { try requireScope(for: kind) }
-      return try await ApplyPlan(request, prunes: prunes, catalog, grant)
+      return try await ApplyPlan(request, catalog, grant)
     }
     for batch in plan.batches { try requireScope(for: batch.kind) }
     if !isDryRun {
@@ -68,7 +69,7 @@ extension SupervisorAPI {
   private func carryOut(_ plan: ApplyPlan, _ grant: Grant, _ params: Params, _ call: APICall) async throws(JSONRPCError)
   {
     var count = 0
-    for batch in plan.batches {
+    for batch in plan.batches where !batch.isDeferred {
       let error = await attributed(to: grant) { () async -> JSONRPCError? in
         do throws(JSONRPCError) { try await mapCatalogErrors { try await plan.make(batch) } } catch { return error }
         return nil
@@ -77,6 +78,7 @@ extension SupervisorAPI {
       for change in batch.changes {
         var subjects = [batch.kind.noun: change.name.rawValue, "action": change.action]
         if !change.secrets.isEmpty { subjects["secrets"] = change.secrets.joined(separator: " ") }
+        if let former = change.adoptedFrom { subjects["former_owner"] = former }
         audit?.changedInPart("config.apply", subjects, params, call, authenticator, code: error?.code)
       }
       if let error {
