@@ -23,7 +23,7 @@ struct ApplyCommand: AsyncParsableCommand {
       EXAMPLES
         hero-supervisor apply -f hero.yaml --check
         hero-supervisor apply -f hero.yaml --dry-run
-        hero-supervisor apply -f hero.yaml --prune
+        hero-supervisor apply -f hero.yaml --prune --undo-on-failure
       """)
 
   @OptionGroup var client: ClientOptions
@@ -32,6 +32,13 @@ struct ApplyCommand: AsyncParsableCommand {
   @Flag(help: "Only validate the files, which may also be pipelines. Needs no node or key.") var check = false
   @Flag(name: [.long, .customShort("n")], help: "Print the changes without making them.") var dryRun = false
   @Flag(help: "Delete what was applied under the file's name and is no longer in it.") var prune = false
+  @Flag(
+    help: "Change schedules, templates and webhooks only once the services work, and restore the rest if they fail.")
+  var undoOnFailure = false
+  @Option(
+    help: ArgumentHelp("Take over the file's entries from the name under which they were applied.", valueName: "name"))
+  var adopt: String?
+  @Flag(help: "Keep what is no longer in the file, but let no file own it.") var disown = false
   @OptionGroup var progress: ServiceProgress
   @Flag(help: "Print the JSON Schema of such files and of pipelines, for editors.") var schema = false
 
@@ -39,45 +46,67 @@ struct ApplyCommand: AsyncParsableCommand {
     if schema, !file.isEmpty { throw ValidationError("--schema reads no file; --check validates one") }
     if !schema, file.isEmpty { throw ValidationError("Missing expected argument '--file <file>'") }
     if check, dryRun { throw ValidationError("pass either --check or --dry-run, which also asks a node") }
+    if prune, disown { throw ValidationError("pass either --prune or --disown, not both") }
+    if prune, adopt != nil { throw ValidationError("--adopt cannot be combined with --prune; prune in a second step") }
+    if undoOnFailure, progress.noWait { throw ValidationError("--undo-on-failure must wait; remove --no-wait") }
   }
 
   func run() async throws {
     if schema { return StandardStreams.out(json: FileSchema().document) }
     if check { return try await FileCheck.run(file, printsJSON: client.json) }
     let definitions = try AppliedFiles(file.map { try DefinitionFile($0, as: .definitions) })
-    let result = try await send(definitions)
-    let (warnings, changes) = (result["warnings"]?.elements ?? [], result["changes"]?.elements ?? [])
-    for warning in warnings { StandardStreams.error("warning: \(warning.cell)\n") }
+    let call = ApplyCall(definitions: definitions, node: try NodeConnection.open(client))
+    var options: JSONObject = ["dry_run": .bool(dryRun), "prune": .bool(prune)]
+    if let adopt { options["adopt"] = .string(adopt) }
+    if disown { options["disown"] = true }
+    let isStaged = undoOnFailure && !dryRun
+    let first = try await call.send(options, isServicesOnly: isStaged)
+    if client.json { StandardStreams.out(json: first) }
+    let shown = first["warnings"]?.elements ?? []
+    try await show(first, of: call, except: [])
+    if dryRun || progress.noWait { return }
+    try await AppliedChanges(first, of: call, isStaged: isStaged, isQuiet: client.json).awaitServices(shown: shown)
+    guard first["changes"]?.elements.contains(where: { $0["deferred"] == true }) == true else { return }
+    let rest = try await call.send(options, isServicesOnly: false)
+    try await show(rest, of: call, except: shown)
+    try await AppliedChanges(rest, of: call, isStaged: false, isQuiet: client.json).awaitServices(shown: shown)
+  }
+
+  /// - Parameter earlier: the warnings that were printed already.
+  private func show(_ result: JSON, of call: ApplyCall, except earlier: [JSON]) async throws {
+    let (warnings, planned) = (result["warnings"]?.elements ?? [], result["changes"]?.elements ?? [])
+    let changes = planned.filter { $0["deferred"] != true }
+    for warning in warnings where !earlier.contains(warning) { StandardStreams.error("warning: \(warning.cell)\n") }
     let (shown, updated) = (Set(warnings), Set(changes.map { [$0["kind"], $0["name"]] }))
-    let local = await definitions.warnings(on: try NodeConnection.open(client)) {
+    let local = await call.definitions.warnings(on: call.node) {
       ["schedule", "service", "template"].contains($0) && updated.contains([.string($0), $1])
     }
     StandardStreams.warn(local.filter { !shown.contains(.string($0)) })
     for change in changes where change[cell: "kind"] == "webhook" {
       WebhookEntry.warnIfPrivate(change["after"], name: change[cell: "name"], remedy: "set allow_private: true")
     }
-    if client.json {
-      StandardStreams.out(json: result)
-    } else {
-      await report(changes)
-      let runners = definitions.fields["runners"]?.elements ?? []
-      await DefaultTimeouts.report(changes, runners: runners, on: try NodeConnection.open(client))
+    if !client.json {
+      await report(changes, deferring: planned.count - changes.count)
+      await DefaultTimeouts.report(changes, runners: call.definitions.fields["runners"]?.elements ?? [], on: call.node)
     }
-    if dryRun { return }
-    let services = (definitions.fields["services"]?.elements ?? []).map { $0[cell: "name"] }
-    let changed = changes.filter { $0[cell: "kind"] == "service" }.map { $0[cell: "name"] }
-    try await progress.follow(
-      applied: services, changed: Set(changed), shown: warnings, client)
+    for change in changes where dryRun && change["restarts"] == true {
+      StandardStreams.error("note: this would restart service \(change[cell: "name"]), one copy at a time\n")
+    }
   }
 
-  private func report(_ changes: [JSON]) async {
+  private func report(_ changes: [JSON], deferring deferred: Int) async {
     for change in changes {
       StandardStreams.out(change.cells("action", "kind", "name").joined(separator: " ") + "\n")
       Self.printDifference(change["before"], change["after"], path: [])
       for secret in change["secrets"]?.elements ?? [] { StandardStreams.out("  - secret: \(secret.text)\n") }
     }
     let count = counted(changes.count, "change")
-    StandardStreams.out(changes.isEmpty ? "no changes\n" : dryRun ? "would apply \(count)\n" : "applied \(count)\n")
+    let summary = changes.isEmpty ? "no changes" : dryRun ? "would apply \(count)" : "applied \(count)"
+    if deferred == 0 {
+      StandardStreams.out("\(summary)\n")
+    } else if !changes.isEmpty {
+      StandardStreams.out("\(summary); \(deferred) more once the services work\n")
+    }
     if dryRun { return }
     await SchedulePlacement.report(
       runners: changes.compactMap(Self.newRunner), templates: changes.compactMap(Self.newTemplate), client)
@@ -93,46 +122,6 @@ struct ApplyCommand: AsyncParsableCommand {
   private static func newRunner(in change: JSON) -> String? {
     let runner = change["after"]?["job"]?["runner"]?.stringValue
     return runner == change["before"]?["job"]?["runner"]?.stringValue ? nil : runner
-  }
-
-  private func send(_ definitions: AppliedFiles) async throws(CommandFailure) -> JSON {
-    var params = definitions.fields
-    params["dry_run"] = .bool(dryRun)
-    params["prune"] = .bool(prune)
-    let node = try NodeConnection.open(client)
-    do throws(ClientError) { return try await Self.apply(params, at: node) } catch {
-      switch error {
-      case .rpc(ErrorCode.invalidParams, let message, let data):
-        let fault = JSONRPCError(code: ErrorCode.invalidParams, message: message, data: data).fault
-        if let fault { _ = try definitions.check(after: fault) }
-        throw .usage(message)
-      case .rpc(ErrorCode.notFound, _, let data):
-        var failure = node.failure(error, calling: "config.apply")
-        let uses = ["runner", "template"].compactMap { noun in
-          data?[noun].flatMap { definitions.use(of: noun, named: $0) }
-        }
-        failure.hints = uses + failure.hints
-        throw failure
-      case .rpc(ErrorCode.methodNotFound, _, _):
-        throw CommandFailure(message: "the node does not support apply; upgrade it", status: .refused)
-      default: throw node.failure(error, calling: "config.apply")
-      }
-    }
-  }
-
-  /// A node prunes a newer kind only if it gets its list, so empty ones are added, except those that it refuses.
-  private static func apply(_ params: JSONObject, at node: NodeConnection) async throws(ClientError) -> JSON {
-    var empty = DefinitionKind.all.filter { !$0.isKnownToAllClients && !params.keys.contains($0.list) }
-    while true {
-      var full = params
-      for kind in empty { full[kind.list] = kind.isSingle ? JSON.object(JSONObject()) : JSON.array([]) }
-      do throws(ClientError) { return try await node.client.call("config.apply", .object(full)) } catch {
-        guard case .rpc(ErrorCode.invalidParams, _, let data) = error, let field = data?["field"]?.stringValue,
-          let index = empty.map(\.list).firstIndex(of: String(field.trimmingPrefix("params.")))
-        else { throw error }
-        empty.remove(at: index)
-      }
-    }
   }
 
   private static func printDifference(_ before: JSON?, _ after: JSON?, path: [String]) {

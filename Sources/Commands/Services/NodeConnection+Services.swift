@@ -21,13 +21,16 @@ extension NodeConnection {
     }
   }
 
-  /// Calls a method that changes nothing, retrying for long enough to outlast a node's restart.
+  static func isTemporary(_ failure: CommandFailure) -> Bool {
+    failure.status == .unreachable || failure.code == ErrorCode.unavailable
+  }
+
+  /// Calls a method that is safe to repeat, retrying for long enough to outlast a node's restart.
   func poll(_ method: String, _ params: JSON) async throws(CommandFailure) -> JSON {
     let deadline = ContinuousClock.now + .seconds(30)
     while true {
       do throws(CommandFailure) { return try await silent.call(method, params) } catch {
-        let isTemporary = error.status == .unreachable || error.code == ErrorCode.unavailable
-        guard isTemporary, ContinuousClock.now < deadline else { throw error }
+        guard Self.isTemporary(error), ContinuousClock.now < deadline, !Task.isCancelled else { throw error }
       }
       try? await Task.sleep(for: .milliseconds(500))
     }

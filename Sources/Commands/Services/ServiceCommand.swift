@@ -138,8 +138,8 @@ struct ServiceRollbackCommand: AsyncParsableCommand {
     commandName: "rollback", abstract: "Return a service to its previous program.",
     discussion: """
       Restores the command, variables, secrets, directory, check, stop settings and
-      resources from before the last update. The count, nodes and healthy_after stay,
-      and so do the program's files.
+      resources of the last different program, even after a restart. The count, nodes
+      and healthy_after stay, and so do the program's files.
 
       EXAMPLES
         hero-supervisor service rollback web

@@ -29,29 +29,66 @@ struct ServiceProgress: ParsableArguments {
     if ["service.create", "service.update"].contains(method) {
       await node.warn(about: service.objectValue ?? [:], of: .service, before: before)
     }
+    if method == "service.rollback", let before { Self.noteAge(ofRollbackIn: before) }
+    let stored = service
     if !noWait { service = try await Self.wait(for: service, at: node) }
-    if ["service.create", "service.update"].contains(method) { Self.printWarnings(of: service) }
+    if ["service.create", "service.update"].contains(method) {
+      Self.printWarnings(of: service)
+    } else if ["service.restart", "service.rollback"].contains(method) {
+      Self.printWarnings(of: service, except: stored["warnings"]?.elements ?? [])
+    }
     Self.warn(ofUnreachableIn: [service])
     StandardStreams.out(client.json ? service.pretty() : Self.summary(of: service) + "\n")
-    if !noWait { try Self.requireSuccess(of: [service]) }
+    if noWait { return }
+    let setsProgram = ["service.create", "service.update", "service.rollback"].contains(method)
+    if setsProgram, !Self.hasSameProgram(stored, service) {
+      throw CommandFailure.failed(
+        "the change of service \(name) was replaced by another while this command waited",
+        hints: ["`hero-supervisor service show \(name)` shows the definition that is in force"])
+    }
+    if let failure = Self.failure(of: [service], advisesRollback: method != "service.restart") { throw failure }
+  }
+
+  static func hasSameProgram(_ a: JSON?, _ b: JSON?) -> Bool { ServiceProgram.fields.allSatisfy { a?[$0] == b?[$0] } }
+
+  /// The last different program may be months old.
+  private static func noteAge(ofRollbackIn service: JSON) {
+    guard let time = service["previous_replaced_at"] else { return }
+    StandardStreams.error(
+      "note: this is the program of revision \(service[cell: "previous_revision"]), which was replaced "
+        + "\(ShortTime.since(time)) ago\n")
   }
 
   /// Waits for the changed services of a file, and for those whose earlier change is incomplete.
   /// - Parameter shown: the warnings that were printed already.
-  func follow(applied names: [String], changed: Set<String>, shown: [JSON], _ client: ClientOptions) async throws {
-    if noWait || names.isEmpty { return }
-    let node = try NodeConnection.open(client)
+  /// - Returns: the services that it has waited for, as they are afterwards.
+  static func follow(
+    applied names: [String], changed: Set<String>, shown: [JSON], at node: NodeConnection, isQuiet: Bool
+  )
+    async throws -> [JSON]
+  {
     var outcomes: [JSON] = []
     for name in names {
       let service = try await node.poll("service.get", ["name": .string(name)])
-      guard changed.contains(name) || !["running", "stopped"].contains(service[cell: "state"]) else { continue }
-      let outcome = try await Self.wait(for: service, at: node)
-      if !client.json { StandardStreams.out(Self.summary(of: outcome) + "\n") }
-      Self.printWarnings(of: outcome, except: shown)
+      guard changed.contains(name) || !isSuccess(service) else { continue }
+      let outcome = try await wait(for: service, at: node)
+      if !isQuiet { StandardStreams.out(summary(of: outcome) + "\n") }
+      printWarnings(of: outcome, except: shown)
       outcomes.append(outcome)
     }
-    Self.warn(ofUnreachableIn: outcomes)
-    try Self.requireSuccess(of: outcomes)
+    warn(ofUnreachableIn: outcomes)
+    return outcomes
+  }
+
+  /// Returns as soon as one of these services has failed, or else when all work.
+  static func firstFailure(among names: [String], at node: NodeConnection) async throws -> JSON? {
+    try await withThrowingTaskGroup(of: JSON.self) { group in
+      for name in names {
+        group.addTask { try await wait(for: node.poll("service.get", ["name": .string(name)]), at: node) }
+      }
+      defer { group.cancelAll() }
+      return try await group.first { !isSuccess($0) }
+    }
   }
 
   static func printWarnings(of service: JSON, except shown: [JSON] = []) {
@@ -92,8 +129,18 @@ struct ServiceProgress: ParsableArguments {
         if line != shown { StandardStreams.error("\(line)\n") }
         shown = line
       }
+      service = try await next(after: service, at: node)
+    }
+  }
+
+  /// Behind a load balancer, a node may respond that has yet to learn of the change.
+  private static func next(after service: JSON, at node: NodeConnection) async throws -> JSON {
+    let deadline = ContinuousClock.now + patience
+    while true {
       try await Task.sleep(for: .milliseconds(200))
-      service = try await node.poll("service.get", ["name": .string(first[cell: "name"])])
+      let latest = try await node.poll("service.get", ["name": .string(service[cell: "name"])])
+      let isStale = latest["revision"]?.intValue ?? 0 < service["revision"]?.intValue ?? 0
+      if !isStale || ContinuousClock.now > deadline { return latest }
     }
   }
 
@@ -103,21 +150,31 @@ struct ServiceProgress: ParsableArguments {
     return service["ready"] == service["desired"] && restarts(service) == restarts(first)
   }
 
-  private static func requireSuccess(of services: [JSON]) throws(CommandFailure) {
-    let bad = services.filter { !["running", "stopped"].contains($0[cell: "state"]) }
-    guard let first = bad.first else { return }
-    let reasons = bad.map { "service \($0[cell: "name"]) is \($0[cell: "state"]): \($0[cell: "reason"])" }
-    let name = first[cell: "name"]
-    let remedy =
-      first["previous_revision"] == nil
-      ? "correct the cause, and run `hero-supervisor service restart \(name)`"
-      : "correct the definition, or run `hero-supervisor service rollback \(name)`"
-    let outlook =
-      first[cell: "state"] == "halted"
-      ? "the copies that were not replaced keep running; \(remedy)"
-      : "the definition is stored, and the cluster keeps trying"
-    throw .failed(
-      reasons.joined(separator: "\n"),
-      hints: [outlook, "`hero-supervisor service logs \(name)` shows its output"])
+  static func isSuccess(_ service: JSON) -> Bool { ["running", "stopped"].contains(service[cell: "state"]) }
+
+  static func reason(forFailureOf service: JSON) -> String {
+    "service \(service[cell: "name"]) is \(service[cell: "state"]): \(service[cell: "reason"])"
   }
+
+  /// Returns `nil` if all services work.
+  /// - Parameter advisesRollback: `false` where a rollback would undo more than the failed change.
+  static func failure(of services: [JSON], advisesRollback: Bool = true) -> CommandFailure? {
+    let bad = services.filter { !isSuccess($0) }
+    if bad.isEmpty { return nil }
+    let hints = bad.flatMap { service in
+      let name = service[cell: "name"]
+      let remedy =
+        advisesRollback && service["previous_revision"] != nil
+        ? "correct the definition, or run `hero-supervisor service rollback \(name)`"
+        : "correct the cause, and run `hero-supervisor service restart \(name)`"
+      let outlook =
+        service[cell: "state"] == "halted"
+        ? "the copies that were not replaced keep running; \(remedy)"
+        : "the definition is stored, and the cluster keeps trying"
+      return [outlook, logHint(for: name)]
+    }
+    return .failed(bad.map(reason(forFailureOf:)).joined(separator: "\n"), hints: hints)
+  }
+
+  static func logHint(for name: String) -> String { "`hero-supervisor service logs \(name)` shows its output" }
 }

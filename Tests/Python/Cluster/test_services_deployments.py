@@ -164,7 +164,8 @@ def test_a_rollback_restores_only_the_program(node):
     assert node.call("service.get", name="web")["payload"] == IDLE
     node.cli("service", "restart", "web")
     assert node.call("service.get", name="web")["revision"] == 6
-    assert "no previous program" in node.cli("service", "rollback", "web", check=False).stderr
+    assert "revision 2, which was replaced" in node.cli("service", "rollback", "web").stderr
+    assert node.call("service.get", name="web")["env_vars"] == {"V": "2"}
 
 
 def test_a_runner_stops_its_pinned_services_last(shared, node):

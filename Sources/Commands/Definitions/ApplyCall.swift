@@ -1,0 +1,60 @@
+import JSONRPC
+import Supervisor
+import SupervisorClient
+import Terminal
+
+/// Sends files to `config.apply`, and words its errors in terms of those files.
+struct ApplyCall {
+  let definitions: AppliedFiles
+  let node: NodeConnection
+
+  /// The flags of the parameters that 0.5.0 refuses.
+  private static let newerFlags = ["adopt": "--adopt", "disown": "--disown", "services_only": "--undo-on-failure"]
+
+  /// - Parameter options: the parameters besides the definitions.
+  func send(_ options: JSONObject, isServicesOnly: Bool) async throws(CommandFailure) -> JSON {
+    var params = definitions.fields.overridden(by: options)
+    if isServicesOnly { params["services_only"] = true }
+    do throws(ClientError) { return try await Self.apply(params, at: node) } catch {
+      switch error {
+      case .rpc(ErrorCode.conflict, _, let data) where data?["owner"] != nil:
+        var failure = node.failure(error, calling: "config.apply")
+        failure.hints = ["to take it over, add `--adopt \(shellWord(data?["owner"]?.cell ?? ""))`"]
+        throw failure
+      case .rpc(ErrorCode.invalidParams, let message, let data):
+        let field = String((data?["field"]?.stringValue ?? "").trimmingPrefix("params."))
+        if let flag = Self.newerFlags[field] {
+          throw .usage("\(flag): \(message)", hints: ["it needs a node of 0.6.0 or later"])
+        }
+        let fault = JSONRPCError(code: ErrorCode.invalidParams, message: message, data: data).fault
+        if let fault { _ = try definitions.check(after: fault) }
+        throw .usage(message)
+      case .rpc(ErrorCode.notFound, _, let data):
+        var failure = node.failure(error, calling: "config.apply")
+        let uses = ["runner", "template"].compactMap { noun in
+          data?[noun].flatMap { definitions.use(of: noun, named: $0) }
+        }
+        failure.hints = uses + failure.hints
+        throw failure
+      case .rpc(ErrorCode.methodNotFound, _, _):
+        throw CommandFailure(message: "the node does not support apply; upgrade it", status: .refused)
+      default: throw node.failure(error, calling: "config.apply")
+      }
+    }
+  }
+
+  /// A node prunes a newer kind only if it gets its list, so empty ones are added, except those that it refuses.
+  private static func apply(_ params: JSONObject, at node: NodeConnection) async throws(ClientError) -> JSON {
+    var empty = DefinitionKind.all.filter { !$0.isKnownToAllClients && !params.keys.contains($0.list) }
+    while true {
+      var full = params
+      for kind in empty { full[kind.list] = kind.isSingle ? JSON.object(JSONObject()) : JSON.array([]) }
+      do throws(ClientError) { return try await node.client.call("config.apply", .object(full)) } catch {
+        guard case .rpc(ErrorCode.invalidParams, _, let data) = error, let field = data?["field"]?.stringValue,
+          let index = empty.map(\.list).firstIndex(of: String(field.trimmingPrefix("params.")))
+        else { throw error }
+        empty.remove(at: index)
+      }
+    }
+  }
+}
