@@ -46,15 +46,21 @@ final class NodeProgress {
   }
 
   /// Calls a method about the node, within what is left of the timeout.
-  func call(_ method: String) async throws(CommandFailure) -> JSON {
+  func call(_ method: String, with fields: JSONObject = [:]) async throws(CommandFailure) -> JSON {
     let left = timeout.map { $0 - start.duration(to: .now) }
     do throws(CommandFailure) {
       if let left, left <= .zero { throw timedOut }
-      return try await connection.call(method, ["node": .string(node)], timeout: left)
+      return try await connection.call(method, .object(fields.overridden(by: ["node": .string(node)])), timeout: left)
     } catch {
       line.clear()
       throw timeout.map { start.duration(to: .now) >= $0 - .milliseconds(10) } == true ? timedOut : error
     }
+  }
+
+  /// Throws once the timeout is over.
+  func checkTime(waitingFor subject: String) throws(CommandFailure) {
+    guard let timeout, start.duration(to: .now) >= timeout else { return }
+    throw CommandFailure(message: "timed out waiting for \(subject)", hints: timedOut.hints, status: .timeout)
   }
 
   private var timedOut: CommandFailure {

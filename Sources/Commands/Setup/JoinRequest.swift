@@ -38,6 +38,12 @@ struct JoinRequest {
   /// - Returns: as `source`, the address of this machine from which a member was reached.
   func check() async throws(CommandFailure) -> (usesPostgres: Bool, members: [NodeIsolation], source: SocketAddress?) {
     let answer = try await call(isDryRun: true, address: nil)
+    for name in answer["pinned_services"]?.strings ?? [] {
+      let text =
+        "service \(name) is pinned to the name of this node, and will start here without the former machine's files; "
+        + "restore them before you start the node, or join with another --name"
+      StandardStreams.error("warning: \(text.printable())\n")
+    }
     var reasons: [String] = []
     for seed in Self.seeds(in: answer) {
       let (source, problem) = await connect(to: seed)

@@ -67,6 +67,8 @@ extension SupervisorAPI {
         let seeds = JSON.array(await contacts().map { .string($0.address) })
         var answer: JSONObject = ["seeds": seeds, "store": joinSource?.usesPostgres == true ? "postgres" : "sqlite"]
         answer["isolation"] = await registry.survey.isolations().json
+        let pinned = registry.overrides.services.all.filter { $0.pin.node == node }
+        if !pinned.isEmpty { answer["pinned_services"] = JSON(strings: pinned.map(\.name.rawValue)) }
         if !isDryRun { answer["cluster"] = credentials }
         return .object(answer)
       },

@@ -15,7 +15,8 @@ def test_apply_config_adopts_and_disowns():
 
 
 def test_rebalance_moves_services():
-    with FakeNode({"cluster.rebalance": lambda params: {"moves": []}}) as node, Client(node.endpoint, "key") as client:
-        client.rebalance()
-        client.rebalance(services=True)
+    result = {"moves": [], "service_moves": [{"service": "web"}]}
+    with FakeNode({"cluster.rebalance": lambda params: result}) as node, Client(node.endpoint, "key") as client:
+        assert client.rebalance() == []
+        assert client.rebalance(services=True) == result["service_moves"]
     assert [params for _, params in node.calls] == [{"dry_run": False}, {"dry_run": False, "services": True}]

@@ -945,10 +945,10 @@ class Client:
     def rebalance(self, *, dry_run: bool = False, services: bool = False) -> list[dict[str, Any]]:
         """Spreads the queues evenly over the nodes. Returns the moves; one that failed has an `error`.
 
-        :param services: move a service. Each call moves only one.
+        :param services: spread the services instead. Each call makes only the first of the moves that it returns.
         """
         params = {"dry_run": dry_run, "services": True} if services else {"dry_run": dry_run}
-        return list((self.call("cluster.rebalance", params))["moves"])
+        return list((self.call("cluster.rebalance", params))["service_moves" if services else "moves"])
 
     def forget_node(self, node: str, *, dead: bool = False) -> None:
         """Forgets a node that is gone for good, with the jobs that only it has.
