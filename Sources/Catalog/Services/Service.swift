@@ -83,7 +83,7 @@ package struct Service: Hashable, Sendable {
 
   /// Like `revised`, but a return to the program of `previous` abandons an unfinished change. The copies that the change
   /// has not reached then keep running.
-  package func changed(to program: ServiceProgram, isSettled: Bool, at now: Timestamp) -> Service {
+  package func rolledBack(to program: ServiceProgram, isSettled: Bool, at now: Timestamp) -> Service {
     var result = revised(to: program, isSettled: isSettled, at: now)
     if !isSettled, let previous, previous.program.isSame(as: program) {
       result.current = ServiceRevision(id: previous.id, number: result.current.number, program: program)

@@ -66,7 +66,7 @@ package struct ServiceWriter: Sendable {
           "Service \"\(name)\" has no previous program that differs from its current one",
           data: ["service": .string(name.rawValue)])
       }
-      var result = present.changed(to: previous.program, isSettled: directory.isSettled(present), at: .now)
+      var result = present.rolledBack(to: previous.program, isSettled: directory.isSettled(present), at: .now)
       let size = previous.program.resources
       if size != present.current.program.resources { result.sizedAt = size.isEmpty ? 0 : Timestamp.now.milliseconds }
       return result
@@ -185,7 +185,7 @@ package struct ServiceWriter: Sendable {
     let program = wanted.current.program
     var result = present
     if !program.isSame(as: present.current.program) {
-      result = present.changed(to: program, isSettled: directory.isSettled(present), at: .now)
+      result = present.revised(to: program, isSettled: directory.isSettled(present), at: .now)
     }
     if program.resources != present.current.program.resources { result.sizedAt = wanted.sizedAt }
     (result.nodes, result.count) = (wanted.nodes, wanted.count)

@@ -118,6 +118,10 @@ struct AppliedChanges {
   }
 
   private func restore(_ changes: [JSON], of kind: DefinitionKind) async throws(CommandFailure) {
+    // Unlike an update, a rollback spares the copies that still have the former program. The update below does the rest.
+    for change in changes where change["kind"] == "service" && Self.replacesProgram(change) {
+      _ = try? await call.node.silent.call("service.rollback", ["name": change["name"] ?? .null])
+    }
     let entries = changes.map { change -> JSON in
       let fields = change["before"]?.objectValue ?? [:]
       return .object(kind.isSingle ? fields : fields.overridden(by: ["name": change["name"] ?? .null]))

@@ -48,12 +48,10 @@ def pids(node, name):
 
 def test_a_failure_names_all_that_has_changed(node):
     apply(node, shop(1))
-    kept = pids(node, "web")[1]
     error = apply(node, shop(2, "exit 1"), check=False).stderr
     assert "runner shop, template report, schedule nightly, service web, service bg" in error
     assert "apply the previous one" in error and "service logs bg" in error
-    apply(node, shop(1))
-    assert pids(node, "web")[1] == kept
+    assert "bg is running" in apply(node, shop(1)).stdout
 
 
 def test_a_failed_deployment_is_undone(node):

@@ -22,9 +22,9 @@ import Testing
         let (next, now) = (programs.randomElement(using: &random)!, Timestamp(milliseconds: Int64(step)))
         service.isStopped = isSettled && Int.random(in: 0..<5, using: &random) == 0
         service =
-          next == service.current.program
+          next != service.rollbackTarget?.program || Bool.random(using: &random)
           ? service.revised(to: next, isSettled: isSettled, at: now)
-          : service.changed(to: next, isSettled: isSettled, at: now)
+          : service.rolledBack(to: next, isSettled: isSettled, at: now)
         service = try #require(Service(name: service.name, body: service.body))
         isSettled = service.previous == nil || Bool.random(using: &random)
         if isSettled { settled.append(next) }
