@@ -166,6 +166,22 @@ def test_the_node_ends_the_leases_of_a_worker_that_cannot(node):
     assert wait_for_job(node, "once", "failed")["result"] == {"error": "the worker was stopped"}
 
 
+def test_a_requeued_job_starts_after_its_runner_has_left_and_returned(shared, node):
+    gates = shared.gates
+    node.call("runner.update", name="r", concurrency=2)
+    create(node, CLI, count=2, stop_grace=0)
+    submit(node, gates.job("first", "r"), gates.job("second", "r"))
+    wait_for("both jobs", lambda: {"first", "second"} <= set(gates.starts()))
+    node.call("service.update", name="w", node=node.name)
+    for owner in reversed(shared.nodes):
+        shared.move("r", owner)
+    node.call("service.scale", name="w", count=1)
+    wait_for("a requeued job", lambda: node.jobs(runner="r", status="queued"))
+    node.call("service.scale", name="w", count=2)
+    wait_for("its next start", lambda: sum(map(gates.starts().count, ("first", "second"))) == 3)
+    gates.open("first", "second")
+
+
 def test_jobs_that_wait_for_the_next_copy_are_no_problem(node, tmp_path):
     create(node, f"test -e {tmp_path}/slow && sleep 600; exec {CLI}", stop_grace=0)
     (tmp_path / "slow").touch()

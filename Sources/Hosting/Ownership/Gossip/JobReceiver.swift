@@ -410,10 +410,14 @@ actor JobReceiver: NodeActor {
       guard await self.local.runners[runner.name] === runner else { return }
       await runner.queue.markLoaded(runner.name)
       _ = await running.concurrentMap { instance, jobs in
+        _ = await jobs.concurrentMap { id in
+          // A job that the old instance has requeued goes first.
+          if (try? await instance.attemptEndsJob(id)) == false { await runner.queue.read(runner.name) }
+          await runner.queue.vacate(id, of: runner.name)
+        }
+        // A call that found the old instance may still have been storing a job.
         await instance.idle()
-        // Jobs that the old instance requeued meanwhile go first.
         await runner.queue.read(runner.name)
-        for id in jobs { await runner.queue.vacate(id, of: runner.name) }
       }
     }
     // Another runner that has left may still execute a job of this one, and would requeue it in a closed queue.
