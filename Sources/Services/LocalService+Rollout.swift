@@ -78,7 +78,7 @@ extension LocalService {
       replacement?.extra.take()?.release()
       guard canHalt, since.duration(to: .now) > Self.obstaclePatience else { return }
       obstructedRevision = revision.id
-      let error = "\(obstacle); the old copy keeps running"
+      let error = obstacle + (status?.hasLaunched == true ? "; the old copy keeps running" : "")
       return await halt(RolloutHalt(revisionID: revision.id, node: node, replica: number, error: error), of: service)
     }
     // A copy that still waits for its own resources is not worth keeping.

@@ -61,7 +61,9 @@ struct ClusterDrain: AsyncParsableCommand {
       }
       return status["idle"] == .bool(true)
     }
-    let arrivals = services.map { ServiceArrival(name: $0[cell: "name"], origin: node, node: connection) }
+    let arrivals = services.filter { $0["obstacle"]?.stringValue == nil }.map {
+      ServiceArrival(name: $0[cell: "name"], origin: node, node: connection)
+    }
     if waitServices { try await require(arrivals, progress) } else { await warn(about: arrivals) }
     StandardStreams.out(client.json ? status.pretty() : "drained \(node)\n")
   }

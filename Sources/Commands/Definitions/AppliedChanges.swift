@@ -94,11 +94,14 @@ struct AppliedChanges {
     leave(effective.filter { spared.contains(Self.name($0)) }, because: "changed by someone else since")
     let own = effective.filter { !spared.contains(Self.name($0)) }
     let (created, updated) = (own.filter { $0["action"] == "create" }, own.filter { $0["action"] != "create" })
-    leave(created.filter { $0["kind"] != "service" }, because: "new, and may be in use")
+    leave(created.filter { $0["kind"] == "runner" }, because: "new, and may be in use")
     leave(updated.filter { $0["abridged"] == true }, because: "too large for the node's response")
-    for change in created where change["kind"] == "service" {
+    for change in created where change["kind"] != "runner" {
+      let (method, params): (String, JSON) =
+        change["kind"] == "service"
+        ? ("service.delete", ["name": change["name"] ?? .null]) : ("runner.set_defaults", ["reset": true])
       do throws(CommandFailure) {
-        _ = try await call.node.poll("service.delete", ["name": change["name"] ?? .null])
+        _ = try await call.node.poll(method, params)
         deleted.append(change)
       } catch { leave([change], because: error.message) }
     }
@@ -109,9 +112,12 @@ struct AppliedChanges {
         restored += batch
       } catch { leave(batch, because: error.message) }
     }
-    let results = [("restored", restored), ("deleted again", deleted), ("not applied", deferred)]
+    let results = [
+      ("restored", restored), ("deleted again", deleted), ("not applied", deferred),
+      ("still owned by this file", changes.filter { $0["action"] == "adopt" }),
+    ]
     lines = results.filter { !$1.isEmpty }.map { "\($0): \(Self.names($1, atMost: .max))" } + lines
-    let gone = Set(deleted.map { $0[cell: "name"] })
+    let gone = Set(deleted.filter { $0["kind"] == "service" }.map { $0[cell: "name"] })
     let failed = outcomes.filter { !ServiceProgress.isSuccess($0) }.map { $0[cell: "name"] }
     return await lines + failures(amongRestored: restored)
       + failed.filter { !gone.contains($0) }.map(ServiceProgress.logHint)
@@ -128,9 +134,7 @@ struct AppliedChanges {
     }
     var params: JSONObject = ["name": call.definitions.fields["name"] ?? .null]
     params[kind.list] = kind.isSingle ? entries[0] : .array(entries)
-    let result = try await call.node.poll("config.apply", .object(params))
-    // A request cannot express defaults that set nothing.
-    if kind.isSingle, result["changes"]?.elements.isEmpty != false { throw .failed("it had no settings before") }
+    _ = try await call.node.poll("config.apply", .object(params))
   }
 
   private func failures(amongRestored restored: [JSON]) async -> [String] {

@@ -59,13 +59,13 @@ def test_a_failed_deployment_is_undone(node):
     old["schedules"]["old"] = {"runner": "shop", "cron": "@yearly", "command": "true"}
     apply(node, old)
     kept, new = pids(node, "web")[1], shop(2, "exit 1")
-    new["runners"]["extra"] = {}
+    new["runners"]["extra"], new["runner_defaults"] = {}, {"concurrency": 3}
     new["services"] |= {"fine": {"runner": "extra", "command": IDLE}}
     done = apply(node, new, "--undo-on-failure", "--prune", check=False)
     assert done.returncode == 1
     for line in (
         "restored: runner shop, service web, service bg",
-        "deleted again: service fine",
+        "deleted again: runner_defaults cluster, service fine",
         "not applied: template report, schedule nightly, schedule old",
         "not restored: runner extra",
     ):
