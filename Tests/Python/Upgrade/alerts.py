@@ -86,9 +86,11 @@ def check(store, old_binary):
         scene.expect(scene.break_schedule("by-old"))
         swap_versions()
         first.call("schedule.delete", name="by-old")
+        # A problem stays open while the node that reported it is down, and that may be the third.
+        scene.expect(resolution("by-old"))
         third.process.kill()
         third.process.wait()
-        scene.expect(resolution("by-old") + opening("node.failed", "n3") + scene.break_schedule("by-new"))
+        scene.expect(opening("node.failed", "n3") + scene.break_schedule("by-new"))
         swap_versions()
         first.call("schedule.delete", name="by-new")
         third.start()
