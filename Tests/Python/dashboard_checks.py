@@ -70,12 +70,13 @@ def logs_in(page):
     assert key not in page.browser.execute_script("return document.documentElement.outerHTML + location.href")
 
 
-def creates(page, name, payload):
+def creates(page, name, payload, timeout=0):
     page.go("#/new")
     identifier = page.find("//input[@name='id']")
     identifier.clear()
     identifier.send_keys(name)
     page.find("//textarea[@name='payload']").send_keys(payload)
+    page.browser.execute_script("document.querySelector('[name=timeout]').value = arguments[0]", timeout)
     page.click("Run")
     page.until("its page", lambda: page.browser.find_element(By.TAG_NAME, "h1").text == name)
 
@@ -91,8 +92,10 @@ def shows_failures(page):
 
 
 def follows_and_stops(page):
-    creates(page, "long", "for i in $(seq 9000); do echo line $i; sleep 0.1; done")
+    # On a busy machine, a page that keeps growing fast makes the browser ever slower.
+    creates(page, "long", "for i in $(seq 9000); do echo line $i; [ $i -lt 5 ] || sleep 1; done", timeout=3600)
     page.sees("running", "live", "line 3\n")
+    assert "runner default" not in page.text()
     seen = page.text().count("line ")
     page.until("more output", lambda: page.text().count("line ") > seen)
     page.picture("output", dark=True)
