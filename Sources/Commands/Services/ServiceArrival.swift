@@ -17,7 +17,8 @@ struct ServiceArrival {
     var (shown, hosts, lastProgress) = ("", Set<String>(), ContinuousClock.now)
     while let service = try await service(), let trouble = trouble(of: service) {
       let present = Set((service["copies"]?.elements ?? []).map { $0[cell: "node"] })
-      let isStuck = ["failing", "waiting", "halted"].contains(service[cell: "state"]) && !present.contains(origin)
+      let hasFailed = ["failing", "waiting", "halted"].contains(service[cell: "state"]) && !present.contains(origin)
+      let isStuck = hasFailed || remainsOnOrigin(service)
       if !isStuck || !present.isSubset(of: hosts) { lastProgress = .now }
       hosts.formUnion(present)
       if lastProgress.duration(to: .now) > Self.patience { return trouble }
@@ -37,6 +38,11 @@ struct ServiceArrival {
     }
   }
 
+  /// A service that fails on its new node goes back, and is healthy there.
+  private func remainsOnOrigin(_ service: JSON) -> Bool {
+    service["copies"]?.elements.contains { $0[cell: "node"] == origin && $0["state"] != "stopping" } == true
+  }
+
   /// Returns why the service does not work elsewhere; `nil` if it does, or should not run.
   func trouble(of service: JSON) -> String? {
     if service["stopped_by"] != nil || service["count"]?.intValue == 0 { return nil }
@@ -44,6 +50,7 @@ struct ServiceArrival {
     let healthy = copies.count { $0["state"] == "healthy" && $0[cell: "node"] != origin }
     let desired = Int(service["desired"]?.intValue ?? 0)
     if desired > 0, healthy >= desired, service["state"] != "failing", service["unproven"] != true { return nil }
+    if remainsOnOrigin(service) { return "service \(name) is still on \(origin), or has returned there" }
     return "service \(ServiceProgress.summary(of: service))" + (service["reason"]?.stringValue.map { " (\($0))" } ?? "")
   }
 }

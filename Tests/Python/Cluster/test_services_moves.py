@@ -158,6 +158,15 @@ def test_a_rebalance_spreads_services_on_request(cluster):
     assert "no service can move" in n2.cli("cluster", "rebalance", "--services").stdout
 
 
+def test_a_rebalance_fails_if_a_service_comes_back(cluster):
+    n1, n2, *_ = cluster.nodes
+    for name in "ab":
+        n1.call("service.create", name=name, runner="r", payload=f'[ "$HERO_NODE" = n1 ] && {IDLE}')
+        wait_for_state(n2, name, nodes=["n1"])
+    done = n2.cli("cluster", "rebalance", "--services", check=False)
+    assert done.returncode == 1 and "service a is still on n1, or has returned there" in done.stderr, done.stderr
+
+
 def test_a_machine_that_takes_a_pinned_name_is_warned(sandbox):
     first, second = Machine(sandbox, "n1"), Machine(sandbox, "db1")
     token = first.init()
