@@ -61,10 +61,8 @@ package struct Service: Hashable, Sendable {
   package var isMovable: Bool { isFloating && current.program.directory == nil }
 
   /// The revision whose program a rollback restores.
-  package var rollbackTarget: ServiceRevision? { lastRevision(differingFrom: current.program) }
-
-  private func lastRevision(differingFrom program: ServiceProgram) -> ServiceRevision? {
-    [previous, earlier].compactMap(\.self).first { !$0.program.isSame(as: program) }
+  package var rollbackTarget: ServiceRevision? {
+    [previous, earlier].compactMap(\.self).first { !$0.program.isSame(as: current.program) }
   }
 
   /// Returns the service with a new revision. One that never settled does not become `previous`, so the last good one

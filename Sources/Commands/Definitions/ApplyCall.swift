@@ -24,7 +24,7 @@ struct ApplyCall {
       case .rpc(ErrorCode.invalidParams, let message, let data):
         let field = String((data?["field"]?.stringValue ?? "").trimmingPrefix("params."))
         if let flag = Self.newerFlags[field] {
-          throw .usage("\(flag): \(message)", hints: ["it needs a node of 0.6.0 or later"])
+          throw .usage("\(flag): \(message)", hints: ["nodes before 0.6.0 do not support this flag"])
         }
         let fault = JSONRPCError(code: ErrorCode.invalidParams, message: message, data: data).fault
         if let fault { _ = try definitions.check(after: fault) }
