@@ -170,7 +170,20 @@ def is_restored(history, release, earlier, later):
     if version != version_at(history, release.start):
         return False
     replacements = launches(history, release, f"{copy}:{release.version}")
-    return release.is_disturbed or any(earlier.time < entry.time < later.time for entry in replacements)
+    if release.is_disturbed or any(earlier.time < entry.time < later.time for entry in replacements):
+        return True
+    return is_undone_while_stopping(history, release, copy, version)
+
+
+def is_undone_while_stopping(history, release, copy, version):
+    """The service that works is undone at any point of its update, so one of its copies may get no successor."""
+    service = copy.removeprefix(SERVICE).partition(":")[0]
+
+    def copies(version):
+        found = launches(history, release, f"{SERVICE}{service}:(.*:)?{version}")
+        return {entry.job.rpartition(":")[0] for entry in found}
+
+    return service != release.flaw and copies(version) - copies(release.version) == {copy}
 
 
 def can_differ(choices, used=frozenset()):
