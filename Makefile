@@ -127,7 +127,8 @@ test-dist: dist  ## Test the packages and deploy/ with real parts (needs root; O
 install: $(if $(BINARIES),,release)  ## Install the binaries, man pages and systemd units under DESTDIR
 	install -D -m 755 $(PROGRAMS)/hero-supervisor $(DESTDIR)/usr/local/bin/hero-supervisor
 	install -D -m 755 $(PROGRAMS)/hero-launcher $(DESTDIR)/usr/local/bin/hero-launcher
-	install -d $(DESTDIR)/usr/local/share/man/man1
+	install -D -m 755 deploy/hero-container $(DESTDIR)/usr/local/bin/hero-container
+	install -D -m 644 -t $(DESTDIR)/usr/local/share/man/man1 deploy/hero-container.1
 	$(PROGRAMS)/hero-supervisor manual $(DESTDIR)/usr/local/share/man/man1
 	install -D -m 644 -t $(DESTDIR)/etc/systemd/system deploy/*.service
 	install -D -m 644 deploy/hero-supervisor.sysusers $(DESTDIR)/usr/local/lib/sysusers.d/hero-supervisor.conf

@@ -9,49 +9,61 @@ import shutil
 from pathlib import Path
 
 import pytest
-from containers import ROOT, artifact, run
+from containers import ROOT, artifact, attempt, run
 from live_nodes import Node, Sandbox, job, wait_for
+from podman_checks import IMAGE, SERVER, STOPS
 
-IMAGE = "docker.io/library/alpine:3"
+NEWER_IMAGE = "localhost/newer:1"
+NAMES_IMAGE = f"--env=HERO_IMAGE={IMAGE}"
 AS_USER = ["setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups"]
 
 
 def blocks(path):
     text = (ROOT / "docs/guides/environments.md").read_text().replace("/srv", str(path))
+    text = text.replace("/usr/bin/hero-", f"{path}/bin/hero-")
     return re.findall(r"```\w+\n(.*?)```", text, re.S)
 
 
-def make_image(path):
-    """Returns an archive of BusyBox under the name of the guide's image."""
-    container, archive = run("buildah", "from", "scratch"), f"docker-archive:{path}/image.tar"
+def make_image(archive, name=IMAGE, release="image"):
+    """Writes an archive of BusyBox under the name of an image."""
+    container = run("buildah", "from", "scratch")
     root = Path(run("buildah", "mount", container))
     run("install", "-D", "/bin/busybox", root / "bin/busybox")
     run("chroot", root, "/bin/busybox", "--install", "-s", "/bin")
     # Real images have files of other users, whom the node's user cannot map.
-    run("install", "-D", "-g", "42", "/dev/stdin", root / "etc/os-release", input="ID=image\n")
-    run("buildah", "commit", "--rm", container, f"{archive}:{IMAGE}")
+    run("install", "-D", "-g", "42", "/dev/stdin", root / "etc/os-release", input=f"ID={release}\n")
+    run("buildah", "config", "--env=PATH=/image:/bin", "--env=HOME=/image", "--env=LANG=image", container)
+    run("buildah", "commit", "--rm", container, f"docker-archive:{archive}:{name}")
     return archive
+
+
+def as_user(path, *command):
+    """Returns a command that runs as the node's user, with the guide's HOME."""
+    return [*AS_USER, "env", "-i", f"PATH={path}/bin:/usr/bin:/bin", f"HOME={path}/images", *command]
 
 
 @pytest.fixture(scope="module")
 def node(binary):
     with Sandbox() as sandbox:
         path = sandbox.path
-        create, virtualenv, _, pull, script, container, _ = blocks(path)
+        create, virtualenv, _, pull, container, _ = blocks(path)
         shutil.copytree(binary.parent, path / "bin")
-        (path / "in-container").write_text(script)
-        (path / "home").mkdir(0o700)
+        shutil.copytree(binary.parents[1] / "lib", path / "lib")
+        executors = json.loads(virtualenv)["executors"] | json.loads(container)["executors"]
+        program, action, payload = executors["container"]["command"]
+        executors["alpine"] = executors["container"] | {"command": [program, action, "--image", IMAGE, payload]}
         config = {
-            "executors": json.loads(virtualenv)["executors"] | json.loads(container)["executors"],
+            "executors": executors,
             "runners": [{"name": "default", "concurrency": 2, "on_node_loss": "fail"}],
             "jobs": {"confine": True, "kill_grace_seconds": 2},
         }
-        node, archive = Node(sandbox, path / "bin" / binary.name, "n1", config), make_image(path)
+        node = Node(sandbox, path / "bin" / binary.name, "n1", config)
+        archive, newer = make_image(path / "image.tar"), make_image(path / "a newer.tar", NEWER_IMAGE, "newer")
         run("chown", "-R", "nobody:", path)
-        # Podman's pause process and locks end with the namespaces.
-        private = shlex.split("""unshare --pid --fork --mount-proc sh -ec 'mount -t tmpfs x /dev/shm; "$@"' sh""")
-        variables = ["PATH=/usr/bin:/bin", f"HOME={path}/home", f"XDG_RUNTIME_DIR={path}/home"]
-        run(*private, *AS_USER, "env", "-i", *variables, "sh", "-ec", create + pull.replace(IMAGE, archive), cwd=path)
+        run(*as_user(path, "sh", "-ec", create), cwd=path)
+        pull = pull.replace(IMAGE, f"docker-archive:{archive}").replace("hero-supervisor", "nobody")
+        run("sh", "-ec", pull, env={"PATH": f"{path}/bin:/usr/sbin:/usr/bin"})
+        run(*as_user(path, "hero-container", "load", newer.name), cwd=path)
         yield node.start(AS_USER)
 
 
@@ -91,6 +103,128 @@ def test_files_variables_and_status(node):
     assert (path / "out").read_text() == "text\ntext\n"
 
 
+def run_job(node, *arguments, executor="container"):
+    done = node.cli("job", "run", "--runner=default", f"--executor={executor}", *arguments)
+    assert done.stderr == ""
+    return done.stdout
+
+
+def make_directory(node, name):
+    directory = node.sandbox.path / name
+    run(*AS_USER, "mkdir", directory)
+    return directory
+
+
+def lines(file):
+    return file.read_text().splitlines() if file.exists() else []
+
+
+@contextlib.contextmanager
+def service(node, name, *arguments):
+    node.cli(
+        "service", "create", name, "--runner=default", "--executor=container", "--no-wait", NAMES_IMAGE, *arguments
+    )
+    try:
+        yield
+    finally:
+        node.cli("service", "delete", name)
+    wait_for(lambda: f"the end of {leftovers(node)}", lambda: not leftovers(node))
+
+
+def test_variables_arrive_as_text(node):
+    text = 'it\'s "$(a)" `b` \\n *\n\nü '
+    # The wrapper has variables named `image` and `state`, and Podman would obey the last.
+    variables = {"DB_HOST": text, "image": "", "state": "-x", "TZ": "UTC0", "CONTAINERS_STORAGE_CONF": "/missing"}
+    options = [f"--env={name}={value}" for name, value in (variables | {"PATH": "/host", "LANG": "C"}).items()]
+    script = "printf '%s|' " + " ".join(f'"${{{name}?}}"' for name in [*variables, "PATH", "HOME", "LANG", "1", "2"])
+    seen = run_job(node, NAMES_IMAGE, *options, f"--arg={text}", "--arg=--image", f"{script} >/dev/stdout")
+    assert seen.split("|")[:-1] == [*variables.values(), "/image:/bin", "/image", "image", text, "--image"]
+
+
+def test_a_secret_is_in_no_command_line_or_file(node):
+    value = os.urandom(16).hex()
+    node.call("secret.set", runner="default", name="password", value=value)
+    directory = make_directory(node, "secret")
+    options = ["--secret-env=DB_PASSWORD=password", f"--directory={directory}"]
+    with service(node, "secret", *options, 'echo "$DB_PASSWORD" >seen; exec sleep 600'):
+        assert wait_for("the secret", lambda: lines(directory / "seen")) == [value]
+        assert value not in run("ps", "-eww", "-o", "args")
+        assert attempt("grep", "-rlF", "--devices=skip", value, node.data / "work").stdout == ""
+
+
+def test_a_directory_works_twice_and_gets_no_state(node):
+    directory = make_directory(node, "a b:c,d")
+    script = 'echo run >>runs; ls -A; cp runs "$HERO_WORKSPACE"'
+    for _ in range(2):
+        assert run_job(node, NAMES_IMAGE, f"--directory={directory}", script) == "runs\n"
+    with service(node, "twice", f"--directory={directory}", "--count=2", "echo copy >>runs; exec sleep 600"):
+        wait_for("both copies", lambda: lines(directory / "runs") == ["run", "run", "copy", "copy"])
+        assert os.listdir(directory) == ["runs"]
+
+
+@pytest.mark.parametrize("target", STOPS)
+def test_a_service_gets_one_signal_and_the_grace_period(node, target):
+    directory, (command, expected) = make_directory(node, target), STOPS[target]
+    (directory / "server").write_text(SERVER)
+    with service(node, target, f"--directory={directory}", f"--stop-target={target}", "--stop-grace=10m", command):
+        wait_for("the server", lambda: lines(directory / "log"))
+        if target == "main":
+            node.cli("service", "signal", target, "HUP")
+            wait_for("the signal", lambda: lines(directory / "reloads") == ["HUP"])
+    assert sorted(lines(directory / "log")) == expected
+
+
+def test_a_rollback_restores_the_image(node):
+    log = make_directory(node, "rollback") / "log"
+    with service(node, "rollback", f"--directory={log.parent}", "cat /etc/os-release >>log; exec sleep 600"):
+        wait_for("the first image", lambda: lines(log) == ["ID=image"])
+        node.cli("service", "update", "rollback", "--no-wait", f"--env=HERO_IMAGE={NEWER_IMAGE}")
+        wait_for("the newer image", lambda: lines(log) == ["ID=image", "ID=newer"])
+        node.cli("service", "rollback", "rollback", "--no-wait")
+        wait_for("the first image again", lambda: lines(log) == ["ID=image", "ID=newer", "ID=image"])
+
+
+def test_the_executor_can_fix_the_image(node):
+    assert run_job(node, f"--env=HERO_IMAGE={NEWER_IMAGE}", "cat /etc/os-release", executor="alpine") == "ID=image\n"
+
+
+def test_running_needs_no_writable_home(node):
+    path, directory = node.sandbox.path, make_directory(node, "read-only")
+    read_only = ["unshare", "--mount", "sh", "-ec", 'mount --bind -o ro "$0" "$0"; exec "$@"', path / "images"]
+    (directory / "a script").write_text("cat /etc/os-release")
+    command = as_user(path, "hero-container", "run", "--image", IMAGE, "a script")
+    assert run(*read_only, *command, cwd=directory) == "ID=image"
+
+
+def test_list_and_remove(node):
+    path = node.sandbox.path
+    program = as_user(path, f"HOME={make_directory(node, 'another home')}", "hero-container")
+    run(*program, "load", path / "image.tar")
+    assert "alpine" in run(*program, "list")
+    run(*program, "remove", IMAGE)
+    assert "alpine" not in run(*program, "list")
+
+
+@pytest.mark.parametrize(
+    ("arguments", "status", "message"),
+    [
+        ([], 2, "name a command"),
+        (["start"], 2, "unknown command start"),
+        (["pull"], 2, "pull takes one image"),
+        (["load", "missing.tar"], 2, "cannot read the archive missing.tar"),
+        (["run", "--image"], 2, "--image needs the name of an image"),
+        (["run", "--rm", "/etc/passwd"], 2, "run has no option --rm"),
+        (["run", "--image", IMAGE, "missing"], 2, "the script missing is not a file"),
+        (["run", "/etc/passwd"], 2, "set the variable HERO_IMAGE"),
+        (["run", "--image", "localhost/other", "/etc/passwd"], 125, "run: hero-container pull localhost/other"),
+        (["run", "--image", "--privileged", "/etc/passwd"], 125, "cannot start image --privileged"),
+    ],
+)
+def test_errors(node, arguments, status, message):
+    done = attempt(*as_user(node.sandbox.path, "hero-container", *arguments), cwd=node.sandbox.path)
+    assert done.returncode == status and message in done.stderr, done
+
+
 def test_the_end_of_one_container_spares_another(node):
     start(node, "long", "sleep 600")
     node.cli("job", "run", "--runner=default", "--executor=alpine", "true")
@@ -113,4 +247,4 @@ def test_no_container_remains(node, end):
     assert node.call("job.status", job_id=end)["status"] == ("timeout" if end == "timeout" else "failed")
     wait_for(lambda: f"the end of {leftovers(node)}", lambda: not leftovers(node))
     assert str(node.sandbox.path) not in Path("/proc/mounts").read_text()
-    assert list(node.sandbox.path.glob("images/overlay-containers/*/userdata")) == []
+    assert list(node.sandbox.path.glob("images/**/overlay-containers/*/userdata")) == []

@@ -80,6 +80,7 @@ def test_make_install(tmp_path):
     assert (tmp_path / "usr/local/lib/sysusers.d/hero-supervisor.conf").exists()
     assert (tmp_path / "usr/local/share/hero-supervisor/drop-ins/sandbox.conf").exists()
     assert (tmp_path / "etc/systemd/system/hero-worker@.service").exists()
+    assert "usage:" in run(tmp_path / "usr/local/bin/hero-container", "--help")
     unit = (tmp_path / "etc/systemd/system/hero-supervisor.service").read_text()
     program = unit.split("ExecStart=/")[1].split()[0]
     assert run(tmp_path / program, "--version") in artifact("*.deb").name
