@@ -115,7 +115,17 @@ package actor ProblemChecks: NodeActor {
       (busyRunners, checksUntilSearch) = (names, total / Self.runnersPerCheck)
     }
     let known = announced.union(ownProblems.map(\.problem).subjectsByKind[.queueUnserved] ?? [])
-    return await localJobs.unservedQueues(among: busyRunners, known: known)
+    return await localJobs.unservedQueues(among: busyRunners, known: known) { [busyRunners] in
+      await self.servedElsewhere(among: busyRunners)
+    }
+  }
+
+  /// A leased job stays on its node when its runner moves, and a busy worker calls the new owner only afterwards.
+  private func servedElsewhere(among runners: [RunnerName]) async -> Set<RunnerName> {
+    let answers = await router.askAll(view.ownership.peers, within: .seconds(1)) {
+      try await $0.call(Calls.workers, runners)
+    }
+    return Set(answers.values.joined().filter { $0.isConnected || !$0.running.isEmpty }.map(\.id.runner))
   }
 
   /// All nodes use one subject, so that an outage is one problem.

@@ -8,11 +8,15 @@ extension LocalJobs {
   /// Finds those of these runners whose queue has ready jobs that nothing can execute, however long they wait.
   /// A pause or a stop is deliberate, and so is no problem.
   /// - Parameter known: the runners for which this problem is open already.
-  func unservedQueues(among names: [RunnerName], known: Set<String> = []) async -> [Problem] {
+  /// - Parameter servedElsewhere: returns the runners whose workers are still with a former owner.
+  func unservedQueues(
+    among names: [RunnerName], known: Set<String>, servedElsewhere: @Sendable () async -> Set<RunnerName>
+  ) async -> [Problem] {
     // A worker's long poll may still hang at the former owner.
     let awaitsWorkers = local.lastAdoption.withLock { $0 }.map { $0.duration(to: .now) < Self.workerPatience } ?? false
     if local.overrides.isHeld || services.lifecycle.isPausedForMove { return [] }
     var problems: [Problem] = []
+    var elsewhere: Set<RunnerName>?
     let hosted = await local.runners
     let waiting = names.compactMap { hosted[$0] }
     for runners in Dictionary(grouping: waiting, by: \.queue.name).values {
@@ -30,6 +34,8 @@ extension LocalJobs {
         for runner in active {
           if !known.contains(runner.name.rawValue), await missingWorker(for: needs, runner) != nil {
             if await awaitsWorkers ? true : isBetweenCopies(runner) { break }
+            if elsewhere == nil { elsewhere = await servedElsewhere() }
+            if elsewhere?.contains(runner.name) == true { break }
           }
           guard let (reason, remedy) = await obstacle(to: needs, at: runner) else { break }
           let cause = await ownJob(of: runner, with: needs).map { MessageText.naming($0, in: reason) } ?? reason
