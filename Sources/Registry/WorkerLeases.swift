@@ -148,25 +148,45 @@ package actor WorkerLeases: NodeActor {
     _ = try await askHolder(of: lease) { try await $0.call(Calls.reportWork, (lease, report, next: nil)) }
   }
 
-  /// Ends the leases of a worker service's process that is gone. Any that cannot be ended within seconds will expire.
+  /// Ends the leases of a worker service's process that is gone. Returns within seconds, and keeps trying for an hour
+  /// where their node or the store is unavailable.
   /// - Parameter isPlanned: whether the node has stopped the process. Otherwise its jobs count as lost.
   package func end(_ leases: [WorkLease], isPlanned: Bool) async {
-    await services.loop.withTimeout(.seconds(5)) {
-      _ = await leases.concurrentMap { await self.end($0, isPlanned: isPlanned) }
+    let rest = await tryToEnd(leases, isPlanned: isPlanned)
+    if rest.isEmpty { return }
+    services.logger.warning("cannot yet end the leases of a worker that is gone", metadata: ["jobs": "\(rest.count)"])
+    services.tasks.start { [loop = services.loop] in
+      let deadline = ContinuousClock.now + .seconds(3600)
+      var rest = rest
+      while !rest.isEmpty, ContinuousClock.now < deadline, (try? await loop.sleep(for: .seconds(1))) != nil {
+        rest = await self.tryToEnd(rest, isPlanned: isPlanned)
+      }
     }
   }
 
-  private func end(_ lease: WorkLease, isPlanned: Bool) async {
+  /// Returns the leases that may not have ended.
+  private func tryToEnd(_ leases: [WorkLease], isPlanned: Bool) async -> [WorkLease] {
+    let ends = await leases.concurrentMap { [loop = services.loop] lease in
+      await loop.withTimeout(.seconds(5)) { await self.tryToEnd(lease, isPlanned: isPlanned) }
+    }
+    return zip(leases, ends).filter { $1 != true }.map(\.0)
+  }
+
+  private func tryToEnd(_ lease: WorkLease, isPlanned: Bool) async -> Bool {
     do throws(SupervisorError) {
-      if isPlanned { return try await interrupt(lease) }
-      try await askHolder(of: lease) { [view] holder in
-        if view.ownership.supports(.workerTracking, holder.name) { try await holder.call(Calls.reportLoss, lease) }
+      if isPlanned {
+        try await interrupt(lease)
+      } else {
+        try await askHolder(of: lease) { [view] holder in
+          if view.ownership.supports(.workerTracking, holder.name) { try await holder.call(Calls.reportLoss, lease) }
+        }
       }
     } catch .leaseOver {
     } catch {
-      services.logger.warning(
-        "cannot end the lease of a worker that is gone", metadata: ["job": "\(lease.job)", "reason": "\(error)"])
+      services.logger.debug("cannot end a lease", metadata: ["job": "\(lease.job)", "reason": "\(error)"])
+      return false
     }
+    return true
   }
 
   /// Ends the lease of a job that its worker has killed because it could not renew the lease.

@@ -187,12 +187,38 @@ def test_jobs_that_wait_for_the_next_copy_are_no_problem(node, tmp_path):
     (tmp_path / "slow").touch()
     node.call("service.restart", name="w")
     wait_for("the new copy", lambda: "to ask for jobs" in (node.call("service.get", name="w")["reason"] or ""))
-    settled(node, "register_runner", name="idle", queue="idle")
-    settled(node, "runner.update", name="idle", workers="remote")
     submit(node, job("patient", "r"))
-    submit(node, job("unserved", "idle"))
-    assert [row["subject"] for row in wait_for("a problem", lambda: problems(node, "queue_unserved"))] == ["idle"]
-    settled(node, "stop_runner", actor_id="idle", force=True)
+    assert_only_a_later_queue_is_unserved(node, "idle")
+
+
+def test_jobs_that_wait_for_a_busy_worker_are_no_problem_after_a_move(shared, node):
+    create(node, DEAF, node="n2", stop_grace=0)
+    submit(node, job("long", "r"), job("behind", "r"))
+    wait_for_job(node, "long", "running")
+    shared.move("r", shared.nodes[1])
+    assert_only_a_later_queue_is_unserved(node, "other")
+
+
+def assert_only_a_later_queue_is_unserved(node, name):
+    settled(node, "register_runner", name=name, queue=name)
+    settled(node, "runner.update", name=name, workers="remote")
+    submit(node, job(f"unserved-{name}", name))
+    assert [row["subject"] for row in wait_for("a problem", lambda: problems(node, "queue_unserved"))] == [name]
+    settled(node, "stop_runner", actor_id=name, force=True)
+    settled(node, "remove_runner", actor_id=name)
+    wait_for("its end", lambda: not problems(node, "queue_unserved"))
+
+
+def test_the_leases_of_a_dead_worker_end_once_their_node_is_back(shared, node):
+    create(node, DEAF, node="n2", stop_grace=0)
+    submit(node, job("stranded", "r"))
+    wait_for_job(node, "stranded", "running", 1)
+    pid = wait_for_state(node, "w")["copies"][0]["pid"]
+    shared.kill(node)
+    os.kill(pid, signal.SIGKILL)
+    wait_for("the first try", lambda: "left 1 unfinished job" in str(shared.nodes[1].call("service.logs", name="w")))
+    shared.start(node)
+    wait_for_job(node, "stranded", "running", 2)
 
 
 def test_an_update_to_a_program_that_only_submits_continues_with_a_warning(sandbox):
