@@ -66,7 +66,10 @@ struct ApplyCommand: AsyncParsableCommand {
     try await show(first, of: call, except: [])
     if dryRun || progress.noWait { return }
     try await AppliedChanges(first, of: call, isStaged: isStaged, isQuiet: client.json).awaitServices(shown: shown)
-    guard first["changes"]?.elements.contains(where: { $0["deferred"] == true }) == true else { return }
+    let deferred = (first["changes"]?.elements ?? []).filter { $0["deferred"] == true }
+    if deferred.isEmpty { return }
+    // The node warns if a call adopts nothing. The name of applications also permits creating their deleted schedules.
+    if adopt != "application", !deferred.contains(where: { $0["action"] == "adopt" }) { options["adopt"] = nil }
     let rest = try await call.send(options, isServicesOnly: false)
     try await show(rest, of: call, except: shown)
     try await AppliedChanges(rest, of: call, isStaged: false, isQuiet: client.json).awaitServices(shown: shown)

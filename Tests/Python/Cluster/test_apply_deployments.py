@@ -149,6 +149,13 @@ def test_definitions_change_their_owner(node):
     assert not node.call("schedule.get", name="nightly").get("owner")
 
 
+def test_an_adoption_in_the_first_stage_causes_no_warning_in_the_second(node):
+    file = shop(1)
+    apply(node, file | {"templates": {}, "schedules": {}})
+    done = apply(node, file | {"name": "store"}, "--adopt", "shop", "--undo-on-failure")
+    assert "create schedule nightly" in done.stdout and "was applied under" not in done.stderr
+
+
 def test_an_application_keeps_its_schedules(node):
     node.call("register_runner", name="mail", queue="mail", workers="remote")
     app = App("mail", endpoint=node.address, key=KEY)
