@@ -196,6 +196,17 @@ def test_running_needs_no_writable_home(node):
     assert run(*read_only, *command, cwd=directory) == "ID=image"
 
 
+def test_root_leaves_no_cgroup_or_mount(node):
+    path, directory = node.sandbox.path, make_directory(node, "root")
+    program = ["env", "-i", f"HOME={directory}", path / "bin/hero-container"]
+    run(*program, "load", path / "image.tar")
+    (directory / "script").write_text("true")
+    before = set(Path("/sys/fs/cgroup").glob("**/libpod-*"))
+    run(*program, "run", "--image", IMAGE, "script", cwd=directory)
+    assert set(Path("/sys/fs/cgroup").glob("**/libpod-*")) <= before
+    assert str(path) not in Path("/proc/mounts").read_text()
+
+
 def test_list_and_remove(node):
     path = node.sandbox.path
     program = as_user(path, f"HOME={make_directory(node, 'another home')}", "hero-container")
