@@ -17,7 +17,7 @@ FailureAction=poweroff-force
 Wants=basic.target
 [Service]
 Type=oneshot
-ExecStart=/usr/bin/python3 /root/package_checks.py {checks}
+ExecStart=/usr/bin/python3 /root/{command}
 StandardOutput=file:/dev/ttyS1
 StandardError=inherit
 """
@@ -34,11 +34,16 @@ def machine_image(suite):
     return derive(system, install(dependencies))
 
 
+def mount(image, engine):
+    """Returns the root directory of a copy of the image."""
+    container = run("buildah", "from", "--pull-never", image)
+    engine.callback(run, "buildah", "rm", container)
+    return Path(run("buildah", "mount", container))
+
+
 @pytest.mark.parametrize("suite", SUITES)
 def test_service(suite, engine, tmp_path):
-    container = run("buildah", "from", "--pull-never", machine_image(suite))
-    engine.callback(run, "buildah", "rm", container)
-    root, disk = Path(run("buildah", "mount", container)), tmp_path / "disk"
+    root = mount(machine_image(suite), engine)
     # Uncompressed, because an emulated CPU is slow.
     run("dpkg-deb", "--raw-extract", artifact("*.deb"), tmp_path / "package")
     run("sed", "-i", "s/^Version: .*/&+1/", tmp_path / "package/DEBIAN/control")
@@ -47,14 +52,19 @@ def test_service(suite, engine, tmp_path):
     for script in ("machine_checks.py", "Dist/package_checks.py", "Dist/unit_checks.py", "Dist/upgrade_checks.py"):
         shutil.copy(ROOT / "Tests/Python" / script, root / "root")
     shutil.copy(ROOT / "docs/guides/workers.md", root / "root")
-    (root / "etc/systemd/system/checks.service").write_text(UNIT.format(checks=os.environ.get("HERO_CHECKS", "")))
+    run_checks(suite, root, f"package_checks.py {os.environ.get('HERO_CHECKS', '')}", engine, tmp_path / "disk")
+
+
+def run_checks(name, root, command, engine, disk):
+    """Boots a machine from `root`, and runs a Python script in its /root. `name` names the logs."""
+    (root / "etc/systemd/system/checks.service").write_text(UNIT.format(command=command))
     (root / "etc/hosts").write_text("127.0.0.1 localhost\n")
     (root / "etc/hostname").write_text("localhost\n")
     run("mke2fs", "-q", "-t", "ext4", "-d", root, disk, "4G")
     engine.callback(disk.unlink)
 
     has_kvm = os.access("/dev/kvm", os.W_OK) and re.search(r"\b(vmx|svm)\b", Path("/proc/cpuinfo").read_text())
-    console, report = CACHE / f"{suite}-console.log", CACHE / f"{suite}-checks.log"
+    console, report = CACHE / f"{name}-console.log", CACHE / f"{name}-checks.log"
     run(
         "qemu-system-x86_64", "-accel", "kvm" if has_kvm else "tcg", "-m", "1G", "-nodefaults", "-no-reboot",
         "-display", "none", "-drive", f"file={disk},format=raw,if=none,id=disk,cache=unsafe",
