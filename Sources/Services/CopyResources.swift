@@ -24,6 +24,8 @@ final class CopyResources: @unchecked Sendable {
   var held: ResourceAmounts { slot?.claim.size ?? ResourceAmounts() }
   /// Whether they would be free if all jobs ended.
   var couldFit: Bool { slots.allocator.couldFit(claim) }
+  /// Whether it waits only for short jobs.
+  var expectsRoom: Bool { isWaiting && slots.allocator.withoutShortJobs().hasRoom(for: claim) }
 
   /// Names the jobs and the other services that hold what it waits for.
   var holders: String? {

@@ -11,7 +11,8 @@ extension LocalService {
   func observation() async -> ServicePlacement.Observation {
     let condition = await condition()
     return ServicePlacement.Observation(
-      condition: condition, hasLaunched: await statuses().contains { $0.hasLaunched })
+      condition: condition, hasLaunched: await statuses().contains { $0.hasLaunched },
+      expectsRoom: replicas.values.contains { $0.resources?.expectsRoom == true })
   }
 
   private func condition() async -> ServicePlacement.Observation.Condition {

@@ -4,15 +4,17 @@ import Cluster
 struct NodeAdmission: Sendable {
   /// The resources that are free for them.
   var room: ResourceAmounts
+  /// Those that will be free once its short jobs have ended.
+  var laterRoom: ResourceAmounts
   /// For each service that was named, in order: what else would keep it from starting.
   let obstacles: [String?]
 }
 
 extension NodeAdmission: WireValue {
-  func encode(into writer: inout WireWriter) { writer.add(each: room, obstacles) }
+  func encode(into writer: inout WireWriter) { writer.add(each: room, laterRoom, obstacles) }
 
   init(from reader: inout WireReader) throws(MalformedWire) {
-    (room, obstacles) = try reader.values()
+    (room, laterRoom, obstacles) = try reader.values()
     // A later version may add fields.
     while reader.remaining > 0 { _ = try reader.integer(UInt8.self) }
   }
@@ -30,19 +32,27 @@ struct Admissions {
   }
 
   /// Returns why a node could not run that many copies of a service; by default, all.
-  func refusal(of name: ServiceName, at node: NodeName, copies: Int? = nil) -> String? {
+  /// - Parameter mayWait: whether the copies may have to wait for short jobs.
+  func refusal(of name: ServiceName, at node: NodeName, copies: Int? = nil, mayWait: Bool = false) -> String? {
     guard let service = services[name], let response = responses[node] else { return "it does not respond" }
     let size = service.size.times(copies ?? service.count)
-    return response.obstacles[service.index] ?? (size.fits(in: response.room) ? nil : "it does not have \(size) free")
+    let room = mayWait ? response.laterRoom : response.room
+    return response.obstacles[service.index] ?? (size.fits(in: room) ? nil : "it does not have \(size) free")
   }
 
-  /// Chooses the first node that can run all copies of a service, or else the first that can run one.
-  mutating func place(_ name: ServiceName, among nodes: [NodeName]) -> NodeName? {
-    guard let service = services[name],
-      let node = nodes.first(where: { refusal(of: name, at: $0) == nil })
-        ?? nodes.first(where: { refusal(of: name, at: $0, copies: 1) == nil })
+  /// Chooses the first node that can run all copies of a service, or else the first that can run one. In each case, it
+  /// prefers a node on which they need not wait.
+  mutating func place(_ name: ServiceName, among nodes: [NodeName], mayWait: Bool = true) -> NodeName? {
+    func first(copies: Int?) -> NodeName? {
+      nodes.first { refusal(of: name, at: $0, copies: copies) == nil }
+        ?? nodes.first { refusal(of: name, at: $0, copies: copies, mayWait: mayWait) == nil }
+    }
+    guard let service = services[name], let node = first(copies: nil) ?? first(copies: 1),
+      var response = responses[node]
     else { return nil }
-    if let room = responses[node]?.room { responses[node]?.room = room.subtracting(service.size.times(service.count)) }
+    let size = service.size.times(service.count)
+    (response.room, response.laterRoom) = (response.room.subtracting(size), response.laterRoom.subtracting(size))
+    responses[node] = response
     return node
   }
 }

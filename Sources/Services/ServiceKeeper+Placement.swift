@@ -31,7 +31,7 @@ extension ServiceKeeper {
     for service in leaving {
       // A copy may have started meanwhile.
       guard let (placement, review) = await review(service),
-        let target = admissions.place(service.name, among: review.targets)
+        let target = admissions.place(service.name, among: review.targets, mayWait: review.mayWaitThere)
       else { continue }
       logger.notice(
         "moving a service that cannot run here", metadata: ["service": "\(service.name)", "node": "\(target)"])
@@ -62,7 +62,9 @@ extension ServiceKeeper {
 
   func admission(of names: [ServiceName], ids: [Int]) async -> NodeAdmission {
     let obstacles = await Array(zip(names, ids)).concurrentMap { await self.obstacle(toAdmitting: $0, id: $1) }
-    return NodeAdmission(room: local.execution.slots.allocator.spareForServices, obstacles: obstacles)
+    let allocator = local.execution.slots.allocator
+    return NodeAdmission(
+      room: allocator.spareForServices, laterRoom: allocator.withoutShortJobs().spareForServices, obstacles: obstacles)
   }
 
   private func obstacle(toAdmitting name: ServiceName, id: Int) async -> String? {

@@ -22,12 +22,16 @@ struct ServicePlacement {
     var condition: Condition
     /// Whether the program has been executed on this node, and so may have written to its directory.
     var hasLaunched = false
+    /// Whether a copy waits only for short jobs.
+    var expectsRoom = false
   }
 
   struct Review: Equatable {
     var site: ServiceSite
     /// The service goes to the first of these that can run it.
     var targets: [NodeName] = []
+    /// Whether it may have to wait there for short jobs. Between two busy nodes, it would keep losing its turn.
+    var mayWaitThere = true
   }
 
   let runner: RunnerName
@@ -98,6 +102,7 @@ struct ServicePlacement {
     let triesFurther = seen.condition != .failing || !site.isProgramAtFault(epoch: epoch)
     let last = hasDirectory ? site.node : nil
     let others = candidates.filter { $0 != node && $0 != last && triesFurther && !site.avoids($0, epoch: epoch) }
-    return Review(site: site, targets: candidates.filter { $0 == last } + others.sorted())
+    return Review(
+      site: site, targets: candidates.filter { $0 == last } + others.sorted(), mayWaitThere: !seen.expectsRoom)
   }
 }

@@ -338,7 +338,8 @@ private func callClusterWork(_ node: Peer, _ peer: PeerCallTests.Recorder) async
   let hints = ServiceHints(service: service, node: usage.node, holders: "job a", newPaths: ["/srv/v2"], newPathCount: 6)
   try await peer.returning([hints]) { try await node.call(Calls.serviceHints, [service]) }
   try await peer.returning([["w"]]) { try await node.call(Calls.workerWarnings, [service]) }
-  try await peer.returning(NodeAdmission(room: ResourceAmounts(["gpus": 1]), obstacles: [nil, "o"])) {
+  let (room, laterRoom) = (ResourceAmounts(["gpus": 1]), ResourceAmounts(["gpus": 2]))
+  try await peer.returning(NodeAdmission(room: room, laterRoom: laterRoom, obstacles: [nil, "o"])) {
     try await node.call(Calls.admitServices, ([service, service], [7, 8]))
   }
   try await node.call(Calls.reportLoss, lease)

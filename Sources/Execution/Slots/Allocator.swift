@@ -30,7 +30,8 @@ package struct Allocator: Sendable {
   private var lasting = ResourceAmounts()
   private var heldItems: [String: Set<String>] = [:]
   /// The slots that were assigned, by their ascending `Slot.assignment`.
-  private var assigned: [UInt64: (name: String, claim: SlotClaim)] = [:]
+  private var assigned: [UInt64: (name: String, claim: SlotClaim, since: ContinuousClock.Instant)] = [:]
+  private var shortJobs = ShortJobs()
   /// The jobs that count against `total`.
   private var slotsInUse = 0
   /// Those of them that declare no CPUs, and count as one each.
@@ -76,6 +77,16 @@ package struct Allocator: Sendable {
   package var spareForServices: ResourceAmounts {
     let ahead = waiting.keys.filter { $0.copy != nil && couldFit($0) }
     return ahead.reduce(free) { $0.subtracting($1.size ?? ResourceAmounts()) }
+  }
+
+  /// Returns the state once the jobs have ended that are expected to end soon, if no others start.
+  package func withoutShortJobs(at now: ContinuousClock.Instant = .now) -> Allocator {
+    var later = self
+    for (_, claim, since) in assigned.values where claim.copy == nil {
+      guard shortJobs.expectsEnd(of: claim.runner, started: since, at: now) else { continue }
+      later.release(Slot(claim: claim, resources: claim.size.map { NodeResources($0) }))
+    }
+    return later
   }
 
   /// What the job of another runner could have now, without delaying a waiter.
@@ -193,17 +204,23 @@ package struct Allocator: Sendable {
     for (name, items) in share.items { heldItems[name, default: []].formUnion(items) }
   }
 
-  mutating func assign(_ slot: Slot, to name: String) -> Slot {
+  mutating func assign(_ slot: Slot, to name: String, at now: @autoclosure () -> ContinuousClock.Instant = .now) -> Slot
+  {
     guard caps(slot.claim) else { return slot }
     var slot = slot
     lastNumber += 1
-    if let former = exchange(&slot.assignment, with: lastNumber) { assigned[former] = nil }
-    assigned[lastNumber] = (name, slot.claim)
+    if let former = exchange(&slot.assignment, with: lastNumber) { unassign(former, at: now()) }
+    assigned[lastNumber] = (name, slot.claim, now())
     return slot
   }
 
-  mutating func release(_ slot: Slot) {
-    if let number = slot.assignment { assigned[number] = nil }
+  private mutating func unassign(_ number: UInt64, at now: ContinuousClock.Instant) {
+    guard let held = assigned.removeValue(forKey: number), held.claim.copy == nil else { return }
+    shortJobs.noteEnd(of: held.claim.runner, started: held.since, at: now)
+  }
+
+  mutating func release(_ slot: Slot, at now: @autoclosure () -> ContinuousClock.Instant = .now) {
+    if let number = slot.assignment { unassign(number, at: now()) }
     count(slot.claim, by: -1)
     guard let share = slot.resources else { return }
     declared = declared.subtracting(share.amounts)

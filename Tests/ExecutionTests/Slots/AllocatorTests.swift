@@ -161,6 +161,28 @@ import Testing
     #expect(allocator.shortfall(of: claim("r", [:])) == Shortfall(reservation: large))
   }
 
+  @Test func `room is expected only from young jobs whose runner has just finished a short one`() {
+    var allocator = Allocator(limit: nil, capacity: node)
+    func hold(_ runner: String, cpus: Int, at second: Int) -> Slot {
+      let slot = allocator.take(claim(runner, cpus == 0 ? [:] : ["cpus": cpus]))
+      return allocator.assign(slot, to: "job", at: start + .seconds(second))
+    }
+    func expected(at second: Int) -> Int {
+      allocator.withoutShortJobs(at: start + .seconds(second)).spareForServices.milliCPUs
+    }
+    _ = hold("long", cpus: 4000, at: 0)
+    let (sized, plain) = (hold("sized", cpus: 3000, at: 0), hold("plain", cpus: 0, at: 0))
+    #expect(expected(at: 1) == 0)
+    allocator.release(sized, at: start + .seconds(5))
+    let second = hold("sized", cpus: 3000, at: 5)
+    _ = allocator.assign(plain, to: "next", at: start + .seconds(10))
+    #expect([11, 66, 71].map(expected) == [4000, 1000, 0])
+    #expect(allocator.spareForServices.milliCPUs == 0)
+    allocator.release(second, at: start + .seconds(100))
+    _ = hold("sized", cpus: 3000, at: 100)
+    #expect(expected(at: 101) == 0)
+  }
+
   @Test func `a job that cannot fit beside a service reserves nothing`() {
     var allocator = Allocator(limit: nil, capacity: node)
     _ = allocator.take(claim("web", ["cpus": 1000], copy: 1))

@@ -6,7 +6,7 @@ from collections import Counter
 
 import pytest
 from harness import Cluster, Gates, settled, submit
-from live_nodes import Sandbox, wait_for
+from live_nodes import Sandbox, job, wait_for
 from service_probes import Probe, wait_for_state
 from test_join import Machine
 
@@ -80,6 +80,20 @@ def test_services_reach_the_only_node_with_room(cluster):
         n1.call("service.create", name=name, runner=name, payload=IDLE, resources={"cpus": 0.25})
     for name in names:
         wait_for_state(n1, name, nodes=[n5.name])
+
+
+def test_a_service_reaches_a_node_that_short_jobs_keep_full(cluster):
+    n1, *_, n5 = cluster.nodes
+    for node in cluster.nodes[:-1]:
+        cluster.runner(name := f"long-{node.name}", node, resources={"cpus": 2})
+        submit(node, cluster.gates.job(name, name))
+        cluster.gates.wait_for_start(name)
+    cluster.runner("short", n5, resources={"cpus": 0.5}, concurrency=8)
+    submit(n5, *(job(f"short-{number}", "short", f"sleep 2.{number % 10}") for number in range(400)))
+    wait_for("a short job", lambda: n5.jobs(runner="short", status="completed"))
+    n1.call("service.create", name="web", runner="r", payload=IDLE, resources={"cpus": 1.5})
+    wait_for_state(n1, "web", nodes=[n5.name])
+    assert n5.jobs(runner="short", status="queued")
 
 
 @needs_mounts

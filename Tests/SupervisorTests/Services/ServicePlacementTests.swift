@@ -121,6 +121,15 @@ import Testing
     }
   }
 
+  @Test func `a service keeps its turn behind short jobs`() {
+    let nodes = (0..<3).map { NodeName(trusted: "n\($0)") }
+    let placement = History(machines: Dictionary(nodes.map { ($0, Machine()) }) { $1 }, hasDirectory: false).placement
+    for expectsRoom in [false, true] {
+      let review = placement.review(at: nodes[0], .init(condition: .blocked, expectsRoom: expectsRoom))
+      #expect(review.targets == Array(nodes[1...]) && review.mayWaitThere != expectsRoom)
+    }
+  }
+
   @Test func `spreading evens out the movable services with the fewest moves`() {
     for seed in TestSeed.values(50) {
       var random = SeededGenerator(seed: seed)
