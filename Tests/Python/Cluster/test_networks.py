@@ -73,6 +73,7 @@ def test_defaults_connect_two_machines(sandbox, first, second, flags, expected):
 
 EARLY_START = """
 connect first 192.0.2.1/24; connect second 192.0.2.2/24; form
+until grep -q 'pid=' second.log; do sleep 0.1; done
 kill "$(grep -o 'pid=[0-9]*' second.log | cut -c5-)"; wait $!
 second ip address flush dev second
 second "$0" node 2> second.log &
