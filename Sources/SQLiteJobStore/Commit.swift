@@ -129,6 +129,8 @@ struct Commit: Sendable {
   init(_ steps: [PendingStep], of jobs: UnwrittenJobs, _ rows: [PendingRow], at time: Int64, node: NodeName) {
     self.time = time
     var indices: [JobID: Int] = [:]
+    // The attempts whose end replaces their pieces. Rows are written after jobs, so a pending piece would outlast that.
+    var replaced: [JobID: Int] = [:]
     indices.reserveCapacity(steps.count)
     changes.reserveCapacity(steps.count)
     for step in steps {
@@ -167,12 +169,16 @@ struct Commit: Sendable {
       case .admit(let incoming):
         changes[index].replaces = changes[index].exists
         self.rows += [.copyIncomingPieces(of: incoming.transfer, to: step.id), .drop(incoming.transfer)]
-      case .transition(.finish(_, _, let output?, _)): changes[index].output = output
+      case .transition(.finish(_, _, let output?, _)):
+        changes[index].output = output
+        if output.replacesPieces { replaced[step.id] = changes[index].record?.attempt }
       default: break
       }
       changes[index].addEvents(of: step, at: node)
     }
-    self.rows += rows.flatMap(\.changes)
+    self.rows += rows.flatMap(\.changes).filter {
+      if case .piece(_, let id, let attempt) = $0 { replaced[id] != attempt } else { true }
+    }
   }
 
   /// A change of a table other than that of the jobs.

@@ -43,6 +43,30 @@ struct CommitTests {
     }
   }
 
+  @Test(arguments: [false, true])
+  func `an end replaces a piece in its own transaction`(isRetried: Bool) async throws {
+    try await StoreFixture.with { fixture in
+      let (store, id, loop) = (try await fixture.open(), JobID(trusted: "job"), fixture.loop)
+      try await store.make(.sample("job"), .running)
+      let piece = OutputPiece(number: 0, output: JobOutput(stderr: [UInt8](repeating: 1, count: 9000)))
+      var whole = JobOutput(stderr: piece.output.stderr + [2])
+      whole.replacesPieces = true
+      let steps: [JobTransition] =
+        [.finish(.failed, .error("no"), whole, at: .at(4))] + (isRetried ? [.retry(at: .at(5))] : [])
+      let commits = await store.statistics.commits
+      try await Task(executorPreference: loop) {
+        let keeping = Task(executorPreference: loop) { try await store.keep([piece], of: id, attempt: 1) }
+        let tasks = steps.map { step in Task(executorPreference: loop) { try await store.transition(id, step) } }
+        for task in tasks { _ = try await task.value }
+        try await keeping.value
+      }.value
+      #expect(await store.statistics.commits == commits + 1)
+      #expect(try await store.output(id, attempt: 1).stderr.count == 9001)
+      let range = try #require(try await store.range(of: 1, in: isRetried ? .queued : nil, before: nil))
+      #expect(try await store.liveData(in: range, listing: 0).bytes < 18_000)
+    }
+  }
+
   @Test func `a retry in the same transaction does not hide a job's end`() async throws {
     try await StoreFixture.with { fixture in
       let (store, id, loop) = (try await fixture.open(), JobID(trusted: "job"), fixture.loop)
