@@ -252,6 +252,17 @@ package actor JobDependencies {
     return zip(ids, statuses).reduce(into: [:]) { $0[$1.0] = $1.1 }
   }
 
+  /// Lets the watches of jobs that have ended learn of it, for about two seconds at most. Their dependents are ahead of
+  /// the parked ones, which must not overtake them.
+  func awaitWatches(ofEnded ids: [JobID]) async {
+    func isBehind(_ id: JobID) -> Bool { watches[id]?.hasEnded == false }
+    let behind = ids.filter(isBehind)
+    for id in behind { noteChanged(id) }
+    for _ in 0..<1000 {
+      guard behind.contains(where: isBehind), (try? await loop.sleep(for: .milliseconds(2))) != nil else { return }
+    }
+  }
+
   /// Waits until a job's end is committed, which its dependents may have heard of earlier; `nil` if the lookup fails.
   func finalStatus(of id: JobID) async -> JobStatus? { try? await lookups.status(of: id, waits: true) }
 

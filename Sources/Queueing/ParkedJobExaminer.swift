@@ -92,6 +92,7 @@ actor ParkedJobExaminer {
     let visitors = ids.compactMap { live.backlog.waiting.dependent($0) }
     let (known, unknown) = live.backlog.waiting.dependencies(of: visitors)
     let statuses = await statuses(of: unknown, nextLookup: &nextLookup).merging(known) { $1 }
+    await dependencies.awaitWatches(ofEnded: statuses.filter(\.value.isFinal).map(\.key))
     for ticket in visitors {
       if let outcome = live.backlog.waiting.outcome(for: ticket, given: statuses) {
         submit(outcome)

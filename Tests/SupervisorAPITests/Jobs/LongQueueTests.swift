@@ -71,7 +71,9 @@ struct LongQueueTests {
       for number in stride(from: 399, to: ids.count, by: 400) {
         try await node.expect(ids[number], becomes: "completed")
       }
-      #expect(try await started(at: node, after: cursor) == ["setup"] + ids)
+      let order = try await started(at: node, after: cursor)
+      let misplaced = zip(order, ["setup"] + ids).filter { $0 != $1 }.prefix(5).map { "\($0) instead of \($1)" }
+      #expect(misplaced == [] && order.count == ids.count + 1, "\(order.count) starts: \(misplaced)")
     }
   }
 

@@ -68,6 +68,42 @@ import Testing
     }
   }
 
+  @Test func `a parked job does not overtake the watched ones whose lookup is slower`() async throws {
+    try await withContext { context, store in
+      let (loop, dependencies, runner) = (context.loop, context.dependencies, RunnerName(trusted: "r"))
+      let lookups = Mutex(0)
+      let first = Promise<JobID>(on: loop)
+      await dependencies.use { _, _ in
+        let number = lookups.withLock { exchange(&$0, with: $0 + 1) }
+        if number == 0 { try? await loop.sleep(for: .milliseconds(300)) }
+        return .completed
+      }
+      // It watches two jobs.
+      let live = LiveBacklog(Backlog(window: 1), of: QueueName(trusted: "q"), loop: loop, logger: context.logger)
+      let outcomes = OutcomeWriter(live, store: store, dependencies: dependencies, ends: context.local.ends)
+      let examiner = ParkedJobExaminer(
+        live, store: store, dependencies: dependencies, outcomes: outcomes, logger: context.logger)
+      let tickets = (0..<3).map { number in
+        Backlog.Ticket(
+          id: JobID(trusted: "j\(number)"), runner: runner, executor: .echo, position: Int64(number),
+          timing: Rare(JobTiming(JobOptions(), notBefore: nil, unmet: [JobID(trusted: "setup")])))
+      }
+      await Task(executorPreference: loop) {
+        live.changed = { if let id = live.backlog.waiting.first { first.resolve(id) } }
+        live.backlog.add(runner, concurrency: 1, executors: nil, isOpen: true, isLoaded: true)
+        for ticket in tickets.prefix(2) { live.backlog.insert(ticket) }
+        for ticket in live.backlog.waiting.takeDependent() { await outcomes.watch(ticket) }
+        while lookups.withLock({ $0 }) == 0 { try? await loop.sleep(for: .milliseconds(1)) }
+        live.backlog.insert(tickets[2])
+        await examiner.examineParkedJobsIfNeeded()
+        #expect(await first.value() == tickets[0].id)
+        (live.isClosed, live.changed) = (true, {})
+        await examiner.close()
+        await outcomes.close()
+      }.value
+    }
+  }
+
   @Test func `slow answers do not let lookups pile up`() async throws {
     try await withLoop { loop in
       let (dependencies, group) = (JobDependencies(loop: loop), ObjectIdentifier(loop))
