@@ -93,6 +93,8 @@ export const access = {
   "runner.update": {scopes: ["register"]},
   "runner.pause": {scopes: ["register"]},
   "runner.resume": {scopes: ["register"]},
+  "runner.deploy": {scopes: ["register"], also: "user"},
+  "runner.rollback": {scopes: ["register"], also: "user"},
   "runner.defaults": {scopes: ["user", "register", "read"], open: true},
   "runner.set_defaults": {scopes: ["admin"]},
   "jobs.stop": {scopes: ["user"]},

@@ -86,6 +86,10 @@ export const scheduleAddress = name => `#/schedules/${encodeURIComponent(name)}`
 
 export const serviceAddress = name => `#/services/${encodeURIComponent(name)}`;
 
+export const runnerAddress = name => `#/runners/${encodeURIComponent(name)}`;
+
+export const releaseNote = ({release}) => release && h("small", {class: "note"}, `release ${release}`);
+
 export const templateLink = name => h("a", {href: `#/templates/${encodeURIComponent(name)}`}, name);
 
 /** What an edit of an applied definition has to say first. */

@@ -8,7 +8,8 @@ import {connection} from "./connection.js";
 import {cell, h, showList, table} from "./dom.js";
 import {follow} from "./feed.js";
 import {
-  ago, exactSpan, executedBy, firstLine, jobLink, plainReason, preciseSpan, scheduleAddress, size, state, stateOf, templateLink, took,
+  ago, exactSpan, executedBy, firstLine, jobLink, plainReason, preciseSpan, releaseNote, scheduleAddress, size, state, stateOf,
+  templateLink, took,
 } from "./format.js";
 import {isGrouped, showGroup} from "./group.js";
 import {Output} from "./output.js";
@@ -172,7 +173,8 @@ function describe(job, runner, options) {
 const longText = (title, text) => [h("h3", {}, title), h("pre", {role: "group", tabindex: "0", "aria-label": title}, text)];
 
 const attemptRow = attempt => h("tr", {},
-  h("th", {scope: "row"}, attempt.attempt), cell("on", executedBy(attempt)), cell("", state(attempt.outcome ?? "running")),
+  h("th", {scope: "row"}, attempt.attempt), cell("on", executedBy(attempt), releaseNote(attempt)),
+  cell("", state(attempt.outcome ?? "running")),
   h("td", {class: "reason", title: attempt.reason && plainReason(attempt.reason)}, firstLine(attempt.reason ?? "")), cell("", ago(attempt.started_at)),
   cell("took", took(attempt.started_at, attempt.ended_at)),
   cell("CPU", attempt.cpu_seconds !== undefined && preciseSpan(attempt.cpu_seconds)),

@@ -2,7 +2,7 @@
 
 import {connection, METHOD_NOT_FOUND} from "./connection.js";
 import {h} from "./dom.js";
-import {ago, jobAddress, scheduleAddress, serviceAddress} from "./format.js";
+import {ago, jobAddress, runnerAddress, scheduleAddress, serviceAddress} from "./format.js";
 import {address} from "./route.js";
 
 /** The overview itself shows nodes and webhooks. */
@@ -11,11 +11,13 @@ const ADDRESSES = {
   failures: runner => address("jobs", {runner}),
 };
 
+const RELEASE_KINDS = ["code_failing", "deployment_unfinished"];
+
 /** Returns the items, the worst first, and then the notes, each with the `href` to look at if there is one. */
 export async function loadProblems(params = {}) {
   try {
     const {items, omitted, notes = []} = await connection.call("cluster.attention", params);
-    const link = item => ({...item, href: ADDRESSES[item.see.type]?.(item.see.name)});
+    const link = item => ({...item, href: (RELEASE_KINDS.includes(item.kind) ? runnerAddress : ADDRESSES[item.see.type])?.(item.see.name)});
     const rest = omitted ? [{kind: "omitted", text: `${omitted} more are not listed`}] : [];
     return [...items.map(link), ...rest, ...notes.map(note => ({...link(note), isNote: true}))];
   } catch (error) {

@@ -5,14 +5,44 @@ import {connection} from "./connection.js";
 import {ask, field} from "./dialog.js";
 import {cell, h, number, showList, table} from "./dom.js";
 import {watchCluster} from "./feed.js";
-import {ago, ownerNote, state} from "./format.js";
-import {keepFresh} from "./refresh.js";
+import {ago, ownerNote, runnerAddress, state} from "./format.js";
+import {keepFresh, PROMPTLY} from "./refresh.js";
 import {address, pageOf, showLinks} from "./route.js";
 import {changeDefaults, changeSettings} from "./runnersettings.js";
 
 const NAMES = new Intl.Collator(undefined, {numeric: true});
 
-export function show(main, {query}, signal, report) {
+export function show(main, {name, query}, signal, report) {
+  if (name) showRelease(main, name, signal, report); else showAll(main, query, signal, report);
+}
+
+function showRelease(main, name, signal, report) {
+  const details = h("section", {"aria-label": "Release"});
+  main.append(h("h1", {}, name), details);
+  keepFresh(async () => {
+    showList(details, [await connection.call("runner.get", [name])], () => "release", describeRelease);
+  }, signal, report, PROMPTLY);
+}
+
+function variableNames({env_vars: plain = {}, secret_env: secrets = {}}) {
+  return [...Object.keys(plain), ...Object.keys(secrets).map(name => `${name} (secret)`)].join(", ");
+}
+
+function describeRelease(runner) {
+  const {code = {}} = runner;
+  const facts = [
+    ["Release", runner.release ?? "none"], ["Since", ago(runner.released_at)], ["Previous release", runner.previous_release],
+    ["Unfinished deployment", runner.next_release], ["Variables", variableNames(runner)],
+    ["Variables of prepare", variableNames(code)], ["Executor of its code", code.executor],
+  ].filter(([, value]) => value);
+  const commands = [["prepare", code.prepare], ["before_update", code.before_update]].filter(([, text]) => text);
+  return h("div", {},
+    h("dl", {}, facts.map(([name, value]) => h("div", {}, h("dt", {}, name), h("dd", {}, value)))),
+    commands.map(([name, text]) => [h("h2", {}, name), h("pre", {role: "group", tabindex: "0", "aria-label": name}, text)]),
+    !runner.release && h("p", {class: "none"}, "To give a runner code or variables, use: hero-supervisor apply"));
+}
+
+function showAll(main, query, signal, report) {
   const form = h("form", {
     class: "filters", onsubmit: event => event.preventDefault(),
     onchange: () => { location.hash = address("runners", Object.fromEntries(new FormData(form))); },
@@ -103,6 +133,7 @@ function buttons({name, state, node, paused, owner}, refresh) {
         run("runner.pause", {name}, `${name} paused. New jobs will wait in its queue.`), {label: `Pause ${name}`}),
     actionButton("runner.update", "Settings …", async () => { if (await changeSettings(name, owner)) refresh(); },
       {label: `Settings for ${name}`}),
+    h("a", {class: "button", href: runnerAddress(name), "aria-label": `Release of ${name}`}, "Release"),
     isStopped && actionButton("start_runner", "Start", () =>
       run("start_runner", {actor_id: name}, `${name} started.`), {label: `Start ${name}`}),
     !isStopped && actionButton("stop_runner", "Stop …", async () => {

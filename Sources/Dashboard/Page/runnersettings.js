@@ -53,10 +53,16 @@ export async function changeSettings(name, owner) {
     action: "Save", other: "Reset",
   });
   if (!answer) return false;
-  if (answer === "other") return perform("runner.update", {name, reset: true}, `${name} reset to its configured settings.`);
+  if (answer === "other") return reset(name, settings);
   const changes = changesOf(answer, settings);
   if (!Object.keys(changes).length) return false;
   return perform("runner.update", {name, ...changes}, `${name} updated.`);
+}
+
+async function reset(name, {release, next_release: next}) {
+  const question = {text: "This also removes its code and variables, and restarts its services without them.", action: "Reset", danger: true};
+  if ((release || next) && !await ask(`Reset ${name}?`, question)) return false;
+  return perform("runner.update", {name, reset: true}, `${name} reset to its configured settings.`);
 }
 
 const WORKERS = {

@@ -4,7 +4,7 @@ import {actionButton, perform} from "./actions.js";
 import {connection} from "./connection.js";
 import {ask, field} from "./dialog.js";
 import {cell, h, number, showList, table} from "./dom.js";
-import {command, ownerNote, plainReason, serviceAddress, size, span, state} from "./format.js";
+import {command, ownerNote, plainReason, releaseNote, serviceAddress, size, span, state} from "./format.js";
 import {keepFresh, PROMPTLY, REGULARLY} from "./refresh.js";
 import {address, pageOf, showLinks} from "./route.js";
 import {plainText} from "./terminal.js";
@@ -81,7 +81,8 @@ function row(service, refresh) {
   const total = key => copies.reduce((sum, copy) => sum + (copy[key] ?? 0), 0);
   return h("tr", {},
     h("th", {scope: "row"}, h("a", {href: serviceAddress(name)}, name), " ",
-      h("small", {}, "of ", ...runners.flatMap((link, index) => index ? [", ", link] : [link]), service.node && `, pinned to ${service.node}`), ownerNote(service)),
+      h("small", {}, "of ", ...runners.flatMap((link, index) => index ? [", ", link] : [link]), service.node && `, pinned to ${service.node}`), ownerNote(service),
+      releaseNote(service)),
     command(service.payload),
     cell("", state(service.state), unreachable && h("div", {class: "warning"}, `Omits copies on ${unreachable.join(", ")}`)),
     cell("ready", `${service.ready} of ${service.desired}`), number("restarts", total("restarts")), memory(total("memory_bytes")),
