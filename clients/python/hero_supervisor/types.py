@@ -209,6 +209,8 @@ class Attempt(Record):
     peak_memory_bytes: Optional[int] = None
     #: Why it did not complete, such as `exit`, `stopped` or `lost`.
     cause: Optional[str] = None
+    #: The runner's release with which a node started it.
+    release: Optional[str] = None
 
 
 @dataclass(frozen=True)

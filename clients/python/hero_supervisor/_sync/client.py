@@ -580,12 +580,29 @@ class Client:
         return dict(self.call("stop_all", [force]))
 
     def runner_settings(self, name: str) -> dict[str, Any]:
-        """Returns a runner's settings as JSON."""
+        """Returns a runner's settings as JSON, with its `release`, `code` and variables if it has any."""
         return dict(self.call("runner.get", [name]))
 
     def update_runner(self, name: str, **settings: Any) -> dict[str, Any]:
-        """Changes settings such as `concurrency` or `retry_on` immediately. `None` removes an override."""
+        """Changes settings such as `concurrency` or `retry_on` immediately. `None` removes an override.
+
+        `env_vars` and `secret_env` replace the runner's variables, and restart its services.
+        """
         return dict(self.call("runner.update", {"name": name, **settings}))
+
+    def deploy_runner(self, name: str, token: str, *, action: str = "migrate") -> dict[str, Any]:
+        """Advances a deployment that `apply_config` has begun. Repeat it until `step` is `updating` or `error` is set.
+
+        :param action: `prepare` stops before the migration. `abandon` ends the deployment, and returns `{}`.
+        """
+        return dict(self.call("runner.deploy", {"name": name, "token": token, "action": action}) or {})
+
+    def rollback_runner(self, name: str) -> dict[str, Any]:
+        """Returns a runner's jobs and services to its previous release, or ends its unfinished deployment.
+
+        The result has the runner's settings. It does not wait for services to restart.
+        """
+        return dict(self.call("runner.rollback", {"name": name}))
 
     def runner_defaults(self) -> dict[str, Any]:
         """The `workers` and `concurrency` that new runners get; `None` if one is not set."""
@@ -682,14 +699,19 @@ class Client:
         prune: bool = False,
         adopt: Optional[str] = None,
         disown: bool = False,
+        services_only: bool = False,
+        deployments: Optional[Mapping[str, str]] = None,
     ) -> dict[str, Any]:
         """Sets definitions as `hero-supervisor apply` does. Returns the `changes` and `warnings`.
 
         Webhooks, services, templates and runner defaults are pruned only if they are given, even empty. It does not
-        wait for services to start.
+        wait for services to start. A runner's new `code` is not uploaded or used: the result lists it in `deployments`,
+        for `deploy_runner`.
 
         :param adopt: a former name, whose entries are taken over.
         :param disown: entries of this name that are no longer given lose their owner, instead of being deleted.
+        :param services_only: changes only runner defaults, runners and services, and completes no deployment.
+        :param deployments: maps each runner to the token of the deployment that this call continues.
         """
         lists = {"runners": [dict(item) for item in runners], "schedules": [dict(item) for item in schedules]}
         if webhooks is not None:
@@ -705,6 +727,10 @@ class Client:
             params["adopt"] = adopt
         if disown:
             params["disown"] = True
+        if services_only:
+            params["services_only"] = True
+        if deployments is not None:
+            params["deployments"] = dict(deployments)
         return dict(self.call("config.apply", params))
 
     def export_config(self, name: Optional[str] = None) -> dict[str, Any]:
