@@ -34,3 +34,5 @@ ssize_t hero_read_entries(int descriptor, void *buffer, size_t size) {
 int hero_allocate_blocks(int descriptor, long bytes) { return fallocate(descriptor, FALLOC_FL_KEEP_SIZE, 0, bytes); }
 
 long hero_landlock_version(void) { return syscall(SYS_landlock_create_ruleset, 0, 0, LANDLOCK_CREATE_RULESET_VERSION); }
+
+int hero_sync_file_system(int descriptor) { return syncfs(descriptor); }

@@ -1,8 +1,8 @@
 /* Keeps a job from the node's private paths with Landlock (landlock(7)).
 
    Landlock can only allow. So a job is allowed every entry of the private paths' ancestors that is neither private nor
-   an ancestor itself, and its own workspace and payload. A rule holds for an inode under any name, so entries are
-   compared by inode. Listing is not restricted: the right to list `/` would extend to everything below it.
+   an ancestor itself, and its own workspace, payload and code. A rule holds for an inode under any name, so entries
+   are compared by inode. Listing is not restricted: the right to list `/` would extend to everything below it.
 
    A launcher serves one node, whose private paths never change, so it keeps the entries open from job to job. */
 
@@ -24,6 +24,7 @@
 
 /* Debian 12's headers end at ABI 2. */
 enum { ACCESS_TRUNCATE = 1 << 14, ABI_TRUNCATE = 3, SCOPE_SIGNAL = 1 << 1, ABI_SCOPES = 6 };
+static const uint64_t read_rights = LANDLOCK_ACCESS_FS_EXECUTE | LANDLOCK_ACCESS_FS_READ_FILE;
 static const uint64_t file_rights =
     LANDLOCK_ACCESS_FS_EXECUTE | LANDLOCK_ACCESS_FS_WRITE_FILE | LANDLOCK_ACCESS_FS_READ_FILE | ACCESS_TRUNCATE;
 
@@ -206,7 +207,8 @@ int make_ruleset(const struct work *work) {
   for (char **path = work->mounts; *path; path++) {
     if (**path == MOUNT_HIDDEN) continue;
     int is_own = **path == MOUNT_OWN, file = open(is_own ? "." : *path + 1, O_PATH | O_NOFOLLOW | O_CLOEXEC);
-    if (file < 0 || allow(ruleset, file, is_own ? rights : rights & file_rights) != 0) return -1;
+    uint64_t granted = is_own || **path == MOUNT_BUILD ? rights : rights & (**path == MOUNT_CODE ? read_rights : file_rights);
+    if (file < 0 || allow(ruleset, file, granted) != 0) return -1;
     close(file);
   }
   return ruleset;

@@ -62,10 +62,12 @@ enum step {
 enum {
   MOUNT_SYSTEM = 'r', /* a read-only bind mount of the host's path; skipped if that is missing */
   MOUNT_OWN = 'w',    /* the job's directory (the launcher's working directory), writable */
+  MOUNT_CODE = 'c',   /* a directory of the host that the job may read and execute, but not change */
+  MOUNT_BUILD = 'b',  /* a further directory of the host that the job may change */
   MOUNT_DEVICE = 'd', /* a device file */
   MOUNT_EMPTY = 't',  /* an empty, world-writable directory on tmpfs */
   MOUNT_PROCESSES = 'p',
-  MOUNT_HIDDEN = 'h', /* with FLAG_CONFINE, which mounts nothing and allows the paths of the first two kinds */
+  MOUNT_HIDDEN = 'h', /* with FLAG_CONFINE, which mounts nothing and allows the paths of the first four kinds */
 };
 
 enum { LIMIT_MEMORY, LIMIT_CPU, LIMIT_FILES, LIMIT_PROCESSES, LIMIT_COUNT };

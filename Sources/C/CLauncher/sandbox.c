@@ -144,6 +144,8 @@ static int build_root(const struct work *work) {
   for (uint64_t i = 0; i < count; i++) {
     const char *mount = work->mounts[i], *place = mount + 1;
     trees[i] = *mount == MOUNT_SYSTEM   ? clone_mount(place, read_only)
+               : *mount == MOUNT_CODE   ? clone_mount(place, read_only)
+               : *mount == MOUNT_BUILD  ? clone_mount(place, own)
                : *mount == MOUNT_DEVICE ? clone_mount(place, device)
                : *mount == MOUNT_OWN    ? clone_mount(".", own)
                                         : -2;

@@ -79,6 +79,13 @@ package struct LaunchOrder: Sendable {
     var memoryBytes: Int
   }
 
+  /// Lets a confined or sandboxed job use a directory besides its own (`MOUNT_CODE` and `MOUNT_BUILD`).
+  mutating func allow(_ directory: String, isWritable: Bool) {
+    let mount = "\(isWritable ? "b" : "c")\(directory)"
+    sandbox?.mounts.append(mount)
+    confinement?.append(mount)
+  }
+
   /// The `FLAG_*` bits of launcher.h.
   private var flags: UInt64 {
     var flags: UInt64 = (identity == nil ? 0 : 1) | (forbidsNewPrivileges ? 2 : 0) | (hasGroup ? 4 : 0)
