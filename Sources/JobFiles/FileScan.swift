@@ -131,6 +131,18 @@ package struct FileScan: Sendable {
     return missing
   }
 
+  /// Adds a file of a runner's code, or notes one of its directories. Times are left out, so that a fresh checkout
+  /// gives the same list.
+  mutating func add(code status: stat, as target: String, link: String?, _ locate: @escaping Locator) throws(FileError)
+  {
+    if let link { found.links[ExactText(target)] = link }
+    guard status.st_mode & S_IFMT == S_IFDIR else { return try add(status, as: target, locate) }
+    identities[ExactText("\(target)/")] = [status.st_dev, status.st_ino]
+  }
+
+  /// What an upload would store. Call `nameChunks` first.
+  package var namedTree: FileTree { tree(of: files) }
+
   /// Unlike the time of day, it does not grow while the machine is busy with other work.
   private static var threadTime: Duration {
     var time = timespec()

@@ -121,7 +121,7 @@ package final class OpenFile: Sendable {
 
 extension FileError {
   /// Describes `errno`.
-  static func system(_ verb: String, _ path: String) -> FileError {
+  package static func system(_ verb: String, _ path: String) -> FileError {
     let code = errno
     var error = FileError("cannot \(verb) \"\(path)\": \(String(cString: strerror(code)))")
     error.code = code

@@ -16,7 +16,16 @@ package struct PathPattern: Sendable {
   static func names(_ path: String) -> [String] { RelativePath.components(path).filter { !$0.isEmpty && $0 != "." } }
 
   func matches(_ names: [String], includingHidden: Bool = false) -> Bool {
-    // The parts that the next name may match.
+    positions(after: names, includingHidden: includingHidden).contains(parts.count)
+  }
+
+  /// Whether it could match a path inside this directory.
+  func reaches(into names: [String]) -> Bool {
+    positions(after: names, includingHidden: true).contains { $0 < parts.count }
+  }
+
+  /// Returns the parts that the next name may match.
+  private func positions(after names: [String], includingHidden: Bool) -> Set<Int> {
     var positions: Set<Int> = [0]
     for name in names {
       var next: Set<Int> = []
@@ -30,6 +39,6 @@ package struct PathPattern: Sendable {
       positions = next
       if next.isEmpty { break }
     }
-    return positions.contains(parts.count)
+    return positions
   }
 }
