@@ -8,6 +8,7 @@ import JobModel
 package struct CatalogWriters: Sendable {
   package let records: RecordWriter
   package let runners: RunnerWriter
+  package let releases: ReleaseWriter
   package let runnerDefaults: RunnerDefaultsWriter
   package let schedules: ScheduleWriter
   package let secrets: SecretWriter
@@ -20,10 +21,11 @@ package struct CatalogWriters: Sendable {
     self.records = records
     tenures = TenureWriter(host: host, records: records, keys: keys)
     secrets = SecretWriter(host: host, records: records, vault: vault)
-    runners = RunnerWriter(host: host, records: records, secrets: secrets, tenures: tenures)
+    services = ServiceWriter(host: host, records: records)
+    releases = ReleaseWriter(host: host, services: services, secrets: secrets)
+    runners = RunnerWriter(host: host, records: records, secrets: secrets, releases: releases, tenures: tenures)
     runnerDefaults = RunnerDefaultsWriter(host: host, records: records)
     schedules = ScheduleWriter(host: host, records: records)
-    services = ServiceWriter(host: host, records: records)
     templates = TemplateWriter(host: host, records: records, schedules: schedules, tenures: tenures)
     webhooks = WebhookWriter(host: host, records: records, vault: vault)
   }
@@ -69,6 +71,8 @@ package protocol CatalogHost: Actor {
   func requireSupport(for schedule: Schedule) async throws(SupervisorError)
   func register(_ name: RunnerName, queue: QueueName, overrides: RunnerOverrides) async throws(SupervisorError)
   func remove(_ name: RunnerName) async throws(SupervisorError)
+  func changeDeployment(of name: RunnerName, _ edit: @Sendable (inout Deployment) throws(JSONRPCError) -> Void)
+    async throws -> Deployment
 }
 
 extension CatalogHost {

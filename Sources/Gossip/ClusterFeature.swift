@@ -56,6 +56,7 @@ package struct ClusterFeature: Hashable, Sendable, CustomStringConvertible {
   /// Never require it, since that would end the way back to 0.5.0.
   package static let placementOverrides = Self(9, "a service's move away from its runner")
   package static let workerTracking = Self(9, "a report about a worker service")
+  package static let releases = Self(9, "a runner's code, env or secret_env")
 }
 
 extension MemberProfile {

@@ -24,7 +24,7 @@ package actor HealthGossip: NodeActor {
   package var own: NodeHealth {
     NodeHealth(
       canWrite: writeFault == nil, hasSlots: local.execution.slots.total > 0,
-      broken: starts.assumeIsolated { Array($0.faults.keys) })
+      broken: starts.assumeIsolated { Array($0.faults.keys) } + local.unpreparedRunners.map { .code($0) })
   }
 
   private var causes: [String] {

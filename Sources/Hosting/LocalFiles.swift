@@ -122,8 +122,19 @@ package struct LocalFiles: NodeComponent {
     let time = local.execution.settings.uploadTime
     guard services.abilities.full != nil else { return }
     await services.loop.repeating("delete unused files", every: time / 6, logger: services.logger, isRetention: true) {
-      try await using { try await $0.deleteUnusedFiles(olderThan: time) }
+      // A peer with outdated records then spares them too. A full disk refuses the write, but must still be swept.
+      for code in local.overrides.namedCode ?? [] where services.abilities.shared != nil {
+        if let id = code.files { _ = try? await using { try await $0.retain(id, of: code.runner) } }
+      }
+      try await sweep()
     }
+  }
+
+  /// Deletes the files that no job and no release needs. It waits until this node has the cluster's records.
+  package func sweep() async throws(SupervisorError) {
+    guard services.lifecycle.phase == .open, let code = local.overrides.namedCode else { return }
+    let time = local.execution.settings.uploadTime
+    try await using { try await $0.deleteUnusedFiles(olderThan: time, except: code.fileSets) }
   }
 }
 

@@ -116,6 +116,17 @@ package enum MessageText {
   package static let failedDependency = "after which it was to run, did not complete"
   /// What precedes the name of a remote worker in the reason of a `started` event.
   static let workerPrefix = "by worker "
+  private static let releasePrefix = "release "
+
+  /// The reason of a start with a runner's release.
+  /// - Parameter owner: the node that has leased the job to another.
+  package static func start(release id: String, leasedFrom owner: NodeName?) -> String {
+    releasePrefix + id + (owner.map { "; leased from node \($0)" } ?? "")
+  }
+
+  static func release(in reason: String) -> String? {
+    reason.begins(releasePrefix) ? String(reason.dropFirst(releasePrefix.count).prefix { $0 != ";" }) : nil
+  }
 
   /// The error of a run, given its first unsuccessful step and the number of the others.
   package static func failedRun(step: JobID, others: Int) -> String {

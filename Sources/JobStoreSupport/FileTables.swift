@@ -125,9 +125,15 @@ extension FileTables {
     try Self.first(await select(Self.firstSet(where: "id = $1", id), Self.decodeSet))
   }
 
-  package func usedFileSet(after id: String) async throws(JobStoreError) -> FileSet? {
-    let query = Self.firstSet(where: "id > $1 AND NOT (\(sql.isUnused))", id)
+  package func usedFileSet(after id: String, code: [String]) async throws(JobStoreError) -> FileSet? {
+    let query = Self.firstSet(where: "id > $1 AND NOT (\(isUnused(except: code)))", id)
     return try Self.first(await select(query.asSearch, Self.decodeSet))
+  }
+
+  private func isUnused(except code: [String]) -> String {
+    // An id has only hexadecimal digits and a dot.
+    let ids = code.filter(FileSet.isID).map { "'\($0)'" }
+    return sql.isUnused + (ids.isEmpty ? "" : " AND t.id NOT IN (\(ids.joined(separator: ", ")))")
   }
 
   /// Whether a job has files with times or links, or is yet to collect artifacts by a pattern.
@@ -215,12 +221,12 @@ extension FileTables {
     return try await texts(FileStatement(query, .text(job.rawValue), .number(attempt))).first
   }
 
-  package func deleteUnusedFiles(olderThan time: Duration) async throws(JobStoreError) {
+  package func deleteUnusedFiles(olderThan time: Duration, except code: [String]) async throws(JobStoreError) {
     let isOld = "touched_at < \(sql.now) - \(time.components.seconds)"
-    try await delete(from: "file_sets", by: "id", where: "\(isOld) AND \(sql.isUnused)", atOnce: 16)
+    try await delete(from: "file_sets", by: "id", where: "\(isOld) AND \(isUnused(except: code))", atOnce: 16)
     try await delete(from: "file_uploads", by: "hash", where: isOld, atOnce: 1000)
-    let isUnused = ["uses", "uploads"].map { "NOT EXISTS (SELECT 1 FROM @file_\($0) WHERE hash = t.hash)" }
-    try await delete(from: "file_chunks", by: "hash", where: isUnused.joined(separator: " AND "), atOnce: 32)
+    let lacksUses = ["uses", "uploads"].map { "NOT EXISTS (SELECT 1 FROM @file_\($0) WHERE hash = t.hash)" }
+    try await delete(from: "file_chunks", by: "hash", where: lacksUses.joined(separator: " AND "), atOnce: 32)
   }
 
   /// Searches on a reader, so that each transaction is short.

@@ -255,6 +255,7 @@ package actor Node {
         await registry.services.startServices(
           logs: ServiceLogs(directory: "\(configuration.dataDirectory)/services", loop: loop), records: records.keeper,
           workerAccess: workers)
+        await registry.releases.start()
         if let handover = handover.take() {
           if handover.mustStop { stopRequests += 1 }
           await restart.finish(server, hadPeers: handover.work.hasPeers)
@@ -274,7 +275,8 @@ package actor Node {
       let checking = Task(executorPreference: loop) {
         await self.loop.repeating(every: .seconds(1)) {
           await registry.problemChecks.checkProblems(
-            besides: await self.findProblems(store, registry, records),
+            besides: await self.findProblems(store, registry, records)
+              + registry.releases.problems(announced: records.alerts.openProblems),
             announced: records.alerts.openProblems)
         }
       }
@@ -326,6 +328,7 @@ package actor Node {
         launcher: parts.launcher, groups: parts.groups, workspaces: parts.workspaces, logger: logger,
         overrides: records.runnerOverrides, schedules: records.schedules, labels: records.labels),
       configured: configuration.runners, preferences: configuration.preferredNodes, system: system)
+    await registry.releases.load(records: records.keeper)
     registry.local.failingJobs.inherit(records.alerts.openProblems, at: .now) { _ in false }
     do { if let work = handover?.work { try await registry.recover(work) } else { try await registry.recover() } } catch
     {

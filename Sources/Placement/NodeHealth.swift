@@ -32,12 +32,16 @@ package struct NodeHealth: Equatable, Sendable {
   package func mayStart(_ work: WorkKind) -> Bool {
     grade < .noSlots && !faults.contains("starts") && !faults.contains(Self.line(.executor(work.executor)))
       && !(work.features.contains(.secrets) && faults.contains(Self.line(.secrets(work.runner))))
+      && !lacksCode(of: work.runner)
   }
+
+  package func lacksCode(of runner: RunnerName) -> Bool { !faults.isEmpty && faults.contains(Self.line(.code(runner))) }
 
   private static func line(_ part: StartHealth.Part) -> String {
     switch part {
     case .executor(let name): "executor \(name)"
     case .secrets(let runner): "secrets \(runner)"
+    case .code(let runner): "code \(runner)"
     }
   }
 }

@@ -305,7 +305,8 @@ public actor JobQueue {
       runner.name, concurrency: settings.concurrency,
       // With remote workers, jobs may name executors that this node lacks. Local slots must not take those jobs, so
       // they get a list of executors even where `allowedExecutors` is `nil`, which would allow all.
-      executors: traits.leasing.isEmpty ? runner.allowedExecutors : traits.foreign.isEmpty ? Set(runner.executors) : [],
+      executors: !traits.foreign.isEmpty
+        ? [] : traits.leasing.isEmpty ? runner.allowedExecutors : Set(runner.executors),
       isPaused: runner.isPaused || !misplaced.isEmpty || hasUnequalSizes, workers: settings.workers,
       leasedExecutors: settings.executors, rate: settings.rate)
   }

@@ -7,7 +7,7 @@ struct RunnerTraits {
   private(set) var leasing: Set<RunnerName> = []
   /// Those of `leasing` with `workers: "cluster"`.
   private(set) var clustered: Set<RunnerName> = []
-  /// Those of `clustered` whose labels this node lacks. With any, the queue's jobs run only elsewhere.
+  /// Those of `clustered` whose labels this node lacks, and any whose code it lacks. With any, the queue's jobs run only elsewhere.
   private(set) var foreign: Set<RunnerName> = []
   /// The other runners whose labels this node lacks. With any, the queue starts no jobs.
   private(set) var misplaced: Set<RunnerName> = []
@@ -35,7 +35,7 @@ struct RunnerTraits {
     if settings.workers.includesRemote { leasing.insert(name) }
     if isClustered { clustered.insert(name) }
     if isClustered { limits[name] = settings.sizeLimits }
-    if settings.isMisplaced, isClustered { foreign.insert(name) }
+    if settings.isMisplaced && isClustered || settings.lacksCode { foreign.insert(name) }
     if settings.isMisplaced, !isClustered { misplaced.insert(name) }
     if needsSlots, settings.workers.includesLocal { capped.insert(name) }
     if let size = settings.size {

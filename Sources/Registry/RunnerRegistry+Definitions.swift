@@ -1,4 +1,5 @@
 import Gossip
+import JSONRPC
 
 // What the writers of definitions need to know about the running cluster.
 
@@ -116,6 +117,13 @@ extension RunnerRegistry: CatalogHost {
     if entry.last?.isDone == false, entry.author == node.member { return nil }
     return Firing(time: time, isDone: true, formerJobTime: entry.last?.jobTime ?? Firing.noJob)
       .following(entry.last.map { ($0, entry.author ?? node.member) }, at: node.member)
+  }
+
+  /// Edits a runner's releases at its owner, and returns the result. `edit` may be called several times.
+  package func changeDeployment(of name: RunnerName, _ edit: @Sendable (inout Deployment) throws(JSONRPCError) -> Void)
+    async throws -> Deployment
+  {
+    try await releases.change(of: name, edit)
   }
 
   package func require(_ feature: ClusterFeature, for subject: String? = nil) async throws(SupervisorError) {

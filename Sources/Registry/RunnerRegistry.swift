@@ -41,6 +41,7 @@ public actor RunnerRegistry {
   package nonisolated let operations: ClusterMaintenance
   package nonisolated let survey: ClusterSurvey
   package nonisolated let services: ServiceControl
+  package nonisolated let releases: ReleaseControl
   package nonisolated let problemChecks: ProblemChecks
   /// How long calls to other nodes take.
   public nonisolated let peerCalls: Histogram
@@ -82,7 +83,7 @@ public actor RunnerRegistry {
       (ownership, transfers) = (gossiped, gossiped)
     }
     let admission = isClustered ? transfers.map { ClusterAdmission(services, $0.names, $0.duplicates) } : nil
-    let offers = WorkOffers(local, tasks: context.tasks, on: context.loop)
+    let offers = WorkOffers(local, view: view, tasks: context.tasks, on: context.loop)
     let holders = LeaseHolders(
       view: view, peers: peers, shared: context.abilities.shared, tasks: context.tasks, on: context.loop,
       logger: context.logger)
@@ -106,6 +107,9 @@ public actor RunnerRegistry {
     jobs.serveFiles(in: &calls)
     jobs.serveWork(in: &calls, clusterWork)
     calls.serveNode(jobs, clusterWork, maintenance, providers)
+    let deployments = DeploymentRecords(services)
+    let code = CodeKeeper(services)
+    calls.serveReleases(deployments, code)
     router = Router(services, placement, calls, isClustered: isClustered)
     if case .shared(let store) = context.store.kind {
       routing = SharedRouting(services, store, placement, router, jobs)
@@ -128,7 +132,8 @@ public actor RunnerRegistry {
     survey = ClusterSurvey(services, router, clusterWork)
     self.services = ServiceControl(services, router)
     clusterWorker = ClusterWorker(
-      context.execution, view: view, peers: peers, routing: routing, lifecycle: context.lifecycle, on: context.loop)
+      local, view: view, peers: peers, routing: routing, lifecycle: context.lifecycle, on: context.loop)
+    releases = ReleaseControl(services, router, deployments, code, clusterWorker, submissions, self.jobs)
     problemChecks = ProblemChecks(services, router, hosting, localJobs, membership, context.schedules, clusterWorker)
     workKeeper = WorkKeeper(services, clusterWork, clusterWorker)
   }

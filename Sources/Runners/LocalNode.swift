@@ -153,6 +153,7 @@ package actor LocalNode {
     // Remote workers can execute the jobs that are too large for this node.
     if settings.workers == .local || settings.workers == .cluster { settings.nodes.size = settings.resources }
     settings.isMisplaced = !settings.nodes.isMet(by: labels[node])
+    settings.lacksCode = lacksCode(of: settings.name)
     if settings.workers == .cluster { settings.ownerLabels = labels[node] }
     // The runner moves to a node that fits. While that node is down, waiting jobs are reported as a problem.
     let wanted = settings.nodes

@@ -30,6 +30,8 @@ package struct Problem: Hashable, Sendable {
     package static let queueUnserved = Kind(rawValue: "queue_unserved")
     package static let runnerStopped = Kind(rawValue: "runner_stopped")
     package static let runnerUnavailable = Kind(rawValue: "runner_unavailable")
+    package static let codeFailing = Kind(rawValue: "code_failing")
+    package static let deploymentUnfinished = Kind(rawValue: "deployment_unfinished")
     package static let jobsFailing = Kind(rawValue: "jobs_failing")
     package static let jobStuck = Kind(rawValue: "job_stuck")
     package static let jobStarving = Kind(rawValue: "job_starving")

@@ -18,11 +18,16 @@ package struct CopyFactory: Sendable {
 
   func copy(
     _ replica: Int, of service: Service, _ definition: ServiceProgram, isExclusive: Bool, mustCall: Bool = false,
-    logger: Logger
+    isMustCallAssumed: Bool = false, logger: Logger
   )
     -> ServiceCopy
   {
     var program = CopyProgram(service: service.name.rawValue, replica: replica, job: definition.job)
+    if let release = definition.release {
+      program.job = release.applied(to: definition.job)
+      program.runnerVariables = release.variables.inherited(by: definition.job)
+      program.failsWithoutCall = release.code != nil && !isMustCallAssumed
+    }
     program.directory = definition.directory
     program.stopSignal = definition.stopSignal
     program.stopsOnlyMainProcess = definition.stopTarget == .main

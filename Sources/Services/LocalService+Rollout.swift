@@ -65,18 +65,21 @@ extension LocalService {
 
   private func replace(_ number: Int, with service: Service, canHalt: Bool) async {
     let revision = service.current
-    let obstacle = await obstacle(toReplacing: number, with: service)
+    let awaitsCode = await factory.copy(number, of: service, revision.program, isExclusive: false, logger: logger)
+      .awaitsCode
+    // A node that has missed a whole deployment must not serve the old code while it prepares the new.
+    let obstacle = awaitsCode && !canHalt ? nil : await obstacle(toReplacing: number, with: service)
     let status = await replicas[number]?.copy.status
     guard isCurrent(service), let old = replicas[number], !old.isStopping else { return abandonReplacement() }
     if replacement?.replica != number || replacement?.revisionID != revision.id {
       abandonReplacement()
       replacement = Replacement(replica: number, revisionID: revision.id)
     }
-    let since = replacement?.obstacle?.since ?? .now
+    let since = awaitsCode ? .now : replacement?.obstacle?.since ?? .now
     replacement?.obstacle = obstacle.map { ($0, since) }
     if let obstacle {
       replacement?.extra.take()?.release()
-      guard canHalt, since.duration(to: .now) > Self.obstaclePatience else { return }
+      guard canHalt, !awaitsCode, since.duration(to: .now) > Self.obstaclePatience else { return }
       obstructedRevision = revision.id
       let error = obstacle + (status?.hasLaunched == true ? "; the old copy keeps running" : "")
       return await halt(RolloutHalt(revisionID: revision.id, node: node, replica: number, error: error), of: service)

@@ -24,6 +24,8 @@ actor LocalService {
     var mustLast = false
     /// See `CopyProgram.mustCall`.
     var mustCall = false
+    /// Whether that is a guess after a restart in place, which must not halt a change.
+    var isMustCallAssumed = false
     /// What it needs beyond the resources of the copy that it replaces.
     var extra: CopyResources?
   }
@@ -185,7 +187,8 @@ actor LocalService {
     guard number < count, replicas[number] == nil, !needsPermit else { return }
     let (revision, size) = (next.revision, next.revision.program.resources)
     let copy = factory.copy(
-      number, of: service, revision.program, isExclusive: isExclusive, mustCall: next.mustCall, logger: logger)
+      number, of: service, revision.program, isExclusive: isExclusive, mustCall: next.mustCall,
+      isMustCallAssumed: next.isMustCallAssumed, logger: logger)
     let resources =
       CopyResources.combining([inherited, next.extra].compactMap(\.self), into: size) ?? request(size, like: inherited)
     replicas[number] = Replica(
@@ -255,7 +258,8 @@ actor LocalService {
     // The handover does not say whether a worker's predecessor has fetched jobs. Assuming it costs only time.
     let mustCall = latest.map { !records.directory.isSettled($0) && $0.current.id == revision.id } == true
     let copy = factory.copy(
-      kept.number, of: service, revision.program, isExclusive: kept.isExclusive, mustCall: mustCall, logger: logger)
+      kept.number, of: service, revision.program, isExclusive: kept.isExclusive, mustCall: mustCall,
+      isMustCallAssumed: true, logger: logger)
     // The handover does not say whether the copy must last. One that has halted a change must not resume it too early.
     var halt: RolloutHalt?
     if let latest { halt = await records.rollout(of: latest).halt }
@@ -270,7 +274,8 @@ actor LocalService {
     guard kept.isStopping else { return }
     stop(
       kept.number, kills: false,
-      successor: kept.hasSuccessor ? latest.map { Successor(revision: $0.current, mustCall: true) } : nil)
+      successor: kept.hasSuccessor
+        ? latest.map { Successor(revision: $0.current, mustCall: true, isMustCallAssumed: true) } : nil)
   }
 
   // MARK: Resources

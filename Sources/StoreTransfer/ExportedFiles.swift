@@ -66,7 +66,7 @@ extension ExportedFiles: WireValue {
   }
 }
 
-/// Reads the files that the jobs of a snapshot use.
+/// Reads the files that the jobs and releases of a snapshot use.
 final class FileExport {
   /// Bounds the memory for recognizing chunks. One that is forgotten is merely written again.
   private static let maximumRemembered = 50_000
@@ -77,8 +77,8 @@ final class FileExport {
   private var written: Set<String> = []
 
   /// Returns `nil` at the end.
-  func next(from store: any FileStore) async throws(JobStoreError) -> ExportedFiles? {
-    if current == nil, let set = try await store.usedFileSet(after: cursor) {
+  func next(from store: any FileStore, code: [String]) async throws(JobStoreError) -> ExportedFiles? {
+    if current == nil, let set = try await store.usedFileSet(after: cursor, code: code) {
       if written.count > Self.maximumRemembered { written = [] }
       let runner = set.runner.wireBytes.hexadecimal
       batches = set.files.places.filter { written.insert($0.name + runner).inserted }.batches[...]

@@ -24,6 +24,8 @@ final class StoreSnapshot: ExportSource {
   private var logs: [(webhook: String, name: NodeName?, position: Int64)]
   private var outboxKey: Int64 = 0
   private let fileExport = FileExport()
+  /// The file sets with runners' code.
+  private var code: [String] = []
 
   /// - Parameter store: opened with `MovableStore.openForExport`.
   init(_ store: MovableStore, _ files: NodeFiles, webhooks: [WebhookConfiguration]) {
@@ -36,8 +38,11 @@ final class StoreSnapshot: ExportSource {
   var identity: StoreIdentity { store.identity }
 
   func nextFiles() async throws(SupervisorError) -> ExportedFiles? {
-    try await mappingStoreErrors(await fileExport.next(from: store.jobs))
+    try await mappingStoreErrors(await fileExport.next(from: store.jobs, code: code))
   }
+
+  /// Makes `nextFiles` return the code that these records name too.
+  func includeCode(namedIn records: [Record]) { code += [RunnerCode](namedIn: records).fileSets }
 
   /// Fixes the instant.
   func pin() async throws(JobStoreError) {
@@ -63,6 +68,7 @@ final class StoreSnapshot: ExportSource {
       hasNewerFiles = try await store.usesMetadataOrPatterns()
     }
     records = records.filter { $0.kind.reach == .export }
+    includeCode(namedIn: records)
   }
 
   /// Leaves out the staged jobs that still belong to their giver, if it is one of `nodes` and so exports them itself.

@@ -79,7 +79,7 @@ public struct SupervisorAPI: Sendable {
       feedMethods,
       queryMethods, overviewMethods, clusterMethods, maintenanceMethods, keyMethods, secretMethods, backupMethods,
       joinMethods, fileMethods, webhookMethods, serviceMethods, templateMethods,
-      workMethods, applyMethods, moveMethods, discover,
+      workMethods, applyMethods, releaseMethods, moveMethods, discover,
     ]
     // This traps if two methods have the same name.
     return Dictionary(

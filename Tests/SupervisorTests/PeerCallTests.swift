@@ -138,6 +138,7 @@ import Testing
     try await peer.returning([minute]) { try await node.call(Calls.history) }
     try await callClusterWork(node, peer)
     try await callFiles(node, peer)
+    try await callReleases(node, peer)
     try await peer.returning([webhook]) { try await node.call(Calls.webhooks) }
     try await peer.returning([ended]) { try await node.call(Calls.endedJobs, [runner]) }
     try await peer.returning([runner]) { try await node.call(Calls.configuredRunners) }
@@ -269,6 +270,16 @@ private func callFiles(_ node: Peer, _ peer: PeerCallTests.Recorder) async throw
   try await peer.returning(WireBytes([1])) {
     try await node.call(Calls.returnValue, (job, of: .all, attempt: 2, from: 3))
   }
+}
+
+private func callReleases(_ node: Peer, _ peer: PeerCallTests.Recorder) async throws {
+  let runner = RunnerName(trusted: "r")
+  let progress = CodeProgress(node: NodeName(trusted: "n"), state: .failed, error: "why")
+  try await peer.returning(WireBytes([2])) {
+    try await node.call(Calls.swapDeployment, (runner, WireBytes([1]), WireBytes([2])))
+  }
+  try await peer.returning(progress) { try await node.call(Calls.codeProgress, (runner, "token")) }
+  try await peer.returning(true) { try await node.call(Calls.hasTree, "tree") }
 }
 
 private func callClusterWork(_ node: Peer, _ peer: PeerCallTests.Recorder) async throws {

@@ -19,6 +19,8 @@ extension ApplyPlan {
     var restarts = false
     /// Whether it is only reported, and left to a later call.
     var isDeferred = false
+    /// Whether it only gives a runner's release to a service that is not in the request.
+    var followsRunner = false
 
     package var name: ExactText { value.key }
     package var action: String {
@@ -38,6 +40,7 @@ extension ApplyPlan {
       if !secrets.isEmpty { object["secrets"] = .array(secrets.map { .string($0) }) }
       if let adoptedFrom { object["former_owner"] = .string(adoptedFrom) }
       if restarts { object["restarts"] = true }
+      if followsRunner { object["follows_runner"] = true }
       if isDeferred { object["deferred"] = true }
       return .object(object)
     }

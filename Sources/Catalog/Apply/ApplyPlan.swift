@@ -13,6 +13,11 @@ package struct ApplyPlan: Sendable {
     package let changes: [Change]
 
     package var isDeferred: Bool { changes[0].isDeferred }
+    /// Whether it creates or changes runners, and so precedes their releases.
+    package var precedesReleases: Bool {
+      [DefinitionKind.runnerDefaults, .runner].contains { $0.noun == kind.noun } && changes[0].owner != nil
+        && !changes[0].isPruned
+    }
   }
 
   package private(set) var batches: [Batch] = []
@@ -20,17 +25,19 @@ package struct ApplyPlan: Sendable {
   package internal(set) var warnings: [String] = []
   /// For each runner, a definition that remains and needs it, such as `schedule "nightly"`.
   private(set) var users: [RunnerName: String] = [:]
-  private let request: ApplyRequest
-  private let catalog: CatalogWriters
+  package internal(set) var releases = ReleasePlan()
+  let request: ApplyRequest
+  let catalog: CatalogWriters
   let access: any CatalogAccess
   /// By noun and name: the stored definitions, overlaid with the wanted ones.
   private var outcomes: [String: [ExactText: any Definition]] = [:]
   /// By noun: what was applied under this name and is no longer wanted.
-  private var leftovers: [String: [any Definition]] = [:]
+  private(set) var leftovers: [String: [any Definition]] = [:]
 
   package init(_ request: ApplyRequest, _ catalog: CatalogWriters, _ access: any CatalogAccess) async throws {
     (self.request, self.catalog, self.access) = (request, catalog, access)
     for kind in DefinitionKind.all { try await planWanted(kind, kind.writer(catalog)) }
+    add(followingServices(), of: .service, followingServices: false)
     for kind in DefinitionKind.all.reversed() {
       switch request.leftovers {
       case .prune: try await planDeletions(kind, kind.writer(catalog))
@@ -47,6 +54,7 @@ package struct ApplyPlan: Sendable {
     try await checkScheduledTemplates()
     let runners = outcomes[DefinitionKind.runner.noun]?.values.compactMap { $0 as? RunnerDefinition } ?? []
     try catalog.runners.requireEqualSizes(runners, in: Set(changedRunners.map(\.queue)))
+    try checkReleases(of: runners, changedQueues: Set(changedRunners.map(\.queue)))
   }
 
   private var changedRunners: [RunnerDefinition] { changes.compactMap { $0.value as? RunnerDefinition } }
@@ -58,6 +66,7 @@ package struct ApplyPlan: Sendable {
       !$0.isEmpty
     }
     var features = batches.map(\.kind.feature)
+    if releases.changesAny { features.append(.releases) }
     if hasSizes { features.append(.resources) }
     if changedRunners.contains(where: { $0.overrides.maxResources?.isEmpty == false }) {
       features.append(.sizeCeilings)
@@ -92,8 +101,9 @@ package struct ApplyPlan: Sendable {
     var all = Dictionary(stored.map { ($0.key, $0) }) { $1 }
     var (changes, skipped): ([Change], [ExactText]) = ([], [])
     var pacer = Pacer(on: catalog.schedules.host.loop)
-    for case let value as Writer.Value in request.definitions[kind.noun] ?? [] {
+    for case let parsed as Writer.Value in request.definitions[kind.noun] ?? [] {
       await pacer.pace()
+      let value = writer.completed(parsed, over: all[parsed.key], in: self)
       let (name, present) = (value.key, all.updateValue(value, forKey: value.key))
       for runner in value.neededRunners { try access.require(runner) }
       try writer.authorize(value, access)
@@ -151,7 +161,7 @@ package struct ApplyPlan: Sendable {
       }
       let settings = catalog.schedules.host.settings(
         of: runner.runner, queue: runner.queue, overrides: runner.overrides)
-      return JSONObject(members: RunnerOverrides(settings, isPaused: false).members)
+      return JSONObject(members: RunnerOverrides(settings, isPaused: false).members + runner.release.members.members)
     })
     if let template = value as? Template { return finder.about(template) }
     var entry = value.definition.objectValue ?? [:]
@@ -171,6 +181,10 @@ package struct ApplyPlan: Sendable {
       return (rest, secrets)
     }
     for (value, (rest, secrets)) in zip(values, checks) {
+      if rest != nil, let runner = value as? RunnerDefinition, !runner.release.isEmpty {
+        try catalog.releases.authorize(runner.runner, access)
+        releases.clearsRelease = true
+      }
       if rest != nil {
         warnings.append("\(kind.noun) \(value.key.rawValue) remains, as the nodes' configuration defines it")
       } else if let warning = writer.warning(onDeleting: value) {
@@ -203,14 +217,18 @@ package struct ApplyPlan: Sendable {
 
   private mutating func add(_ planned: [Change], of kind: DefinitionKind, followingServices: Bool) {
     var changes = planned
-    for index in changes.indices { changes[index].isDeferred = followingServices && request.isServicesOnly }
-    for start in stride(from: 0, to: changes.count, by: kind.batchSize) {
-      batches.append(Batch(kind: kind, changes: Array(changes[start...].prefix(kind.batchSize))))
+    let defersAll = followingServices && defersRest
+    for index in changes.indices { changes[index].isDeferred = defersAll || releases.holdsBack(changes[index].value) }
+    for part in [changes.filter { !$0.isDeferred }, changes.filter(\.isDeferred)] {
+      for start in stride(from: 0, to: part.count, by: kind.batchSize) {
+        batches.append(Batch(kind: kind, changes: Array(part[start...].prefix(kind.batchSize))))
+      }
     }
   }
 
   /// Makes a batch durable. The owner is recorded first, so that an interruption leaves nothing that cannot be pruned.
   package func make(_ batch: Batch) async throws {
+    if batch.changes[0].followsRunner { return try await passOnReleases(batch) }
     let (kind, owner) = (batch.kind, batch.changes[0].owner)
     let planned = Dictionary(batch.changes.map { ($0.name, $0) }) { $1 }
     try await catalog.records.change([kind.ownerRecord], each: batch.changes.map(\.name)) {

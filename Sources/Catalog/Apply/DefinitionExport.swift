@@ -112,6 +112,7 @@ package struct DefinitionExport: Sendable {
     -> JSON
   {
     let name: JSONObject = kind.isSingle ? [:] : ["name": .string(value.key.rawValue)]
+    if let service = value as? Service { return .object(JSONObject(members: name.members + service.members.members)) }
     guard let hook = value as? StoredWebhook else {
       return .object(JSONObject(members: name.members + (value.definition.objectValue?.members ?? [])))
     }
@@ -129,6 +130,9 @@ package struct DefinitionExport: Sendable {
     let name = value.key.rawValue
     if (value as? Schedule)?.isPaused == true { return "schedule \(name) is paused, but would fire on a new cluster" }
     if (value as? Service)?.isStopped == true { return "service \(name) is stopped, but would start on a new cluster" }
+    if (value as? RunnerDefinition)?.release.code?.files != nil {
+      return "runner \(name) names its code by an id that only this cluster knows; for another, replace id with from"
+    }
     guard let overrides = (value as? RunnerDefinition)?.overrides,
       overrides.inheriting(defaults).members.count > overrides.members.count
     else { return nil }

@@ -42,7 +42,8 @@ package struct DefinitionKind: Sendable {
     parse: { entry, _ in try RunnerDefaults().changed(by: entry) }, writer: { $0.runnerDefaults })
   /// Each registration is a call to the runner's owner. Those of a batch run concurrently.
   package static let runner = DefinitionKind(
-    noun: "runner", fields: ["queue", "node"] + RunnerOverrides.fields, ownerRecord: .runnerOwner, scopes: ["register"],
+    noun: "runner", fields: ["queue", "node"] + RunnerOverrides.fields + Release.fields,
+    ownerRecord: .runnerOwner, scopes: ["register"],
     feature: .apply, isConfidential: false, isKnownToAllClients: true, batchSize: 100,
     parse: { entry, _ in try RunnerDefinition(entry) }, writer: { $0.runners })
   package static let template = DefinitionKind(
@@ -122,6 +123,8 @@ protocol DefinitionWriter: Sendable {
   func configured() async throws -> [ExactText]
   /// Whether an application has created the definition of this name, which no file owns, or has lately deleted it.
   func isApplications(_ name: ExactText, present: Value?) async -> Bool
+  /// Adds to a parsed entry what it gets from the definitions of earlier kinds.
+  func completed(_ value: Value, over present: Value?, in plan: ApplyPlan) -> Value
   /// Checks what the key needs besides access to the runner.
   func authorize(_ value: Value, _ access: any CatalogAccess) throws
   /// Throws if the definition cannot be stored. Returns it as it would be.
@@ -145,6 +148,7 @@ protocol DefinitionWriter: Sendable {
 
 extension DefinitionWriter {
   func isApplications(_ name: ExactText, present: Value?) async -> Bool { false }
+  func completed(_ value: Value, over present: Value?, in plan: ApplyPlan) -> Value { value }
   func outcome(of value: Value, checked: Value) -> Value { value }
   func checkRoom(for values: [Value]) async throws {}
   func checkDeletion(of value: Value, in plan: ApplyPlan) async throws -> [String] { [] }

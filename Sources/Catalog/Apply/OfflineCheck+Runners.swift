@@ -25,6 +25,11 @@ extension OfflineCheck {
         check(job, at: place, of: kind, named: value.key.rawValue, on: runner, defaults)
       }
     }
+    for (path, value) in all {
+      if let (field, reason) = value.releaseRefusal(value.settings(defaults), among: Array(runners.values)) {
+        faults.append(("\(path).\(field)", ": the runner \(reason)"))
+      }
+    }
     // The configuration may give the runner `default` a size.
     let sized = all.map(\.value).filter { $0.runner != .fallback || $0.overrides.resources != nil }
     if let (name, reason) = RunnerWriter.unequalSize(among: sized, size: { $0.settings(defaults).size }),

@@ -121,7 +121,7 @@ package struct OfflineCheck {
     }
     let key = matches.max { $0.utf8.count < $1.utf8.count } ?? String(decoding: path, as: UTF8.self)
     let rest = path.dropFirst(key.utf8.count + 1)
-    let hasFields = parent == "steps" || parent == "" && ["job", "steps", "params"].contains(key)
+    let hasFields = parent == "steps" || parent == "" && ["job", "steps", "params", "code"].contains(key)
     var repaired = object
     if hasFields, !rest.isEmpty, let inner = object[key]?.objectValue.flatMap({ repairing(rest, in: $0, parent: key) })
     {

@@ -72,7 +72,7 @@ extension Params {
     return seconds
   }
 
-  private func environment() throws(JSONRPCError) -> [VariableName: String] {
+  func environment() throws(JSONRPCError) -> [VariableName: String] {
     if object["env_vars"]?.objectValue?.isEmpty == true { return [:] }
     let variables = try params("env_vars")
     guard variables.object.count <= Job.maximumVariables else {

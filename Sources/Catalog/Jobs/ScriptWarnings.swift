@@ -12,11 +12,14 @@ package enum ScriptWarnings {
   private static let wordSeparators = Set(" \t\n\"'`<>=;|&(),".utf8)
   private static let variableMarks = Set("${}".utf8)
 
-  /// - Parameter inputs: what the script may call the files that are sent to the job.
-  package static func about(_ job: JSONObject, inputs: [String] = []) -> [String] {
-    [escapedEcho(in: job), unintendedBackground(in: job), fileOutsideWorkspace(in: job, inputs: inputs)].compactMap {
-      $0
-    }
+  /// - Parameters:
+  ///   - inputs: what the script may call the files that are sent to the job.
+  ///   - hasCode: whether the job's runner has code. It is called only if a warning depends on that.
+  package static func about(_ job: JSONObject, inputs: [String] = [], hasCode: (JSONObject) -> Bool = { _ in false })
+    -> [String]
+  {
+    [escapedEcho(in: job), unintendedBackground(in: job), fileOutsideWorkspace(in: job, inputs: inputs, hasCode)]
+      .compactMap(\.self)
   }
 
   package static func about(_ job: Job) -> [String] {
@@ -29,14 +32,19 @@ package enum ScriptWarnings {
 
   /// Begins each warning with the path of its job.
   /// - Parameter defaults: the fields of the steps that do not set them.
-  package static func about(_ graph: JobGraph, over defaults: JSONObject = [:], inputs: [String] = []) -> [String] {
+  package static func about(
+    _ graph: JobGraph, over defaults: JSONObject = [:], inputs: [String] = [],
+    hasCode: (JSONObject) -> Bool = { _ in false }
+  ) -> [String] {
     switch graph {
     case .array: return []
-    case .job(let fields): return about(fields).map { "job: \($0)" }
+    case .job(let fields): return about(fields, hasCode: hasCode).map { "job: \($0)" }
     case .pipeline(let steps):
       let found = steps.flatMap { step -> [String] in
         let names = inputs + step.inputs.map(RelativePath.ofInput) + step.sources.flatMap { results(in: $0.directory) }
-        return about(defaults.overridden(by: step.fields), inputs: names).map { "steps.\(step.name): \($0)" }
+        return about(defaults.overridden(by: step.fields), inputs: names, hasCode: hasCode).map {
+          "steps.\(step.name): \($0)"
+        }
       }
       return Array(found.prefix(maximumWarnings))
     }
@@ -101,9 +109,10 @@ package enum ScriptWarnings {
     return names.first { !$0.isExactly("env") } ?? "sh"
   }
 
-  /// With `directory`, a relative path no longer leads to the job's inputs and artifacts.
-  private static func fileOutsideWorkspace(in job: JSONObject, inputs: [String]) -> String? {
-    guard let directory = job["directory"]?.stringValue else { return nil }
+  /// With `directory` or a runner's code, a relative path no longer leads to the job's inputs and artifacts.
+  private static func fileOutsideWorkspace(in job: JSONObject, inputs: [String], _ hasCode: (JSONObject) -> Bool)
+    -> String?
+  {
     let sources: [String] = (job["input_from"]?.objectValue?.keys ?? []).flatMap { results(in: $0) }
     let names = inputs + sources + (job["artifacts"]?.strings ?? [])
     if names.isEmpty { return nil }
@@ -124,6 +133,7 @@ package enum ScriptWarnings {
     for name in names {
       let path = components(of: name[...].utf8)
       guard let first = path.first, !inside.contains(first), others.contains(path) else { continue }
+      guard let directory = job["directory"]?.stringValue ?? (hasCode(job) ? "its runner's code" : nil) else { break }
       return "the job starts in \(directory), but its inputs and artifacts stay in its workspace; "
         + "write $\(workspace)/\(name) instead of \(name)"
     }

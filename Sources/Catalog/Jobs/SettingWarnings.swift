@@ -39,7 +39,9 @@ package struct SettingWarnings {
     switch kind.noun {
     case DefinitionKind.template.noun:
       return (try? Template.validated(Params(entry, path: kind.noun))).map { about($0) } ?? []
-    case DefinitionKind.runner.noun: found = [retries(of: entry, runner: name, isRunner: true), lease(of: entry, name)]
+    case DefinitionKind.runner.noun:
+      found = [retries(of: entry, runner: name, isRunner: true), lease(of: entry, name)]
+      found += LiteralVariables([]).warnings(aboutVariablesOf: entry)
     case DefinitionKind.schedule.noun:
       let job = entry["template"] == nil ? entry["job"]?.objectValue ?? [:] : [:]
       found = about(job: job) + [missingFile(in: job), timeZone(of: entry), missingSecret(of: job)]
@@ -51,7 +53,7 @@ package struct SettingWarnings {
 
   /// - Parameter inputs: what the script may call the files that are sent to the job.
   package func about(job: JSONObject, inputs: [String] = []) -> [String] {
-    ScriptWarnings.about(job, inputs: inputs) + LiteralVariables([]).warnings(aboutVariablesOf: job)
+    ScriptWarnings.about(job, inputs: inputs, hasCode: hasCode) + LiteralVariables([]).warnings(aboutVariablesOf: job)
       + [strayCommand(in: job), retries(of: job)].compactMap { $0 }
   }
 
@@ -84,7 +86,8 @@ package struct SettingWarnings {
     }
     let literal = LiteralVariables(variables)
     return literal.warnings(about: graph) + literal.warnings(aboutVariablesOf: defaults)
-      + ScriptWarnings.about(graph, over: defaults, inputs: inputs) + found.prefix(Self.maximumWarnings)
+      + ScriptWarnings.about(graph, over: defaults, inputs: inputs, hasCode: hasCode)
+      + found.prefix(Self.maximumWarnings)
   }
 
   package func about(_ template: Template) -> [String] {
@@ -165,10 +168,14 @@ package struct SettingWarnings {
     guard let program = words.first,
       let path = interpreters.containsExactly(program) ? words.dropFirst().first : program,
       path.utf8.first != UInt8(ascii: "/"), path.utf8.contains(where: "./".utf8.contains),
-      path.utf8.starts(with: "./".utf8) || isLocalFile(path)
+      path.utf8.starts(with: "./".utf8) || isLocalFile(path), !hasCode(job)
     else { return nil }
     return "\(path) will not be found, because the command starts in an empty directory on its node; "
       + "use an absolute path or \(setting("directory")), or store the script with \(setting("file"))"
+  }
+
+  private func hasCode(_ job: JSONObject) -> Bool {
+    runner(job["runner"]?.stringValue ?? RunnerName.fallback.rawValue)?["code"]?.isNull == false
   }
 
   /// A job or a service fails at once without its secret, but a schedule only when nobody is watching.

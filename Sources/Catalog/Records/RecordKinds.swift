@@ -46,6 +46,7 @@ extension RecordKind {
   package static let templateTenure = RecordKind(rawValue: 59)
   package static let runnerTenure = RecordKind(rawValue: 60)
   package static let runNote = RecordKind(rawValue: 64)
+  package static let deployment = RecordKind(rawValue: 86)
   package static let runnerDefaults = RecordKind(rawValue: 70)
   package static let runnerDefaultsOwner = RecordKind(rawValue: 71)
 
@@ -104,6 +105,7 @@ extension RecordKind {
     .webhook: (.export, .keepingTombstones(days: 365)),
     .webhookOwner: (.export, .standard),
     .service: (.export, .keepingTombstones(days: 365)),
+    .deployment: (.export, .keepingTombstones(days: 365)),
     .serviceOwner: (.export, .standard),
     .settledRevision: (.export, .standard),
     .haltedRollout: (.export, .standard),

@@ -161,6 +161,7 @@ public final class RunnerDirectory: Sendable {
   /// The runners' services.
   package let services = ServiceDirectory()
   package let templates = TemplateDirectory()
+  package let deployments = DeploymentDirectory()
   private let storedDefaults = RecordCache<RunnerDefaults>(.runnerDefaults) { record in
     record.text.map { RunnerDefaults(RunnerOverrides(text: $0)) }
   }
@@ -168,17 +169,24 @@ public final class RunnerDirectory: Sendable {
   /// Creates an empty directory.
   public init() {}
 
-  /// The overrides of a runner; empty if it has none. The `RestoreHold` pauses every runner.
+  /// The overrides of a runner; empty if it has none. The `RestoreHold` pauses every runner, and an unreadable
+  /// release pauses its own.
   public subscript(name: RunnerName) -> RunnerOverrides {
-    state.withLock { state in
+    let lacksRelease = deployments.unreadable.contains(name)
+    return state.withLock { state in
       var overrides = state.overrides[name] ?? RunnerOverrides()
-      if state.isHeld { overrides.isPaused = true }
+      if state.isHeld || lacksRelease { overrides.isPaused = true }
       return overrides
     }
   }
 
   /// What new runners get.
   package var defaults: RunnerDefaults { storedDefaults[RunnerDefaults.name] ?? RunnerDefaults() }
+
+  /// All code that runners and services use or could return to; `nil` if an unreadable record may name more.
+  package var namedCode: [RunnerCode]? {
+    deployments.unreadable.isEmpty && !services.hasUnreadable ? [RunnerCode](of: deployments.all, services.all) : nil
+  }
 
   /// Whether the `RestoreHold` is in force.
   package var isHeld: Bool { state.withLock { $0.isHeld } }
@@ -200,6 +208,7 @@ public final class RunnerDirectory: Sendable {
     services.learn(record)
     templates.learn(record)
     storedDefaults.learn(record)
+    if let name = deployments.learn(record) { state.withLock { $0.observer }?(name) }
     if record.subject == RestoreHold.subject {
       let observer = state.withLock { state in
         state.isHeld = !record.isRemoved

@@ -8,10 +8,13 @@ struct RunnerDefinition: Definition {
   let queue: QueueName
   /// Never paused, since a pause is not part of a definition.
   let overrides: RunnerOverrides
+  var release = Release.empty
 
   var runners: [RunnerName] { [runner] }
   var key: ExactText { ExactText(runner.rawValue) }
-  var definition: JSON { .object(JSONObject(members: [("queue", .string(queue.rawValue))] + overrides.members)) }
+  var definition: JSON {
+    .object(JSONObject(members: [("queue", .string(queue.rawValue))] + overrides.members + release.members.members))
+  }
 }
 
 extension RunnerDefinition {
@@ -24,7 +27,9 @@ extension RunnerDefinition {
     }
     _ = try overrides.paused(true).checkedBody(field: entry.path)
     let queue: QueueName = try entry.optionalName("queue") ?? QueueName(trusted: name.rawValue)
-    self.init(runner: name, queue: queue, overrides: RunnerOverrides(text: overrides.text))
+    let release = try Release(entry, of: name)
+    try release.validate(entry)
+    self.init(runner: name, queue: queue, overrides: RunnerOverrides(text: overrides.text), release: release)
   }
 }
 
@@ -32,7 +37,9 @@ extension RunnerWriter: DefinitionWriter {
   func stored() async -> [RunnerDefinition] {
     await host.list.compactMap { name in
       host.queue(of: name).map {
-        RunnerDefinition(runner: name, queue: $0, overrides: host.overrides[name].paused(false))
+        RunnerDefinition(
+          runner: name, queue: $0, overrides: host.overrides[name].paused(false),
+          release: host.overrides.deployments.current(of: name))
       }
     }
   }
@@ -61,8 +68,11 @@ extension RunnerWriter: DefinitionWriter {
     let planned: RunnerDefaults? = plan.outcome(.runnerDefaults, ExactText(RunnerDefaults.name))
     let overrides = value.overrides.inheriting(
       present?.overrides.inherited ?? defaults(for: value.runner, queue: value.queue, among: planned))
+    try await plan.planRelease(of: value, isNew: present == nil)
+    // Only the first call of a deployment reports the new release.
+    let release = plan.continuesDeployment ? present?.release ?? value.release : value.release
     guard let limit = await limit(for: plan.access) else {
-      return RunnerDefinition(runner: value.runner, queue: value.queue, overrides: overrides)
+      return RunnerDefinition(runner: value.runner, queue: value.queue, overrides: overrides, release: release)
     }
     let granted: Set<ExecutorName>? = present == nil ? [] : present?.overrides.executors
     let executors = try limit.limiting(value.overrides.executors, over: granted)
@@ -70,12 +80,14 @@ extension RunnerWriter: DefinitionWriter {
       plan.warnings.append(
         "runner \(value.runner) gains no executor that is exempt from isolation without an admin key")
     }
-    return RunnerDefinition(runner: value.runner, queue: value.queue, overrides: overrides.using(executors))
+    return RunnerDefinition(
+      runner: value.runner, queue: value.queue, overrides: overrides.using(executors), release: release)
   }
 
   func outcome(of value: RunnerDefinition, checked: RunnerDefinition) -> RunnerDefinition {
     RunnerDefinition(
-      runner: value.runner, queue: value.queue, overrides: value.overrides.inheriting(checked.overrides.inherited))
+      runner: value.runner, queue: value.queue, overrides: value.overrides.inheriting(checked.overrides.inherited),
+      release: value.release)
   }
 
   func checkDeletion(of value: RunnerDefinition, in plan: ApplyPlan) async throws -> [String] {
@@ -119,6 +131,7 @@ extension RunnerWriter: DefinitionWriter {
     try await forEach(values) { value in
       guard let rest = try await remainder(of: value) else { return try await delete([value]) }
       try await change(value.runner, within: limit(for: access)) { rest.overrides.paused($0.isPaused) }
+      try await releases.clear(value.runner)
       try await records.remove([.runnerOwner], each: [value.key])
     }
   }

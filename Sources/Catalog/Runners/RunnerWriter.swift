@@ -10,14 +10,17 @@ package struct RunnerWriter: Sendable {
   let host: any CatalogHost
   let records: RecordWriter
   let secrets: SecretWriter
+  let releases: ReleaseWriter
   let tenures: TenureWriter
   /// A writer serves one call, which queries the members at most once.
   private let exempt = ExemptCache()
 
   private final class ExemptCache: Sendable { let value = Mutex<ExemptExecutors??>(.none) }
 
-  init(host: any CatalogHost, records: RecordWriter, secrets: SecretWriter, tenures: TenureWriter) {
-    (self.host, self.records, self.secrets, self.tenures) = (host, records, secrets, tenures)
+  init(
+    host: any CatalogHost, records: RecordWriter, secrets: SecretWriter, releases: ReleaseWriter, tenures: TenureWriter
+  ) {
+    (self.host, self.records, self.secrets, self.releases, self.tenures) = (host, records, secrets, releases, tenures)
   }
 
   package func register(_ name: RunnerName, queue: QueueName, settings: Params, _ access: any CatalogAccess)
@@ -28,6 +31,7 @@ package struct RunnerWriter: Sendable {
     let overrides = try settings.runnerOverrides(over: host.overrides[name])
     let inherited = host.queue(of: name) == nil ? defaults(for: name, queue: queue) : overrides.inherited
     try await requireEqualSize(name, queue: queue, overrides.inheriting(inherited))
+    if host.queue(of: name) == nil { try releases.requireShareable(queue, by: name) }
     try await create(name, queue: queue, placedFor: overrides, access)
     guard RunnerOverrides.fields.contains(where: { settings.object[$0] != nil }) else { return }
     try await update(name, settings, access)
@@ -50,8 +54,11 @@ package struct RunnerWriter: Sendable {
       try await inheritDefaults(name, queue: queue)
       try await tenures.registering(name, access)
     }
-    // A removal that was interrupted must not leave its secrets to the next runner of this name.
-    if host.wasRemoved(name) { await secrets.removeAll(of: name) }
+    // A removal that was interrupted must not leave its secrets and code to the next runner of this name.
+    if host.wasRemoved(name) {
+      await secrets.removeAll(of: name)
+      try await records.remove([.deployment], each: [ExactText(name.rawValue)])
+    }
     try await host.register(name, queue: queue, overrides: overrides.inheriting(host.overrides[name].inherited))
     if host.overrides.hasRemoval(of: name) { await noteRemoval(of: name, .set(body: [])) }
   }
@@ -127,7 +134,7 @@ package struct RunnerWriter: Sendable {
 
   private func removeRecords(of name: RunnerName) async {
     await secrets.removeAll(of: name)
-    try? await records.remove([.runnerSettings, .runnerOwner], each: [ExactText(name.rawValue)])
+    try? await records.remove([.runnerSettings, .runnerOwner, .deployment], each: [ExactText(name.rawValue)])
     await noteRemoval(of: name, .remove(body: []))
   }
 

@@ -49,8 +49,10 @@ extension Service {
 extension ServiceRevision {
   fileprivate init?(_ json: JSON?, name: ServiceName) {
     guard let id = json?["id"]?.intValue, let number = json?["number"]?.intValue,
-      let fields = json?["program"]?.objectValue, let program = try? ServiceProgram(Params(fields), name: name)
+      let fields = json?["program"]?.objectValue, var program = try? ServiceProgram(Params(fields), name: name)
     else { return nil }
+    program.release = Release(stored: json?["release"], of: program.job.runner)
+    if program.release == nil, json?["release"] != nil { return nil }
     self.init(id: Int(id), number: Int(number), program: program)
     replacedAt = json?["replaced_at"]?.intValue.map { Timestamp(milliseconds: $0) }
   }
@@ -59,6 +61,7 @@ extension ServiceRevision {
     var object: JSONObject = [
       "id": .int(Int64(id)), "number": .int(Int64(number)), "program": .object(program.members),
     ]
+    if let release = program.release { object["release"] = .object(release.members) }
     if let replacedAt { object["replaced_at"] = .int(replacedAt.milliseconds) }
     return .object(object)
   }

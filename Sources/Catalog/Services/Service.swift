@@ -90,6 +90,22 @@ package struct Service: Hashable, Sendable {
     return result
   }
 
+  /// Returns the service with its share of a release; `nil` if it has that already.
+  func following(_ release: Release, isSettled: Bool) -> Service? {
+    var program = current.program
+    program.release = release.share(of: program)
+    return program.release?.id == current.program.release?.id
+      ? nil : rolledBack(to: program, isSettled: isSettled, at: .now)
+  }
+
+  /// Returns a definition that is not stored yet, with this release.
+  func starting(with release: Release?) -> Service {
+    var (result, program) = (self, current.program)
+    program.release = release
+    result.current = ServiceRevision(id: current.id, number: current.number, program: program)
+    return result
+  }
+
   /// What to tell the user of a cluster if a move would separate the service from its files.
   package var moveWarning: String? {
     guard isFloating, let directory = current.program.directory else { return nil }
@@ -151,6 +167,8 @@ package struct ServiceProgram: Hashable, Sendable {
   package var workerRunners: [RunnerName] = []
   /// What each copy needs on its node.
   package var resources = ResourceAmounts()
+  /// Its share of a release of its runner. It is not part of the definition, and no call names it.
+  package var release: Release?
 
   package init(job: Job) { self.job = job }
 }

@@ -56,6 +56,8 @@ package final class ServiceDirectory: Sendable {
     }
   }
 
+  var hasUnreadable: Bool { state.withLock { !$0.unreadable.isEmpty } }
+
   /// Whether a log may belong to a service whose record cannot be read.
   package func isOfUnreadable(logName: String) -> Bool {
     let name = ServiceName(

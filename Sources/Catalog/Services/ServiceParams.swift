@@ -46,7 +46,11 @@ extension Service: Definition {
 
   var key: ExactText { ExactText(name.rawValue) }
   var runners: [RunnerName] { [runner] + current.program.workerRunners }
-  var definition: JSON { .object(members) }
+  var definition: JSON {
+    var object = members
+    if let release = current.program.release { object["release"] = .string(release.id) }
+    return .object(object)
+  }
 
   /// The fields of `service.create`, except the name.
   package var members: JSONObject {
@@ -121,7 +125,9 @@ extension ServiceProgram {
   }
 
   /// Compares by bytes.
-  func isSame(as other: Self) -> Bool { JSON.object(members).serialized() == JSON.object(other.members).serialized() }
+  func isSame(as other: Self) -> Bool {
+    release?.id == other.release?.id && JSON.object(members).serialized() == JSON.object(other.members).serialized()
+  }
 
   var members: JSONObject {
     var object: JSONObject = [

@@ -30,7 +30,7 @@ package struct ServiceWriter: Sendable {
 
   /// Repeating the call changes nothing.
   package func create(_ params: Params, _ access: any CatalogAccess) async throws {
-    let wanted = try Service(params)
+    let wanted = withRelease(try Service(params), keeping: nil)
     try authorize(wanted, access)
     try requireKnownNode(of: wanted)
     try await requireRunnable(wanted)
@@ -38,7 +38,9 @@ package struct ServiceWriter: Sendable {
     try await host.require(.services, for: nil)
     let body = await inheritingStop(wanted).body
     try await records.change(.service, wanted.name.rawValue) { (known, all) throws(JSONRPCError) in
-      if Service(known)?.definition.serialized() == wanted.definition.serialized() { return nil }
+      if Service(known).map({ JSON.object($0.members).serialized() }) == JSON.object(wanted.members).serialized() {
+        return nil
+      }
       guard known?.isRemoved != false else {
         throw DefinitionKind.service.conflict(wanted.key, "already exists with different settings; update or delete it")
       }
@@ -54,7 +56,7 @@ package struct ServiceWriter: Sendable {
   /// Changes the fields that a call names.
   package func update(_ name: ServiceName, _ params: Params, _ access: any CatalogAccess) async throws {
     try await redefine(name, access) { (present) throws(JSONRPCError) in
-      try redefining(present, as: Service(params, over: present))
+      try redefining(present, as: withRelease(Service(params, over: present), keeping: present))
     }
   }
 
@@ -86,6 +88,23 @@ package struct ServiceWriter: Sendable {
     try await change(name, access) { (latest) throws(JSONRPCError) in
       latest = try edited(latest)
       try authorize(latest, access)
+    }
+  }
+
+  /// Gives a definition the current release of its runner.
+  /// - Parameter present: keeps its release, which a rollback or a deployment may have chosen.
+  private func withRelease(_ value: Service, keeping present: Service?) -> Service {
+    let program = value.current.program
+    if let former = present?.current.program, (former.directory == nil) == (program.directory == nil) {
+      return value.starting(with: former.release)
+    }
+    return value.starting(with: host.overrides.deployments.current(of: value.runner).share(of: program))
+  }
+
+  /// Begins a rolling change of those of a runner's services that have another release.
+  func setRelease(_ release: Release, of names: [ExactText]) async throws(JSONRPCError) {
+    try await records.change([.service], each: names) { (_, known, _) throws(JSONRPCError) in
+      Service(known).flatMap { $0.following(release, isSettled: directory.isSettled($0)) }.map { .set(body: $0.body) }
     }
   }
 
@@ -237,6 +256,13 @@ package struct ServiceWriter: Sendable {
 extension ServiceWriter: DefinitionWriter {
   func stored() -> [Service] { directory.all }
   func configured() -> [ExactText] { [] }
+
+  func completed(_ value: Service, over present: Service?, in plan: ApplyPlan) -> Service {
+    if let release = plan.releases.wanted[value.runner] {
+      return value.starting(with: release.share(of: value.current.program))
+    }
+    return withRelease(value, keeping: host.overrides.deployments[value.runner]?.next == nil ? nil : present)
+  }
 
   func authorize(_ value: Service, _ access: any CatalogAccess) throws(JSONRPCError) {
     for runner in value.runners { try access.require(runner) }

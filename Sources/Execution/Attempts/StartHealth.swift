@@ -9,6 +9,8 @@ package actor StartHealth {
   package enum Part: Hashable, Sendable {
     case executor(ExecutorName)
     case secrets(RunnerName)
+    /// The tree of a runner's current release. `CodeTrees` tracks it, and not this type.
+    case code(RunnerName)
   }
 
   private struct Suspicion {

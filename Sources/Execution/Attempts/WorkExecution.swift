@@ -14,6 +14,7 @@ public actor WorkExecution {
   let groups: ControlGroups?
   let workspaces: Workspaces
   package nonisolated let health: StartHealth
+  package nonisolated let trees: CodeTrees
   /// The attempts of other owners.
   var leased: [WorkLease: Attempt] = [:]
   /// The attempts whose start is recorded, until their launch or report.
@@ -35,6 +36,7 @@ public actor WorkExecution {
     self.launcher = launcher
     self.groups = groups
     self.workspaces = workspaces
+    trees = CodeTrees(beside: workspaces)
     health = StartHealth(
       ExecutorTrial(
         settings: settings, processes: processes, launcher: launcher, groups: groups, workspaces: workspaces))
@@ -45,7 +47,7 @@ public actor WorkExecution {
   nonisolated var copyLauncher: CopyLauncher {
     CopyLauncher(
       executors: executors, settings: settings, processes: processes, launcher: launcher, groups: groups,
-      workspaces: workspaces)
+      workspaces: workspaces, trees: trees)
   }
 
   package typealias FileProvider = @Sendable (JobID, WorkLease?, _ attempt: Int?) -> (any AttemptFiles)?
@@ -72,7 +74,13 @@ public actor WorkExecution {
       }
     }
     guard var assignment = await source.fetch() else { return await workspace.remove(try? await making.value.get()) }
-    if let refusal = loadSecrets(of: &assignment, attempt) {
+    let tree = assignment.job.codeTree
+    trees.retain(tree)
+    defer { trees.release(tree) }
+    var refusal = loadSecrets(of: &assignment, attempt)
+    // The owner may know of a new release before this node does. The wait keeps the job from bouncing between them.
+    if let tree, await !trees.wait(for: tree, atMost: .seconds(1)) { refusal = AttemptReport(.released) }
+    if let refusal {
       await finish(attempt, refusal, to: source)
       return await workspace.remove(try? await making.value.get())
     }
@@ -136,6 +144,7 @@ public actor WorkExecution {
     }
     await finish(attempt, report, to: source)
     await launch.workspace.remove(launch.process.group)
+    trees.release(launch.assignment.job.codeTree)
   }
 
   /// Waits for the end of a launched attempt, and collects its artifacts.
@@ -220,15 +229,15 @@ public actor WorkExecution {
     _ payloadFile: String?, _ group: ControlGroups.Group?, _ mask: OutputMask?
   ) throws(UVError) -> JobProcess {
     let job = assignment.job
+    var variables = settings.environment(
+      of: job, executor, runner: attempt.runner, secrets: assignment.secrets, in: workspace.path,
+      holding: attempt.resources)
+    trees.describe(job.codeTree, workspace: workspace.path, in: &variables)
     var order = executor.order(
-      for: job, payloadFile: payloadFile,
-      environment: settings.environment(
-        of: job, executor, runner: attempt.runner, secrets: assignment.secrets, in: workspace.path,
-        holding: attempt.resources
-      )
-      .map { "\($0.key)=\($0.value)" },
+      for: job, payloadFile: payloadFile, environment: variables.map { "\($0.key)=\($0.value)" },
       wrapperEnvironment: { settings.environment(of: executor).map { "\($0.key)=\($0.value)" } }, by: launcher,
       groupBoundsProcesses: groups?.boundsProcesses ?? false)
+    trees.grant(job.codeTree, to: &order)
     order.leftovers = job.options?.waitFor == .all ? .wait : .report
     // If this process is paused before the spawn, the job may be running elsewhere by the time it resumes.
     let leaseEnd = attempt.deadline

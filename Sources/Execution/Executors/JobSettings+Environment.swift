@@ -25,6 +25,14 @@ extension JobSettings {
       variables["CUDA_VISIBLE_DEVICES"] = variables["CUDA_VISIBLE_DEVICES"] ?? ""
     }
     if let workspace, job.options?.directory != nil { variables["HERO_WORKSPACE"] = workspace }
+    if executor.configuration.runsContainers {
+      // The image has its own values for these, which only a declared one replaces.
+      let ofImage: [VariableName] = ["PATH", "HOME", "LANG", "TZ"]
+      let declared = ofImage.filter { job.environment[$0] != nil || secrets[$0] != nil }.map(\.rawValue)
+      variables["HERO_DECLARED"] = declared.isEmpty ? nil : declared.joined(separator: " ")
+      variables["HERO_EXECUTOR_HOME"] = environment(of: executor, in: workspace)["HOME"]
+      variables["HERO_WAIT_FOR"] = job.options?.waitFor?.rawValue
+    }
     variables["HERO_JOB_ID"] = job.id.rawValue
     variables["HERO_RUNNER"] = runner.rawValue
     variables["HERO_NODE"] = node.rawValue

@@ -351,7 +351,7 @@ package actor JobProcess {
   /// The end of standard error, which explains a failure.
   package var errorEnd: String { stderr.end() }
   /// The end of standard error or, if that is empty, of standard output.
-  var lastOutput: String { (stderr.count > 0 ? stderr : stdout).end(maximum: 1000) }
+  func lastOutput(atMost bytes: Int) -> String { (stderr.count > 0 ? stderr : stdout).end(maximum: bytes) }
   /// After `close`: how often a secret was replaced.
   var replacements: (stdout: Int, stderr: Int) { (masks.first?.count ?? 0, masks.last?.count ?? 0) }
 

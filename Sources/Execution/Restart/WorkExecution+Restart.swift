@@ -40,6 +40,7 @@ extension WorkExecution {
       process: process, assignment: assignment, executor: executor, workspace: workspace, files: files, mask: mask,
       isKept: true)
     register(process, of: attempt)
+    trees.retain(kept.job.codeTree)
     if let lease = kept.lease { leased[lease] = attempt }
     return attempt
   }
@@ -51,6 +52,7 @@ extension WorkExecution {
     _ = await launch.process.run(input: nil, timeout: nil)
     await processes.clear(after: launch.process, of: launch.assignment.job.id)
     await launch.workspace.remove(launch.process.group)
+    trees.release(launch.assignment.job.codeTree)
   }
 
   /// Takes over a copy's process and workspace, for `ServiceCopy.resume`.

@@ -10,6 +10,7 @@ struct CopyLauncher: Sendable {
   let launcher: Launcher
   let groups: ControlGroups?
   let workspaces: Workspaces
+  let trees: CodeTrees
 
   /// What one start of a program shares with its checks.
   struct Setup: Sendable {
@@ -38,6 +39,9 @@ struct CopyLauncher: Sendable {
       executor = try self.executor(of: program)
       _ = try secrets(of: program.job)
     } catch { return error.reason }
+    if let tree = program.job.codeTree, !trees.isReady(tree) {
+      return trees.failure(of: tree).map(Self.describe(failedCode:)) ?? "its code is not prepared yet"
+    }
     // A sandbox or a wrapper may show the program other directories.
     guard let directory = program.directory, !executor.isSandboxed, executor.configuration.wrapper.isEmpty else {
       return nil
@@ -46,6 +50,10 @@ struct CopyLauncher: Sendable {
       access("\(directory)/.", F_OK) != 0 && (errno == ENOENT || errno == ENOTDIR)
     }
     return isMissing ? "cannot start in \(directory): no such directory" : nil
+  }
+
+  static func describe(failedCode reason: String) -> String {
+    "its code cannot be prepared: \(reason.fields(separatedBy: "\n").first ?? "")"
   }
 
   private func executor(of program: CopyProgram) throws(Failure) -> ProcessExecutor {
@@ -81,6 +89,9 @@ struct CopyLauncher: Sendable {
     for name in ofJobs { variables[name] = nil }
     variables["HERO_SERVICE"] = program.service
     variables["HERO_REPLICA"] = String(program.replica)
+    if program.directory != nil { variables["HERO_WORKSPACE"] = workspace.path }
+    if executor.configuration.runsContainers { variables["HERO_WAIT_FOR"] = WaitFor.main.rawValue }
+    trees.describe(job.codeTree, workspace: workspace.path, in: &variables)
     var masked = Array(secrets.values)
     var group: ControlGroups.Group?
     do throws(UVError) {
@@ -122,6 +133,7 @@ struct CopyLauncher: Sendable {
       wrapperEnvironment: { settings.environment(of: executor).map { "\($0.key)=\($0.value)" } }, by: launcher,
       groupBoundsProcesses: groups?.boundsProcesses ?? false)
     order.startDirectory = program.directory
+    trees.grant(program.job.codeTree, to: &order)
     return order
   }
 
@@ -188,7 +200,7 @@ struct CopyLauncher: Sendable {
   func wait(for process: JobProcess, _ setup: Setup, input: [UInt8]? = nil, timeout: Duration? = nil) async -> CopyEnd {
     let ending = await process.run(input: input, timeout: timeout)
     await processes.clear(after: process, of: setup.program.job.id)
-    return CopyEnd(ending, of: setup.program, output: await process.lastOutput)
+    return CopyEnd(ending, of: setup.program, output: await process.lastOutput(atMost: 1000))
   }
 
   private func spawn(

@@ -42,6 +42,10 @@ package struct CopyProgram: Sendable {
   package var workerRunners: [RunnerName] = []
   /// For a worker: whether it is healthy only once it has called a `work` method, as its predecessor did.
   package var mustCall = false
+  /// Whether a process that never makes that call counts as failed, instead of causing a warning.
+  package var failsWithoutCall = false
+  /// For a worker: the variables of its release that it does not set itself. The jobs that it takes get them too.
+  package var runnerVariables = RunnerVariables()
 
   /// How long a worker lives beyond its grace period, to interrupt its jobs after a second stop signal.
   package static let interruptionTime = Duration.seconds(2)

@@ -19,6 +19,11 @@ extension Executors {
     return interpreters.contains { $0.hasRights(of: own) } ? job.executor : interpreters.first?.configuration.name
   }
 
+  /// Whether the payloads of an executor are shell scripts.
+  package func runsShellScripts(_ name: ExecutorName) -> Bool {
+    if case .process(let process)? = self[name] { process.configuration.runsShellScripts } else { false }
+  }
+
   /// Why a program cannot have a check; `nil` if it can, or if this node cannot run the program either.
   package func checkRefusal(of job: Job, allowed: Set<ExecutorName>?) -> String? {
     guard case .process? = self[job.executor], checker(of: job, allowed: allowed) == nil else { return nil }
@@ -53,11 +58,17 @@ extension ExecutorConfiguration {
   private static let interpreters = shells + ["node", "perl", "php", "pypy", "python", "ruby"]
 
   /// Whether the payload is a shell script.
-  var runsShellScripts: Bool { passesPayload(toOneOf: Self.shells) }
+  var runsShellScripts: Bool { runsContainers || passesPayload(toOneOf: Self.shells) }
+
+  /// Whether it is the wrapper `hero-container`, which runs the payload with the shell of an image.
+  var runsContainers: Bool {
+    command.count > 2 && command[1] == "run" && command[0].fields(separatedBy: "/").last == "hero-container"
+      && command.contains("{payload_file}")
+  }
 
   /// Whether a job chooses the code that runs: the command is a known interpreter, short options and the payload.
   fileprivate var interpretsPayload: Bool {
-    command == Self.python.command || passesPayload(toOneOf: Self.interpreters)
+    command == Self.python.command || runsContainers || passesPayload(toOneOf: Self.interpreters)
   }
 
   private func passesPayload(toOneOf interpreters: [String]) -> Bool {

@@ -65,6 +65,7 @@ package actor ServiceCopy {
   package func start(holding resources: NodeResources? = nil) {
     guard keeping == nil, !isStopping else { return }
     self.resources = resources
+    launcher.trees.retain(program.job.codeTree)
     keeping = Task(executorPreference: loop) { await self.keepRunning() }
   }
 
@@ -137,6 +138,21 @@ package actor ServiceCopy {
   /// Returns why no process of this copy could start on this node, as far as that is known without a launch.
   package func obstacle() async -> String? { await launcher.obstacle(to: program) }
 
+  /// Whether the node is still preparing the program's code.
+  package var awaitsCode: Bool {
+    program.job.codeTree.map { !launcher.trees.isReady($0) && launcher.trees.failure(of: $0) == nil } ?? false
+  }
+
+  private func waitForCode() async throws(CopyLauncher.Failure) {
+    guard let tree = program.job.codeTree, !launcher.trees.isReady(tree) else { return }
+    if awaitsCode { note("waiting for its code to be prepared") }
+    facts.launchingSince = nil
+    while awaitsCode, !isStopping { _ = await launcher.trees.wait(for: tree, atMost: .milliseconds(200)) }
+    facts.launchingSince = .now
+    if launcher.trees.isReady(tree) { return }
+    throw CopyLauncher.Failure(reason: launcher.trees.failure(of: tree).map(CopyLauncher.describe) ?? "stopped")
+  }
+
   private func keepRunning() async {
     // A process that a restart in place has kept must be awaited in any case.
     while !isStopping || process != nil {
@@ -173,6 +189,7 @@ package actor ServiceCopy {
       enter(.starting)
     }
     await removal?.value
+    launcher.trees.release(program.job.codeTree)
     await logs.flush(service: logName)
     enter(.stopped)
   }
@@ -207,6 +224,7 @@ package actor ServiceCopy {
 
   private func prepare() async throws(CopyLauncher.Failure) -> CopyLauncher.Setup {
     if let running { return running }
+    try await waitForCode()
     await launcher.processes.waitUntilThawed()
     let issued = await CopyWorker.issue(for: program)
     worker = issued?.worker
@@ -337,8 +355,13 @@ package actor ServiceCopy {
     while status.firstCall == .awaited, facts.uptime ?? .zero < limit {
       guard await survives(.milliseconds(100)) else { return }
     }
+    let silence = "it has not asked for jobs, unlike the copy that it replaced"
+    if program.failsWithoutCall, status.firstCall != .made {
+      enter(.stopping)
+      return await terminate(silence)
+    }
     facts.firstCall = status.firstCall == .made ? .made : .missed
-    if facts.firstCall == .missed { note("it has not asked for jobs, unlike the copy that it replaced") }
+    if facts.firstCall == .missed { note(silence) }
     if hasPassed, facts.state == .starting { becomeHealthy() }
   }
 

@@ -16,7 +16,13 @@ package final class WorkerActivity: Sendable {
 
   private let state = Mutex(State())
 
-  package init() {}
+  /// The runner of the service, and the variables that the process has from that runner's release.
+  package let runner: RunnerName?
+  package let variables: RunnerVariables
+
+  package init(of runner: RunnerName? = nil, variables: RunnerVariables = RunnerVariables()) {
+    (self.runner, self.variables) = (runner, variables)
+  }
 
   /// When it last called a `work` method.
   package var lastCall: ContinuousClock.Instant? { state.withLock { $0.lastCall } }

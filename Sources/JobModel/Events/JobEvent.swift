@@ -263,6 +263,8 @@ public struct JobAttempt: Hashable, Sendable {
   public var end: JobEvent?
   /// The remote worker that executed it; `nil` if a node did.
   package var worker: WorkerName?
+  /// The id of the runner's release with which it started.
+  package var release: String?
 }
 
 extension [JobEvent] {
@@ -274,7 +276,8 @@ extension [JobEvent] {
       case .started:
         attempts.append(
           JobAttempt(
-            number: event.attempt, node: event.node, startedAt: event.at, worker: MessageText.worker(in: event.reason)))
+            number: event.attempt, node: event.node, startedAt: event.at, worker: MessageText.worker(in: event.reason),
+            release: MessageText.release(in: event.reason)))
       case .unstarted: if attempts.last?.end == nil { _ = attempts.popLast() }
       case .requeued, .retrying, .completed, .failed, .timeout:
         if let last = attempts.indices.last, attempts[last].end == nil { attempts[last].end = event }

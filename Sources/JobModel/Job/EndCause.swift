@@ -39,6 +39,12 @@ package final class EndDetails: Sendable {
     (self.cause, self.usage, self.reason, nextTimeout) = (cause, usage, reason, nil)
   }
 
+  /// The details of a start, whose reason names the release.
+  package init(startReason: String) {
+    isOfAttempt = false
+    (cause, usage, reason, nextTimeout) = (nil, nil, startReason, nil)
+  }
+
   /// The details of a retry that raises a job's timeout; `nil` unless it exceeds the job's own.
   package init?(raising job: Job, toTimeout seconds: Double?) {
     guard let seconds, seconds > job.timeoutSeconds else { return nil }

@@ -51,6 +51,8 @@ public struct JobOptions: Hashable, Sendable {
   var rareMark = Rare<RunMark>.none
   /// The timeout with which the job was submitted, if a retry has changed it.
   package var submittedTimeout = Rare<Double>.none
+  /// Set only in the job that an attempt executes; see `Release.applied`.
+  var codeTree = Rare<String>.none
 
   /// Creates options with every field at its default.
   public init() {}
@@ -197,6 +199,7 @@ extension JobOptions {
     if let runMark, runMark.generation != 0 { words.append("generation=\(runMark.generation)") }
     words += retry.words
     if let seconds = submittedTimeout.value { words.append("submitted_timeout=\(seconds)") }
+    if let tree = codeTree.value { words.append("code=\(tree)") }
     return words.isEmpty ? nil : words.joined(separator: " ")
   }
 
@@ -260,6 +263,7 @@ extension JobOptions {
       case "template": runMark = RunMark(text: value)
       case "generation": runMark?.generation = Int64(value) ?? 0
       case "submitted_timeout": submittedTimeout = Rare(Double(value))
+      case "code": codeTree = .some(value)
       case "unique": unique = UniqueKey(key: ExactText(Self.decoded(value.utf8)))
       case "unique_while":
         let states = value.fields(separatedBy: ",").compactMap(JobStatus.init(exactly:))

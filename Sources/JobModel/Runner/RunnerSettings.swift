@@ -46,6 +46,8 @@ public struct RunnerSettings: Hashable, Sendable {
   public var nodes = NodeDemand()
   /// Whether the labels of the current owner do not satisfy `nodes.required`, in which case the runner starts no jobs.
   public var isMisplaced = false
+  /// Whether the current owner has yet to prepare the runner's code, and so leaves its jobs to others.
+  package var lacksCode = false
   /// The labels of the current owner, which a cluster runner compares with those that its jobs require.
   package var ownerLabels = NodeLabels()
 

@@ -81,10 +81,11 @@ package protocol FileStore: Sendable {
   func attach(artifacts set: FileSet, with chunks: [[UInt8]], to job: JobID, attempt: Int) async throws(JobStoreError)
   /// The id of the set with an attempt's artifacts.
   func artifacts(of job: JobID, attempt: Int) async throws(JobStoreError) -> String?
-  /// The next set, in the order of ids, that a job uses.
-  func usedFileSet(after id: String) async throws(JobStoreError) -> FileSet?
+  /// The next set, in the order of ids, that a job uses or that is among `code`.
+  func usedFileSet(after id: String, code: [String]) async throws(JobStoreError) -> FileSet?
   /// Deletes what no job uses, unless it was uploaded or retained within `time`.
-  func deleteUnusedFiles(olderThan time: Duration) async throws(JobStoreError)
+  /// - Parameter code: the ids of the sets with runners' code, which stay too.
+  func deleteUnusedFiles(olderThan time: Duration, except code: [String]) async throws(JobStoreError)
 }
 
 extension FileStore {

@@ -52,6 +52,8 @@ final class UnreadableRecords: Sendable {
       return unreadable("secret", "the jobs that need it fail", "set the secret that they name again")
     case .service where Service(record) == nil:
       return unreadable("service", "it keeps its former definition until the node restarts, and then has no copies")
+    case .deployment where Deployment(record) == nil:
+      return unreadable("release of runner", "the runner is paused", "apply its file again")
     case .template where templates[TemplateName(trusted: name)] == nil:
       return unreadable("template", "it cannot run", "store it again")
     case .webhook where vault.unreadableWebhooks.contains(name):

@@ -8,6 +8,7 @@ import Synchronization
 actor ClusterWorker {
   nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
+  private let local: LocalNode
   private let execution: NodeExecution
   private let view: ClusterView
   private let peers: Peers
@@ -53,10 +54,11 @@ actor ClusterWorker {
   private static var retryDelay: Duration { .milliseconds(250) }
 
   init(
-    _ execution: NodeExecution, view: ClusterView, peers: Peers, routing: any JobRouting, lifecycle: NodeLifecycle,
+    _ local: LocalNode, view: ClusterView, peers: Peers, routing: any JobRouting, lifecycle: NodeLifecycle,
     on loop: EventLoop
   ) {
-    self.execution = execution
+    self.local = local
+    execution = local.execution
     self.view = view
     self.peers = peers
     self.routing = routing
@@ -170,9 +172,9 @@ actor ClusterWorker {
 
   // MARK: Orders
 
-  /// `nil` if the runner has no jobs for this node.
+  /// `nil` if the runner has no jobs for this node, or this node lacks its code.
   private nonisolated func offer(of runner: RunnerName, by owner: NodeName) -> SizeOffer? {
-    assumeIsolated { $0.takesWork ? $0.owners[owner]?.offered[runner] : nil }
+    assumeIsolated { $0.takesWork && !$0.local.lacksCode(of: runner) ? $0.owners[owner]?.offered[runner] : nil }
   }
 
   private func reserveSlots(for runner: RunnerName, of owner: NodeName) {
@@ -267,7 +269,7 @@ actor ClusterWorker {
     guard case .executing(let slot)? = jobs.updateValue(.reporting, forKey: lease) else { return nil }
     if let obstacle = report.obstacle { execution.pauseClusterWork(after: obstacle, of: lease.job) }
     guard takesWork, owners[owner] != nil, owners[owner]?.offered[lease.runner]?.isPlain != false,
-      slots.allocator.mayKeep(slot.claim), let me
+      slots.allocator.mayKeep(slot.claim), !local.lacksCode(of: lease.runner), let me
     else {
       slots.release(slot)
       return nil
@@ -315,7 +317,7 @@ extension ClusterWorker {
 
   var runningExecutors: [ExecutorName] { sources.values.map(\.leased.record.job.executor) }
 
-  /// Acts on the offers that were ignored during a pause.
+  /// Acts on the offers that were ignored during a pause, or for lack of code.
   func reviewOffers() {
     for (name, owner) in owners { for runner in owner.offered.keys { reserveSlots(for: runner, of: name) } }
   }

@@ -8,6 +8,7 @@ actor WorkOffers {
   private nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   private let local: LocalNode
+  private let view: ClusterView
   private let tasks: BackgroundTasks
   /// The pending calls of `wait`, oldest first.
   private var waits: [Wait] = []
@@ -36,8 +37,9 @@ actor WorkOffers {
   /// How long nodes have to act on an offer before others get it too.
   private static var patience: Duration { .milliseconds(20) }
 
-  init(_ local: LocalNode, tasks: BackgroundTasks, on loop: EventLoop) {
+  init(_ local: LocalNode, view: ClusterView, tasks: BackgroundTasks, on loop: EventLoop) {
     self.local = local
+    self.view = view
     self.tasks = tasks
     self.loop = loop
   }
@@ -237,7 +239,7 @@ actor WorkOffers {
       let waiting = Set(offers.waits.map(\.node.run.node))
       for (peer, report) in offers.rooms.sorted(by: { $0.key < $1.key }) {
         guard waiting.contains(peer) || .now < report.time + Self.roomInterval * 3, let node = offers.nodes[peer],
-          offers.matches(node, runner)
+          offers.matches(node, runner), !offers.view.ownership.health(of: peer.member).lacksCode(of: name)
         else { continue }
         found.append(ReservableNode(offers.workNode(node, for: name), room: report.room))
       }

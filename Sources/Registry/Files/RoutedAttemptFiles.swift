@@ -91,7 +91,7 @@ final class RoutedAttemptFiles: AttemptFiles {
     }
     let artifacts = try await files.artifacts(of: source)
     var masked: MaskCounts?
-    if !source.attachments.secretEnvironment.isEmpty {
+    if !source.attachments.secretEnvironment.isEmpty || files.router.local.overrides.deployments[source.runner] != nil {
       masked = try await files.routing.details(id, of: .all).history.masked(inAttempt: source.attempt)
     }
     func file(_ path: String, size: Int, masked: Int) -> InputGroup {

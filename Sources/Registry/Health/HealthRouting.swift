@@ -132,6 +132,14 @@ actor HealthRouting: NodeActor, SiteDirectory {
       let targets = view.ownership.peers.filter { eligible.contains(.peer($0)) && hasExecutor($0, for: work) == true }
       move(runner.queue.name, toOneOf: targets)
     }
+    for name in local.unpreparedRunners {
+      guard let runner = runners[name], runner.workers == .local || runner.workers == .both else { continue }
+      // A preparation that is merely in progress is no reason to move an idle queue.
+      let tree = local.overrides.deployments.current(of: name).code?.tree ?? ""
+      if local.trees.failure(of: tree) == nil, await runner.queue.waitingNeeds.isEmpty { continue }
+      let prepared = await preparedPeers(of: runner, tree: tree)
+      move(runner.queue.name, toOneOf: equipped(prepared, for: runner))
+    }
     let mustLeave = services.lifecycle.hasHungDisk ? true : await staysFull()
     guard health.grade != .healthy, view.ownership.allPresentSupport(.health) else { return }
     // A full store hands over its jobs with its reserve. One that fails otherwise cannot.
@@ -142,6 +150,20 @@ actor HealthRouting: NodeActor, SiteDirectory {
       let better = fittingPeers(of: runner).filter { view.ownership.health(of: $0.member).grade <= worst }
       move(runner.queue.name, toOneOf: equipped(better, for: runner))
     }
+  }
+
+  private func preparedPeers(of runner: Runner, tree: String) async -> [NodeName] {
+    // A peer's health lags behind a new release, so it must confirm that it has this very tree.
+    let likely = fittingPeers(of: runner).filter {
+      let health = view.ownership.health(of: $0.member)
+      return health.grade < .noSlots && !health.lacksCode(of: runner.name)
+    }
+    let confirmed = await likely.concurrentMap { [peers] peer -> NodeName? in
+      try? await peers.ask(peer, within: .seconds(1), "its code") {
+        try await $0.call(Calls.hasTree, tree) ? peer : nil
+      }
+    }
+    return confirmed.compactMap(\.self)
   }
 
   /// An owner fails or rejects the jobs of a local runner whose executor it lacks, so those had better wait here.

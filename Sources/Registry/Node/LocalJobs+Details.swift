@@ -57,6 +57,7 @@ extension LocalJobs {
     if let found = await forbiddenExecutor(of: needs, at: runner) { return "\(found.cause); \(found.remedy)" }
     if let reason = await missingWorker(for: needs, runner) { return reason }
     if let reason = await missingNode(for: needs, runner) { return reason }
+    if let reason = await missingCode(for: needs, runner) { return reason }
     switch await runner.queue.blockingKey(of: record) {
     case .named(let key):
       if key == ignored { break }
@@ -116,6 +117,23 @@ extension LocalJobs {
     var labels = terms.isEmpty ? "" : " and the labels \(terms.joined(separator: ", "))"
     if let size = job.shape?.resources, !size.isEmpty { labels += " and \(size)" }
     return "waiting for capacity: no node with slots has executor \"\(job.executor)\"\(labels)"
+  }
+
+  /// Explains why a job waits while none of the nodes that could execute it has its runner's code.
+  private func missingCode(for job: Backlog.Needs, _ runner: Runner) async -> String? {
+    let name = runner.name
+    guard local.lacksCode(of: name), runner.workers != .remote,
+      runner.workers == .cluster || runner.executors.contains(job.executor)
+    else { return nil }
+    let peers = runner.workers == .cluster ? await offers?.nodes(for: job, of: runner) ?? [] : []
+    let ownership = view.ownership
+    if peers.contains(where: {
+      ownership.takesRunners($0.member) && !ownership.health(of: $0.member).lacksCode(of: name)
+    }) {
+      return nil
+    }
+    let release = local.overrides.deployments.current(of: name).id
+    return "waiting for \(runner.workers == .cluster ? "a node" : "node \(node)") to prepare release \(release)"
   }
 
   /// Explains a dependency that no reachable node has, while a node that may have it is down or forgotten.

@@ -45,7 +45,7 @@ struct SizeRetention: NodeComponent {
     if count > 0 {
       services.logger.info("deleted finished jobs under retention.max_bytes", metadata: ["jobs": "\(count)"])
     }
-    if count > 0 || space.isFull { try await store.deleteUnusedFiles(olderThan: local.execution.settings.uploadTime) }
+    if count > 0 || space.isFull { try await files.sweep() }
     return time
   }
 

@@ -15,9 +15,9 @@ final class AttemptRecorder: Sendable {
 
   /// Marks a dequeued job as running.
   /// - Parameter lease: `nil` if this node executes it.
-  func start(_ id: JobID, by lease: JobLease?) async throws(NotExecuted) -> JobRecord {
+  func start(_ id: JobID, by lease: JobLease?, _ details: EndDetails?) async throws(NotExecuted) -> JobRecord {
     do {
-      let record = try await store.jobs.transition(id, .start(at: .now, lease: lease))
+      let record = try await store.transition(id, .start(at: .now, lease: lease), ending: details)
       measurements.started(record)
       return record
     } catch .unavailable(let reason, let milliseconds) {

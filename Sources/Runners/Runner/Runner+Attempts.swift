@@ -22,9 +22,9 @@ extension Runner {
   }
 
   /// Marks a job as running in the store, or concludes the attempt if the store refuses.
-  func recordStart(_ ticket: Backlog.Ticket, by lease: JobLease?) async -> JobRecord? {
+  func recordStart(_ ticket: Backlog.Ticket, by lease: JobLease?, _ details: EndDetails? = nil) async -> JobRecord? {
     do throws(NotExecuted) {
-      let record = try await recorder.start(ticket.id, by: lease)
+      let record = try await recorder.start(ticket.id, by: lease, details)
       await queue.waitUntilCounted(ticket.id)
       running[ticket.id]?.phase = .running(record)
       // A transfer of this runner's backlog may be waiting for this start to be stored.

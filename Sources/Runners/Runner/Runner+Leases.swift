@@ -41,13 +41,20 @@ extension Runner {
   private func grant(_ ticket: Backlog.Ticket, to worker: WorkerName, _ holder: NodeRun?) async -> LeasedJob? {
     let seconds = settings.leaseSeconds
     let lease = holder.map { JobLease(seconds: seconds, holder: $0) } ?? JobLease(seconds: seconds, worker: worker)
-    guard let record = await recordStart(ticket, by: lease) else { return nil }
+    // A remote worker gets its variables from the node that it calls, which knows whether it is a service.
+    let start =
+      holder == nil
+      ? await recordStart(ticket, by: lease).map { Start(record: $0, job: $0.job) }
+      : await recordStart(onNode: ticket, by: lease)
+    guard let start else { return nil }
+    let record = start.record
     guard running[ticket.id]?.stop == nil else {
       await finish(ticket.id, AttemptReport(.released))
       await conclude(ticket)
       return nil
     }
     var leased = watchLease(ticket, record, lease, isResumed: false)
+    if start.job !== record.job { leased = record.with(start.job).leased(timeoutSeconds: leased.job.timeoutSeconds) }
     if holder == nil { leased = leased.withLastAttempt(settings.retryPolicy(of: record.job).maxAttempts ?? 1) }
     await gate.started(queue, ticket.id)
     return LeasedJob(record: leased, lease: token(lease, of: ticket.id), seconds: lease.seconds)
@@ -137,7 +144,7 @@ extension JobRecord {
     with(job.changingOptions { $0.retry.maxAttempts = limit + interruptions })
   }
 
-  private func with(_ changed: Job) -> JobRecord {
+  package func with(_ changed: Job) -> JobRecord {
     var record = JobRecord(
       job: changed, status: status, attempt: attempt, createdAt: createdAt, updatedAt: updatedAt, startedAt: startedAt,
       lease: lease)

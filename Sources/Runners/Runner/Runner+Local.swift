@@ -65,12 +65,12 @@ extension Runner {
   /// Records a job's start, and returns what to execute.
   func assign(_ ticket: Backlog.Ticket) async -> Assignment? {
     let id = ticket.id
-    guard let record = await recordStart(ticket, by: nil) else { return nil }
+    guard let start = await recordStart(onNode: ticket, by: nil) else { return nil }
     // A queue on hold starts one trial job, and resumes when that job's command runs.
     var onExec: (@Sendable () -> Void)?
     if await gate.isTrial(id, of: queue) { onExec = { [gate, queue] in gate.assumeIsolated { $0.started(queue, id) } } }
-    var assignment = Assignment(record.job, timeoutSeconds: timeoutSeconds(of: record.job), onExec: onExec)
-    assignment.attempt = record.attempt
+    var assignment = Assignment(start.job, timeoutSeconds: timeoutSeconds(of: start.job), onExec: onExec)
+    assignment.attempt = start.record.attempt
     if let limit = execution.maxResultBytes, abilities.full != nil { assignment.maxResultBytes = limit }
     return assignment
   }

@@ -73,6 +73,7 @@ final class StoreCopy {
     try await target.mergeRecords(files.records.filter { $0.kind.reach != .members }, rules: SupervisorAPI.recordRules)
     try await copyLog()
     try await copyOutbox(ledger)
+    snapshot.includeCode(namedIn: files.records)
     while let line = try await snapshot.nextFiles() {
       try await line.write(to: target)
       try await report(progress)

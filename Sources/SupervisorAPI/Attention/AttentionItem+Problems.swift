@@ -23,10 +23,12 @@ extension AttentionItem {
     return switch open.problem.kind {
     case .addressShared: ("\(name) shares its address with another node", .node(name))
     case .certificateExpiring: ("A certificate of \(name) needs renewal", .cluster)
+    case .codeFailing: ("The code of \(name) cannot be prepared on \(some(of: open.reporters))", .runner(name))
     case .commitsLost: ("The database has lost commits", .cluster)
     case .connectionsLow: ("The database is running out of connections", .cluster)
     case .databaseUnavailable: ("The database is unavailable to \(some(of: open.reporters))", .cluster)
     case .dependencyMissing: ("Jobs of \(name) wait for a job that does not exist", .runner(name))
+    case .deploymentUnfinished: ("A deployment of \(name) is unfinished", .runner(name))
     case .diskLow: ("Disk space is low on \(name)", .cluster)
     case .housekeepingFailing: ("A background task of \(name) keeps failing", .cluster)
     case .jobStarving: ("A job in queue \(name) has long waited for resources", .runner(nil))

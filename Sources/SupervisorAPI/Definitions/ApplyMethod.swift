@@ -23,7 +23,8 @@ extension SupervisorAPI {
 
   private func apply(_ params: Params, _ call: APICall) async throws(JSONRPCError) -> JSON {
     let fields =
-      ["secret", "name"] + DefinitionKind.all.map(\.list) + ["dry_run", "prune", "adopt", "disown", "services_only"]
+      ["secret", "name"] + DefinitionKind.all.map(\.list)
+      + ["dry_run", "prune", "adopt", "disown", "services_only", "deployments"]
     let grant = try authenticator.admit(params, call, fields: fields)
     try grant.refuseWorkerService()
     let isDryRun = try params.bool("dry_run", default: false)
@@ -36,18 +37,20 @@ extension SupervisorAPI {
       return try await ApplyPlan(request, catalog, grant)
     }
     for batch in plan.batches { try requireScope(for: batch.kind) }
+    // A release runs programs, as a service does.
+    if plan.releases.changesAny { try requireScope(for: .service) }
     if !isDryRun {
       try await mapCatalogErrors { for feature in plan.features { try await registry.require(feature) } }
       try await carryOut(plan, grant, params, call)
     }
-    return report(of: plan)
+    return report(of: plan, deployments: isDryRun ? [] : plan.deployments)
   }
 
   /// Leaves out the largest definitions if the response would be refused, because the changes have been made by then.
-  private func report(of plan: ApplyPlan) -> JSON {
+  private func report(of plan: ApplyPlan, deployments: [JSON]) -> JSON {
     var (changes, warnings) = (plan.changes.map(\.json), plan.warnings)
     let sizes: [Int] = changes.map { $0.serialized().count + 1 }
-    var total: Int = sizes.reduce(1024, +) + JSON(strings: warnings).serialized().count
+    var total: Int = sizes.reduce(1024, +) + JSON.array([JSON(strings: warnings)] + deployments).serialized().count
     var abridged = 0
     for index in sizes.indices.sorted(by: { sizes[$0] > sizes[$1] }) where total > maximumResponseBytes {
       guard var change = changes[index].objectValue else { continue }
@@ -58,7 +61,9 @@ extension SupervisorAPI {
       abridged += 1
     }
     if abridged > 0 { warnings.append("the diff is too large, so it only names \(abridged) of the changes") }
-    return ["changes": .array(changes), "warnings": JSON(strings: warnings)]
+    var result: JSONObject = ["changes": .array(changes), "warnings": JSON(strings: warnings)]
+    if !deployments.isEmpty { result["deployments"] = .array(deployments) }
+    return .object(result)
   }
 
   /// Checks a key that the call is known to have.
@@ -68,8 +73,18 @@ extension SupervisorAPI {
 
   private func carryOut(_ plan: ApplyPlan, _ grant: Grant, _ params: Params, _ call: APICall) async throws(JSONRPCError)
   {
+    let batches = plan.batches.filter { !$0.isDeferred }
     var count = 0
-    for batch in plan.batches where !batch.isDeferred {
+    try await make(batches.filter(\.precedesReleases), of: plan, counting: &count, grant, params, call)
+    try await mapCatalogErrors { try await plan.makeReleases() }
+    try await make(batches.filter { !$0.precedesReleases }, of: plan, counting: &count, grant, params, call)
+  }
+
+  private func make(
+    _ batches: [ApplyPlan.Batch], of plan: ApplyPlan, counting count: inout Int, _ grant: Grant, _ params: Params,
+    _ call: APICall
+  ) async throws(JSONRPCError) {
+    for batch in batches {
       let error = await attributed(to: grant) { () async -> JSONRPCError? in
         do throws(JSONRPCError) { try await mapCatalogErrors { try await plan.make(batch) } } catch { return error }
         return nil

@@ -16,8 +16,14 @@ extension SupervisorAPI {
       },
       "runner.update": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let (name, grant) = try runner(params, call)
-        try params.refuseOthers(than: ["secret", "name", "reset"] + RunnerOverrides.fields)
+        try params.refuseOthers(than: ["secret", "name", "reset"] + RunnerOverrides.fields + RunnerVariables.fields)
         let isReset = try params.bool("reset", default: false)
+        if catalog.releases.isChanged(by: params, of: name, resets: isReset) {
+          try requireScopes(of: .service, params, call)
+          // Invalid settings must not leave the variables changed.
+          _ = try params.runnerOverrides(over: RunnerOverrides())
+          try await mapCatalogErrors { try await catalog.releases.update(name, params, resets: isReset, grant) }
+        }
         try await mapCatalogErrors { try await catalog.runners.update(name, params, resets: isReset, grant) }
         return try await settings(of: name)
       },
@@ -52,7 +58,7 @@ extension SupervisorAPI {
   }
 
   /// Returns the runner that the call names, after checking that it exists and that the key may change it.
-  private func runner(_ params: Params, _ call: APICall) throws(JSONRPCError) -> (RunnerName, Grant) {
+  func runner(_ params: Params, _ call: APICall) throws(JSONRPCError) -> (RunnerName, Grant) {
     let grant = try authenticator.admit(params, call)
     let name: RunnerName = try params.name("name")
     try grant.require(name)
@@ -64,9 +70,9 @@ extension SupervisorAPI {
     return (name, grant)
   }
 
-  private func settings(of name: RunnerName) async throws(JSONRPCError) -> JSON {
+  func settings(of name: RunnerName) async throws(JSONRPCError) -> JSON {
     let settings = try await mapErrors { () async throws(SupervisorError) in try await registry.settings(of: name) }
-    return .runnerSettings(settings, of: name)
+    return .runnerSettings(settings, registry.overrides.deployments[name], of: name)
   }
 
   /// Reports unknown fields in `Hero-Ignored` and in the log. The contract allows them, so they are not an error.
@@ -83,12 +89,14 @@ extension SupervisorAPI {
 extension JSON {
   /// Encodes the response of `runner.get`. Despite its type, `settings` holds the runner's effective settings, not only
   /// the overridden ones.
-  fileprivate static func runnerSettings(_ settings: RunnerOverrides, of name: RunnerName) -> JSON {
+  fileprivate static func runnerSettings(_ settings: RunnerOverrides, _ deployment: Deployment?, of name: RunnerName)
+    -> JSON
+  {
     var object: JSONObject = [
       "name": .string(name.rawValue), "paused": .bool(settings.isPaused), "concurrency": 1, "executors": .null,
       "on_node_loss": "requeue", "default_timeout_seconds": .double(0), "workers": "local", "lease_seconds": 60,
     ]
-    for (key, value) in settings.members { object[key] = value }
+    for (key, value) in settings.members + (deployment?.members ?? []) { object[key] = value }
     return .object(object)
   }
 }

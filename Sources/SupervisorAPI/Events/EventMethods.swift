@@ -162,6 +162,7 @@ extension JSON {
       "started_at": time(attempt.startedAt), "ended_at": time(attempt.end?.at),
     ]
     if let worker = attempt.worker { object["worker"] = .string(worker.rawValue) }
+    if let release = attempt.release { object["release"] = .string(release) }
     if let end = attempt.end {
       object["outcome"] = .string(end.kind == .requeued ? "lost" : end.kind == .retrying ? "failed" : end.kind.rawValue)
       if !end.reason.isEmpty { object["reason"] = .string(end.reason) }

@@ -17,8 +17,9 @@ extension SupervisorAPI {
         let grant = try authenticator.admit(
           params, call,
           fields: ["secret", "runner", "worker", "executors", "features", "max", "wait_seconds"])
-        let request = try params.workRequest()
-        try grant.require(request.runner)
+        let wanted = try params.workRequest()
+        try grant.require(wanted.runner)
+        let request = try admitted(wanted, from: grant.worker)
         grant.worker?.noteCall()
         let jobs = try await mapErrors { () async throws(SupervisorError) in
           try await registry.leases.fetch(request, until: call.hangUp)
@@ -86,10 +87,16 @@ extension SupervisorAPI {
         if params.optional("next") != nil {
           let next = try params.params("next")
           try next.refuseOthers(than: ["runner", "worker", "executors", "features", "max"])
-          let request = try next.workRequest()
-          try grant.require(request.runner)
-          let jobs = try await mapErrors { () async throws(SupervisorError) in
-            try await registry.leases.finish(lease, outcome, usage: usage, output: output, fetching: request)
+          let wanted = try next.workRequest()
+          try grant.require(wanted.runner)
+          // A refusal must not cost the result. The worker learns of it from its next fetch.
+          let request = try? admitted(wanted, from: grant.worker)
+          let jobs = try await mapErrors { () async throws(SupervisorError) -> [LeasedJob] in
+            guard let request else {
+              try await registry.leases.finish(lease, outcome, usage: usage, output: output)
+              return []
+            }
+            return try await registry.leases.finish(lease, outcome, usage: usage, output: output, fetching: request)
           }
           return await deliver(jobs, to: grant.worker, into: &bytes)
         }
@@ -133,7 +140,7 @@ extension SupervisorAPI {
     // If a call to the registry fails here, the lease expires.
     for (index, job) in jobs.enumerated() {
       let item: JSON
-      do throws(SecretUnavailable) { item = try encode(job) } catch {
+      do throws(SecretUnavailable) { item = try encode(job, as: withVariables(job.record, for: worker)) } catch {
         try? await registry.leases.abort(job.lease, error.reason, fault: error.fault)
         continue
       }
@@ -154,16 +161,16 @@ extension SupervisorAPI {
     bytes.append(UInt8(ascii: "]"))
   }
 
-  private func encode(_ job: LeasedJob) throws(SecretUnavailable) -> JSON {
+  private func encode(_ job: LeasedJob, as record: JobRecord) throws(SecretUnavailable) -> JSON {
     var item: JSONObject = [
-      "job": .leased(job.record), "attempt": .int(Int64(job.record.attempt)), "lease": .string(job.lease.text),
+      "job": .leased(record), "attempt": .int(Int64(job.record.attempt)), "lease": .string(job.lease.text),
       "lease_seconds": .int(Int64(job.seconds)), "max_output_bytes": .int(Int64(registry.leases.maxOutputBytes)),
       "max_result_bytes": .int(Int64(maximumResponseBytes)),
       "max_inline_output_bytes": .int(Int64(registry.leases.maxInlineOutputBytes)),
     ]
     if let last = job.record.job.options?.retry.maxAttempts { item["max_attempts"] = .int(Int64(last)) }
-    if job.record.job.features.contains(.secrets) {
-      let values = try secrets.variables(of: job.record.job)
+    if record.job.features.contains(.secrets) {
+      let values = try secrets.variables(of: record.job)
       item["secrets"] = .object(JSONObject(members: values.map { ($0.key.rawValue, .string($0.value)) }))
     }
     return .object(item)

@@ -17,6 +17,7 @@ extension ServiceStatus {
     var object: JSONObject = ["name": .string(service.name.rawValue)]
     for member in service.members.members { object[member.key] = member.value }
     object["revision"] = .int(Int64(service.current.number))
+    if let release = service.current.program.release, release.code != nil { object["release"] = .string(release.id) }
     if let target = service.rollbackTarget {
       object["previous_revision"] = .int(Int64(target.number))
       if let time = target.replacedAt { object["previous_replaced_at"] = .time(time) }

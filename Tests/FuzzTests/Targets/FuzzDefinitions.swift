@@ -1,4 +1,4 @@
-// The records of services, templates and webhooks, and what a node derives from them. Each returns whether it decoded.
+// The records of definitions and releases, and what a node derives from them. Each returns whether it decoded.
 
 import Gossip
 import JSONRPC
@@ -15,6 +15,13 @@ func readService(_ bytes: [UInt8]) -> Bool {
   guard let service = Service(record(.service, bytes)) else { return false }
   let reread = Service(record(.service, service.body))
   precondition(reread?.definition == service.definition && reread?.logName == service.logName, "\(service)")
+  return true
+}
+
+func readDeployment(_ bytes: [UInt8]) -> Bool {
+  guard let deployment = Deployment(record(.deployment, bytes)) else { return false }
+  precondition(Deployment(record(.deployment, deployment.body)) == deployment, "\(deployment)")
+  _ = deployment.next?.ownMigration
   return true
 }
 

@@ -14,7 +14,7 @@ extension ScriptedStore: ClusterStore {
   nonisolated var outlineCache: OutlineCache { OutlineCache() }
   func keep(_ starts: [RatedStart], refunding refunded: [RatedStart.ID]) {}
   func ratedStarts(of queues: [QueueName], after last: RatedStart.ID?) -> [RatedStart] { [] }
-  func deleteUnusedFiles(olderThan time: Duration) {}
+  func deleteUnusedFiles(olderThan time: Duration, except code: [String]) {}
   func space() -> StoreSpace { StoreSpace() }
   func ownRunningRows() -> [RunningRow] { [] }
   func runningRow(_ id: JobID) -> RunningRow? { nil }
@@ -69,7 +69,7 @@ extension ScriptedStore: ClusterStore {
     throw unscripted()
   }
   func artifacts(of job: JobID, attempt: Int) throws(JobStoreError) -> String? { throw unscripted() }
-  func usedFileSet(after id: String) throws(JobStoreError) -> FileSet? { throw unscripted() }
+  func usedFileSet(after id: String, code: [String]) throws(JobStoreError) -> FileSet? { throw unscripted() }
   func claimWebhooks(_ names: [String], known: [String: Int64]) throws(JobStoreError) -> [WebhookCheckpoint] {
     throw unscripted()
   }

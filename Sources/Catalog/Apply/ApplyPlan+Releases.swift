@@ -1,0 +1,68 @@
+import ExactText
+import JSONRPC
+import JobModel
+
+// Plans the releases of runners, and what follows from them for services.
+
+extension ApplyPlan {
+  private var host: any CatalogHost { catalog.releases.host }
+
+  var continuesDeployment: Bool { request.tokens != nil }
+  /// Whether the changes that follow the services are left to a later call.
+  var defersRest: Bool { request.isServicesOnly || releases.isWaiting }
+
+  /// The deployments that remain unfinished after this call.
+  package var deployments: [JSON] { releases.unfinished(commits: !defersRest) }
+
+  /// Writes the releases. The runners must exist by then.
+  package func makeReleases() async throws { try await releases.make(at: host, commits: !defersRest) }
+
+  mutating func planRelease(of value: RunnerDefinition, isNew: Bool) async throws {
+    let runner = value.runner
+    var known = (isNew ? nil : host.overrides.deployments[runner]) ?? Deployment(of: runner)
+    // This node may not have heard of the latest step yet.
+    if request.tokens?[runner] != nil, !isNew { known = try await host.changeDeployment(of: runner) { _ in } }
+    try releases.add(value.release, over: known, tokens: request.tokens)
+    guard releases.changes(runner) else { return }
+    try catalog.releases.authorize(runner, access)
+    guard !continuesDeployment, let reason = catalog.releases.missingSecret(of: value.release, runner) else { return }
+    // Only an existing runner can have secrets.
+    guard isNew else { throw ReleaseWriter.refusal(runner, reason) }
+    if value.release.code == nil { warnings.append("runner \(runner) \(reason), or its jobs fail") }
+  }
+
+  func checkReleases(of runners: [RunnerDefinition], changedQueues: Set<QueueName>) throws(JSONRPCError) {
+    let byQueue = Dictionary(grouping: runners, by: \.queue)
+    for value in runners where changedQueues.contains(value.queue) && !value.release.isEmpty {
+      let settings = host.settings(of: value.runner, queue: value.queue, overrides: value.overrides)
+      if let refusal = value.releaseRefusal(settings, among: byQueue[value.queue] ?? []) {
+        throw ReleaseWriter.refusal(value.runner, refusal.reason)
+      }
+    }
+  }
+
+  /// Returns the changes of the services that are not in the request, but whose runner gets another release.
+  func followingServices() -> [Change] {
+    guard releases.changesAny else { return [] }
+    let noun = DefinitionKind.service.noun
+    // A service that is about to be pruned may not work with the new code.
+    let others = (request.definitions[noun] ?? []) + (request.leftovers == .prune ? leftovers[noun] ?? [] : [])
+    let excluded = Set(others.map { $0.key })
+    return host.overrides.services.all.compactMap { present in
+      guard releases.changes(present.runner), !excluded.contains(present.key),
+        let release = releases.wanted[present.runner],
+        let changed = present.following(release, isSettled: true)
+      else { return nil }
+      var change = Change(
+        noun: noun, value: changed, formerOwner: nil, owner: nil, before: present.definition, after: changed.definition)
+      (change.followsRunner, change.restarts) = (true, present.shouldRun && present.count > 0)
+      return change
+    }
+  }
+
+  func passOnReleases(_ batch: Batch) async throws {
+    for (runner, changes) in Dictionary(grouping: batch.changes, by: { $0.value.runners[0] }) {
+      try await catalog.services.setRelease(releases.wanted[runner] ?? .empty, of: changes.map(\.name))
+    }
+  }
+}

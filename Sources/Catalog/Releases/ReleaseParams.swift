@@ -1,0 +1,83 @@
+import ExactText
+import JSONRPC
+import JobModel
+
+// Parses a runner's code and variables, for the API, `apply` and the records.
+
+extension RunnerVariables {
+  package static let fields = ["env_vars", "secret_env"]
+
+  /// - Parameter present: supplies the fields that `params` omits. A null clears a field.
+  init(_ params: Params, over present: RunnerVariables = RunnerVariables()) throws(JSONRPCError) {
+    self = present
+    if params.object.keys.contains("env_vars") {
+      plain = params.optional("env_vars") == nil ? [:] : try params.environment()
+    }
+    if params.object.keys.contains("secret_env") {
+      secrets = params.optional("secret_env") == nil ? [:] : try params.secretVariables("secret_env")
+    }
+    for (name, value) in plain.sorted(by: { $0.key < $1.key }) {
+      if value.hasZeroByte { throw params.invalid("env_vars.\(name)", expected: "a string without NUL") }
+      guard secrets[name] == nil else {
+        throw .invalidField(params.field("env_vars.\(name)"), "is in secret_env too; remove one of the two")
+      }
+    }
+  }
+}
+
+extension RunnerCode {
+  static let fields = ["id", "prepare", "before_update", "executor", "timeout"] + RunnerVariables.fields
+
+  fileprivate init(_ params: Params, of runner: RunnerName) throws(JSONRPCError) {
+    func command(_ field: String) throws(JSONRPCError) -> String? {
+      guard let text = try params.optionalString(field) else { return nil }
+      if text.allSatisfy(\.isWhitespace) || text.hasZeroByte { throw params.invalid(field, expected: "a command") }
+      return text
+    }
+    self.init(
+      of: runner, files: try params.fileSet("id"), prepare: try command("prepare"),
+      variables: try RunnerVariables(params), executor: try params.optionalName("executor") ?? .shell)
+    beforeUpdate = try command("before_update")
+    if let seconds = try params.seconds("timeout", in: 1...Job.maximumTimeoutSeconds) { timeoutSeconds = seconds }
+  }
+}
+
+extension Release {
+  package static let fields = RunnerVariables.fields + ["code"]
+  /// A runner's record holds up to three releases, and so does each of its services.
+  private static let maximumBytes = 15_360
+
+  init(_ params: Params, of runner: RunnerName) throws(JSONRPCError) {
+    let code = params.optional("code") == nil ? nil : try RunnerCode(params.params("code"), of: runner)
+    self.init(code: code, variables: try RunnerVariables(params))
+  }
+
+  init?(stored: JSON?, of runner: RunnerName) {
+    guard let fields = stored?.objectValue, let release = try? Release(Params(fields), of: runner) else { return nil }
+    self = release
+  }
+
+  /// Applies the rules for new releases, which must not keep a stored one from loading.
+  func validate(_ params: Params) throws(JSONRPCError) {
+    if params.optional("code") != nil { try params.params("code").refuseOthers(than: RunnerCode.fields) }
+    if code?.executor == .echo { throw params.invalid("code.executor", expected: "an executor that starts a process") }
+    let size = JSON.object(members).serialized().count
+    guard size <= Self.maximumBytes else {
+      throw .invalidField(
+        params.field(variables.plain.isEmpty && code != nil ? "code" : "env_vars"),
+        "and the rest of the release take \(size) bytes, but the limit is \(Self.maximumBytes); move long text to a file"
+      )
+    }
+  }
+
+  /// The names of the secrets that it needs.
+  package var secretNames: [String] {
+    Set(variables.secrets.values).union((code?.variables.secrets ?? [:]).values).sorted()
+  }
+
+  /// Returns what a service gets of it. One with a directory has its own code, and need not restart for a new tree.
+  package func share(of program: ServiceProgram) -> Release? {
+    let share = program.directory == nil ? self : Release(code: nil, variables: variables)
+    return share.isEmpty ? nil : share
+  }
+}

@@ -1,0 +1,122 @@
+import ExactText
+import JSON
+import JobFiles
+
+/// The variables that a runner gives to its jobs and services, or to the preparation of its code.
+package struct RunnerVariables: Hashable, Sendable {
+  package var plain: [VariableName: String] = [:]
+  /// The name of a secret for each variable.
+  package var secrets: [VariableName: String] = [:]
+
+  package init() {}
+
+  package var isEmpty: Bool { plain.isEmpty && secrets.isEmpty }
+
+  /// The fields `env_vars` and `secret_env`, as far as they are set.
+  package var members: JSONObject {
+    var object = JSONObject()
+    for (field, values) in [("env_vars", plain), ("secret_env", secrets)] where !values.isEmpty {
+      let sorted = values.sorted { $0.key < $1.key }
+      object[field] = .object(JSONObject(members: sorted.map { ($0.key.rawValue, .string($0.value)) }))
+    }
+    return object
+  }
+
+  /// Returns the variables that a job does not set itself, in either way.
+  package func inherited(by job: Job) -> RunnerVariables {
+    let own = Set(job.environment.keys).union(job.attachments.secretEnvironment.keys)
+    var rest = self
+    for name in own { (rest.plain[name], rest.secrets[name]) = (nil, nil) }
+    return rest
+  }
+
+  /// Returns the job with these variables. Its own ones win.
+  package func applied(to job: Job) -> Job {
+    if isEmpty { return job }
+    let rest = inherited(by: job)
+    var options = job.options ?? .plain
+    if !rest.secrets.isEmpty { options.attachments.secretEnvironment.merge(rest.secrets) { $1 } }
+    return job.with(environment: job.environment.merging(rest.plain) { $1 }, options: options)
+  }
+}
+
+/// A runner's code: the files that each node unpacks, and the commands that make them ready to run.
+package struct RunnerCode: Hashable, Sendable {
+  package static let defaultTimeoutSeconds = 1800.0
+
+  package let runner: RunnerName
+  /// The id of the file set; `nil` if `prepare` fetches everything.
+  package let files: String?
+  package let prepare: String?
+  /// The only variables that `prepare` gets, since it runs the scripts of third parties.
+  package let variables: RunnerVariables
+  package let executor: ExecutorName
+  /// A hash of all the above, which names the prepared tree.
+  package let tree: String
+  package var beforeUpdate: String?
+  /// The time limit of each of the two commands.
+  package var timeoutSeconds = Self.defaultTimeoutSeconds
+
+  package init(
+    of runner: RunnerName, files: String?, prepare: String? = nil, variables: RunnerVariables = RunnerVariables(),
+    executor: ExecutorName = .shell
+  ) {
+    (self.runner, self.files, self.prepare) = (runner, files, prepare)
+    (self.variables, self.executor) = (variables, executor)
+    let texts = [runner.rawValue, files ?? "", prepare ?? "", executor.rawValue]
+    tree = String(
+      Chunk.name(of: JSON.array([JSON(strings: texts), .object(variables.members)]).serialized()).prefix(32))
+  }
+
+  /// The field `code`.
+  package var json: JSON {
+    var object = JSONObject()
+    for case (let field, let text?) in [("id", files), ("prepare", prepare), ("before_update", beforeUpdate)] {
+      object[field] = .string(text)
+    }
+    for (field, value) in variables.members.members { object[field] = value }
+    object["executor"] = .string(executor.rawValue)
+    object["timeout"] = .double(timeoutSeconds)
+    return .object(object)
+  }
+}
+
+/// The code and the variables with which a runner's jobs and services start.
+package struct Release: Hashable, Sendable {
+  package static let empty = Release(code: nil, variables: RunnerVariables())
+
+  package let code: RunnerCode?
+  package let variables: RunnerVariables
+  /// A hash of the tree and the variables. Two releases with the same id start their programs alike.
+  package let id: String
+
+  package init(code: RunnerCode?, variables: RunnerVariables) {
+    (self.code, self.variables) = (code, variables)
+    id = String(
+      Chunk.name(of: JSON.array([.string(code?.tree ?? ""), .object(variables.members)]).serialized()).prefix(12))
+  }
+
+  package var isEmpty: Bool { code == nil && variables.isEmpty }
+
+  /// Its fields in a runner's definition.
+  package var members: JSONObject {
+    var object = variables.members
+    if let code { object["code"] = code.json }
+    return object
+  }
+
+  /// Returns the job as it is executed. That form is never stored.
+  package func applied(to job: Job) -> Job {
+    let started = variables.applied(to: job)
+    guard let code else { return started }
+    var (environment, options) = (started.environment, started.options ?? .plain)
+    environment["HERO_RELEASE"] = id
+    options.codeTree = .some(code.tree)
+    return started.with(environment: environment, options: options)
+  }
+}
+
+extension Job {
+  /// The tree that an attempt needs, as the job's owner has named it at the start.
+  package var codeTree: String? { options?.codeTree.value }
+}

@@ -1,0 +1,36 @@
+import JSONRPC
+import Supervisor
+
+// What a runner's release means for remote workers. They get its variables, but never its code.
+
+extension SupervisorAPI {
+  /// Narrows a request to the jobs that a worker can run properly, or refuses it.
+  func admitted(_ request: WorkRequest, from worker: WorkerActivity?) throws(JSONRPCError) -> WorkRequest {
+    let runner = request.runner
+    guard let deployment = registry.overrides.deployments[runner] else { return request }
+    func refusal(_ reason: String) -> JSONRPCError {
+      .wrongState("Runner \"\(runner)\" \(reason)", data: ["runner": .string(runner.rawValue)])
+    }
+    // A service of the runner has the code and the secrets in its own process.
+    let isOwnService = worker?.runner == runner
+    if !isOwnService, !deployment.current.variables.secrets.isEmpty, !request.features.contains(.secrets) {
+      throw refusal("has secret_env, but this worker lacks the feature \"secrets\"")
+    }
+    guard deployment.current.code != nil || deployment.next?.step ?? .uploading >= .migrating else { return request }
+    if request.executors == nil, isOwnService, registry.overrides[runner].workers == .remote { return request }
+    var narrowed = request
+    narrowed.executors = request.executors?.subtracting(registry.context.executors.names)
+    guard narrowed.executors?.isEmpty == false else {
+      throw refusal("has code, so only nodes run its commands; a worker must name an executor that they lack")
+    }
+    return narrowed
+  }
+
+  /// Returns a leased job with its runner's variables. A service's jobs get those of that service's release.
+  func withVariables(_ record: JobRecord, for worker: WorkerActivity?) -> JobRecord {
+    let runner = record.job.runner
+    guard let deployment = registry.overrides.deployments[runner] else { return record }
+    let own = worker?.runner == runner ? worker?.variables : nil
+    return record.with((own ?? deployment.current.variables).applied(to: record.job))
+  }
+}
