@@ -86,7 +86,7 @@ extension NodeConnection {
     }
   }
 
-  private static func progress(_ verb: String, on console: JobConsole) -> FileProgress {
+  static func progress(_ verb: String, on console: JobConsole) -> FileProgress {
     { done, total in
       func megabytes(_ bytes: Int) -> String { "\(bytes / 1_000_000).\(bytes / 100_000 % 10)" }
       console.showProgress("\(verb): \(megabytes(done)) of \(megabytes(total)) MB (\(done * 100 / max(total, 1)) %)")

@@ -3,32 +3,50 @@ import JSONRPC
 import Supervisor
 import Terminal
 
-/// The changes of one `config.apply`, from its response until its services work or have failed.
+/// The changes of one `apply`, from its first call until its services work or have failed.
 struct AppliedChanges {
-  private let changes: [JSON]
-  private let deferred: [JSON]
+  /// What follows if they fail.
+  enum Remedy { case advise, undo }
+
+  private var changes: [JSON] = []
+  private(set) var deferred: [JSON] = []
+  /// The services that the latest call has changed.
+  private var changed: Set<String> = []
   private let call: ApplyCall
-  /// Whether the changes that follow the services were deferred, and the others are undone on failure.
+  /// Whether the changes that follow the services are deferred.
   private let isStaged: Bool
+  private let remedy: Remedy
   private let isQuiet: Bool
+  var deployments: DeploymentProgress
 
   /// For how long another node than the one that made the changes may still lack them.
   private static let replicationTime = Duration.seconds(3)
 
-  init(_ result: JSON, of call: ApplyCall, isStaged: Bool, isQuiet: Bool) {
-    let planned = result["changes"]?.elements ?? []
-    (changes, deferred) = (planned.filter { $0["deferred"] != true }, planned.filter { $0["deferred"] == true })
-    (self.call, self.isStaged, self.isQuiet) = (call, isStaged, isQuiet)
+  init(_ result: JSON, of call: ApplyCall, isStaged: Bool, remedy: Remedy, isQuiet: Bool) {
+    (self.call, self.isStaged, self.remedy, self.isQuiet) = (call, isStaged, remedy, isQuiet)
+    deployments = DeploymentProgress(result, at: call.node)
+    add(result)
   }
 
-  /// Throws unless the file's services work, and the programs in force are still the file's.
-  /// - Parameter shown: the warnings that were printed already.
-  func awaitServices(shown: [JSON]) async throws {
-    let names = (call.definitions.fields["services"]?.elements ?? []).map { $0[cell: "name"] }
-    let changed = Set(changes.filter { $0["kind"] == "service" }.map { $0[cell: "name"] })
+  /// Adds the changes of a further call.
+  mutating func add(_ result: JSON) {
+    let planned = result["changes"]?.elements ?? []
+    let made = planned.filter { $0["deferred"] != true }
+    changes += made
+    deferred = planned.filter { $0["deferred"] == true }
+    changed = Set(made.filter { $0["kind"] == "service" }.map { $0[cell: "name"] })
+  }
+
+  /// Throws unless the services work, and the programs in force are still the file's.
+  /// - Parameters:
+  ///   - shown: the warnings that were printed already.
+  ///   - onlyChanged: leaves out the file's other services, which the new code may be about to repair.
+  func awaitServices(shown: [JSON], onlyChanged: Bool = false) async throws {
+    let own = onlyChanged ? [] : (call.definitions.fields["services"]?.elements ?? []).map { $0[cell: "name"] }
+    let names = own + changed.subtracting(own).sorted()
     let outcomes: [JSON]
     // A long rollout need not finish, only to be undone.
-    if isStaged, let failed = try await ServiceProgress.firstFailure(among: changed.sorted(), at: call.node) {
+    if remedy == .undo, let failed = try await ServiceProgress.firstFailure(among: changed.sorted(), at: call.node) {
       outcomes = [failed]
     } else {
       outcomes = try await ServiceProgress.follow(
@@ -44,22 +62,32 @@ struct AppliedChanges {
       if !foreign.isEmpty { StandardStreams.warn(["\(Self.names(foreign)) changed while this command waited"]) }
       return
     }
+    throw await failure(reasons.joined(separator: "\n"), foreign: foreign, outcomes: outcomes)
+  }
+
+  /// Applies the remedy after a deployment has failed, and returns the error to report.
+  func failure(of deployment: DeploymentProgress.Failure) async throws -> CommandFailure {
+    var failure = await failure(deployment.reason, foreign: try await foreignChanges(), outcomes: [])
+    failure.hints += deployment.hints
+    return failure
+  }
+
+  private func failure(_ reason: String, foreign: [JSON], outcomes: [JSON]) async -> CommandFailure {
     let hints =
-      isStaged ? await undo(sparing: foreign, after: outcomes) : advice(outcomes, isReplaced: !replaced.isEmpty)
-    throw CommandFailure.failed(reasons.joined(separator: "\n"), hints: hints)
+      remedy == .undo
+      ? await undo(sparing: foreign, after: outcomes)
+      : advice(outcomes, isReplaced: foreign.contains(where: Self.replacesProgram))
+    let migrations = deployments.migrations.isEmpty ? [] : ["what before_update has changed stays; it is not undone"]
+    return .failed(reason, hints: hints + migrations)
   }
 
   /// Returns the entries of the file that differ from the cluster's again.
   private func foreignChanges() async throws -> [JSON] {
     let deadline = ContinuousClock.now + Self.replicationTime
     while true {
-      do throws(CommandFailure) {
-        let plan = try await call.send(["dry_run": true], isServicesOnly: isStaged)
-        let found = (plan["changes"]?.elements ?? []).filter { $0["deferred"] != true }
-        if found.isEmpty || ContinuousClock.now > deadline { return found }
-      } catch {
-        guard NodeConnection.isTemporary(error), ContinuousClock.now < deadline + .seconds(30) else { throw error }
-      }
+      let plan = try await call.resend(isServicesOnly: isStaged, isDryRun: true)
+      let found = (plan["changes"]?.elements ?? []).filter { $0["deferred"] != true && $0["follows_runner"] != true }
+      if found.isEmpty || ContinuousClock.now > deadline { return found }
       try await Task.sleep(for: .milliseconds(500))
     }
   }
@@ -67,12 +95,20 @@ struct AppliedChanges {
   /// Scaling a service or tuning a runner leaves the file's programs in force.
   private static func replacesProgram(_ change: JSON) -> Bool {
     guard change["kind"] == "service" else { return change["kind"] == "schedule" || change["kind"] == "template" }
-    return change["abridged"] == true || !ServiceProgress.hasSameProgram(change["before"], change["after"])
+    return changesCommand(change) || change["before"]?["release"] != change["after"]?["release"]
+  }
+
+  private static func changesCommand(_ service: JSON) -> Bool {
+    service["abridged"] == true || !ServiceProgress.hasSameProgram(service["before"], service["after"])
   }
 
   private func advice(_ outcomes: [JSON], isReplaced: Bool) -> [String] {
     if isReplaced { return ["apply the file again if it should be in force"] }
     let bad = outcomes.filter { !ServiceProgress.isSuccess($0) }
+    if !deployments.isEmpty {
+      return ["the deployment stays unfinished; apply the file again, or end it with `hero-supervisor runner rollback`"]
+        + bad.map { ServiceProgress.logHint(for: $0[cell: "name"]) }
+    }
     guard changes.count > 1 else { return ServiceProgress.failure(of: bad)?.hints ?? [] }
     return [
       "these changes stay in force: \(Self.names(changes, atMost: .max))",
@@ -105,10 +141,20 @@ struct AppliedChanges {
         deleted.append(change)
       } catch { leave([change], because: error.message) }
     }
+    // Unlike an update, a rollback spares the copies that still have the former program. `restore` does the rest.
+    for change in updated where change["kind"] == "service" && change["abridged"] != true && Self.changesCommand(change)
+    {
+      _ = try? await call.node.silent.call("service.rollback", ["name": change["name"] ?? .null])
+    }
+    do throws(CommandFailure) { try await deployments.abandon() } catch {
+      return lines + ["the rest is not undone: \(error.message)"]
+    }
     for kind in DefinitionKind.all {
       let batch = updated.filter { $0[cell: "kind"] == kind.noun && $0["abridged"] != true }
       do throws(CommandFailure) {
-        if !batch.isEmpty { try await restore(batch, of: kind) }
+        // A service of another file returns together with its runner.
+        let entries = batch.filter { $0["follows_runner"] != true }
+        if !entries.isEmpty { try await restore(entries, of: kind) }
         restored += batch
       } catch { leave(batch, because: error.message) }
     }
@@ -124,12 +170,9 @@ struct AppliedChanges {
   }
 
   private func restore(_ changes: [JSON], of kind: DefinitionKind) async throws(CommandFailure) {
-    // Unlike an update, a rollback spares the copies that still have the former program. The update below does the rest.
-    for change in changes where change["kind"] == "service" && Self.replacesProgram(change) {
-      _ = try? await call.node.silent.call("service.rollback", ["name": change["name"] ?? .null])
-    }
     let entries = changes.map { change -> JSON in
-      let fields = change["before"]?.objectValue ?? [:]
+      var fields = change["before"]?.objectValue ?? [:]
+      fields["release"] = .none
       return .object(kind.isSingle ? fields : fields.overridden(by: ["name": change["name"] ?? .null]))
     }
     var params: JSONObject = ["name": call.definitions.fields["name"] ?? .null]

@@ -8,6 +8,10 @@ struct AppliedFiles {
   private(set) var fields = JSONObject()
   /// The secrets of webhooks that were not read, by their places in the files.
   private(set) var unreadSecrets: [String] = []
+  /// The directories with runners' code. `fields` lacks their ids until `setCode`.
+  private(set) var codeSources: [CodeSource] = []
+  /// The files from which webhooks take their secrets.
+  private(set) var secretFiles: [String] = []
   private var files: [DefinitionFile] = []
   /// The file and position of each entry, by its position in `fields`, such as `runners[3]`.
   private var origins: [String: (report: FileReport, path: String)] = [:]
@@ -17,6 +21,7 @@ struct AppliedFiles {
     for var file in given {
       let (original, scripts) = (file, PayloadReferences(report: file.report, directory: file.directory))
       file.changeEntries(of: "webhooks") { entry, path in
+        secretFiles += WebhookEntry.secretFiles(of: entry, in: original.directory)
         if !readsSecrets {
           unreadSecrets += WebhookEntry.references(in: entry).map { original.report.place(of: "\(path).\($0)").path }
         }
@@ -24,6 +29,18 @@ struct AppliedFiles {
       }
       for list in ["templates", "schedules", "services"] { file.changeEntries(of: list, scripts.resolved) }
       file.changeEntries(of: "templates") { StepDefaults.resolve(template: $0, at: $1, original.report) }
+      file.changeEntries(of: "runners") { given, path in
+        var entry = given
+        guard let source = CodeSource(takingFrom: &entry, at: path, of: original) else { return entry }
+        if let known = codeSources.first(where: { $0.runner.isExactly(source.runner) }) {
+          if !known.isSame(as: source) {
+            original.report.add("\(path).code", ": differs from that of an earlier entry")
+          }
+        } else {
+          codeSources.append(source)
+        }
+        return entry
+      }
       files.append(file)
     }
     let named = files.filter { $0.fields["name"] != nil }
@@ -40,6 +57,21 @@ struct AppliedFiles {
       if kind.isSingle { merge(single: kind.list) } else { merge(kind.list) }
     }
     if !files.allSatisfy(\.report.isEmpty) { _ = try check() }
+  }
+
+  var paths: [String] { files.compactMap(\.path) }
+  var hasCode: Bool { fields["runners"]?.elements.contains { $0["code"] != nil } == true }
+
+  /// Throws the errors that the files' reports have collected.
+  func requireValid() throws(CommandFailure) { try FileReport.requireValid(files.map(\.report)) }
+
+  mutating func setCode(_ id: String, of runner: String) {
+    let entries = (fields["runners"]?.elements ?? []).map { entry -> JSON in
+      guard entry["name"] == .string(runner), var object = entry.objectValue else { return entry }
+      object.set(.string(id), at: ["code", "id"])
+      return .object(object)
+    }
+    fields["runners"] = .array(entries)
   }
 
   private mutating func merge(single key: String) {
@@ -84,7 +116,7 @@ struct AppliedFiles {
       let (report, path) = origin(of: fault.field)
       report.add(path, fault.remark)
     }
-    try FileReport.requireValid(files.map(\.report))
+    try requireValid()
     return check
   }
 

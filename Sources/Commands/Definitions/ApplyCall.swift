@@ -7,12 +7,24 @@ import Terminal
 struct ApplyCall {
   let definitions: AppliedFiles
   let node: NodeConnection
+  /// The parameters of every call, besides the definitions.
+  var options: JSONObject
 
   /// The flags of the parameters that 0.5.0 refuses.
   private static let newerFlags = ["adopt": "--adopt", "disown": "--disown", "services_only": "--undo-on-failure"]
 
-  /// - Parameter options: the parameters besides the definitions.
-  func send(_ options: JSONObject, isServicesOnly: Bool) async throws(CommandFailure) -> JSON {
+  /// Sends a call that continues an earlier one. It is repeated through a failover.
+  func resend(isServicesOnly: Bool, isDryRun: Bool = false) async throws(CommandFailure) -> JSON {
+    var call = self
+    call.options["dry_run"] = .bool(isDryRun)
+    // Pruning refuses a busy runner, which says nothing about the other entries.
+    if isDryRun { (call.options["prune"], call.options["disown"]) = (.none, .none) }
+    return try await node.outlastingFailover { () async throws(CommandFailure) in
+      try await call.send(isServicesOnly: isServicesOnly)
+    }
+  }
+
+  func send(isServicesOnly: Bool) async throws(CommandFailure) -> JSON {
     var params = definitions.fields.overridden(by: options)
     if isServicesOnly { params["services_only"] = true }
     do throws(ClientError) { return try await Self.apply(params, at: node) } catch {
@@ -23,6 +35,9 @@ struct ApplyCall {
         throw failure
       case .rpc(ErrorCode.invalidParams, let message, let data):
         let field = String((data?["field"]?.stringValue ?? "").trimmingPrefix("params."))
+        if definitions.hasCode, field == "services_only" {
+          throw CommandFailure(message: "nodes before 0.6.0 do not support code; upgrade them", status: .refused)
+        }
         if let flag = Self.newerFlags[field] {
           throw .usage("\(flag): \(message)", hints: ["nodes before 0.6.0 do not support this flag"])
         }

@@ -12,13 +12,16 @@ struct ApplyCommand: AsyncParsableCommand {
       In the file, a flag of `schedule create`, `service create`, `runner register`
       or `webhook create` is a key. Nothing is changed unless the whole file is
       valid. Several files with the same name are merged. The command fails if a
-      service does not become healthy. A small file:
+      service does not become healthy. It also deploys a runner's code, and undoes
+      its changes if that fails. A small file:
 
         name: shop
+        runners:
+          shop: {code: {from: ., prepare: make}, env: {PORT: 8000}}
         schedules:
           backup: {cron: "0 3 * * *", command: /opt/backup, timeout: 30m, retries: 3}
         services:
-          web: {command: ./server, directory: /srv/shop, env: {PORT: 8000}}
+          web: {runner: shop, command: ./server}
 
       EXAMPLES
         hero-supervisor apply -f hero.yaml --check
@@ -35,6 +38,7 @@ struct ApplyCommand: AsyncParsableCommand {
   @Flag(
     help: "Change schedules, templates and webhooks only once the services work, and restore the rest if they fail.")
   var undoOnFailure = false
+  @Flag(help: "Leave a failed deployment of code as it is, instead of undoing it.") var keepOnFailure = false
   @Option(
     help: ArgumentHelp("Take over the file's entries from the name under which they were applied.", valueName: "name"))
   var adopt: String?
@@ -48,38 +52,71 @@ struct ApplyCommand: AsyncParsableCommand {
     if check, dryRun { throw ValidationError("pass either --check or --dry-run, which also asks a node") }
     if prune, disown { throw ValidationError("pass either --prune or --disown, not both") }
     if prune, adopt != nil { throw ValidationError("--adopt cannot be combined with --prune; prune in a second step") }
+    if undoOnFailure, keepOnFailure { throw ValidationError("pass either --undo-on-failure or --keep-on-failure") }
     if undoOnFailure, progress.noWait { throw ValidationError("--undo-on-failure must wait; remove --no-wait") }
   }
 
   func run() async throws {
     if schema { return StandardStreams.out(json: FileSchema().document) }
     if check { return try await FileCheck.run(file, printsJSON: client.json) }
-    let definitions = try AppliedFiles(file.map { try DefinitionFile($0, as: .definitions) })
-    let call = ApplyCall(definitions: definitions, node: try NodeConnection.open(client))
-    var options: JSONObject = ["dry_run": .bool(dryRun), "prune": .bool(prune)]
-    if let adopt { options["adopt"] = .string(adopt) }
-    if disown { options["disown"] = true }
-    let isStaged = undoOnFailure && !dryRun
-    let first = try await call.send(options, isServicesOnly: isStaged)
+    var definitions = try AppliedFiles(file.map { try DefinitionFile($0, as: .definitions) })
+    if definitions.hasCode, progress.noWait, !dryRun {
+      throw CommandFailure.usage("a file with code is deployed in steps, so apply must wait; remove --no-wait")
+    }
+    let node = try NodeConnection.open(client)
+    let uploads = try await CodeUploads(for: &definitions, keyFile: client.secretFile, at: node)
+    var call = ApplyCall(
+      definitions: definitions, node: node, options: ["dry_run": .bool(dryRun), "prune": .bool(prune)])
+    if let adopt { call.options["adopt"] = .string(adopt) }
+    if disown { call.options["disown"] = true }
+    let isStaged = (undoOnFailure || definitions.hasCode) && !dryRun
+    let first = try await call.send(isServicesOnly: isStaged)
     if client.json { StandardStreams.out(json: first) }
-    let shown = first["warnings"]?.elements ?? []
-    try await show(first, of: call, except: [])
+    var shown: [JSON] = []
+    try await show(first, of: call, except: &shown)
+    if dryRun, !client.json { uploads.list(changedBy: first["changes"]?.elements ?? []) }
     if dryRun || progress.noWait { return }
-    try await AppliedChanges(first, of: call, isStaged: isStaged, isQuiet: client.json).awaitServices(shown: shown)
-    let deferred = (first["changes"]?.elements ?? []).filter { $0["deferred"] == true }
-    if deferred.isEmpty { return }
-    // The node warns if a call adopts nothing. The name of applications also permits creating their deleted schedules.
-    if adopt != "application", !deferred.contains(where: { $0["action"] == "adopt" }) { options["adopt"] = nil }
-    let rest = try await call.send(options, isServicesOnly: false)
-    try await show(rest, of: call, except: shown)
-    try await AppliedChanges(rest, of: call, isStaged: false, isQuiet: client.json).awaitServices(shown: shown)
+    if definitions.hasCode { call.options["deployments"] = DeploymentProgress(first, at: node).tokens }
+    var applied = AppliedChanges(
+      first, of: call, isStaged: isStaged, remedy: isStaged && !keepOnFailure ? .undo : .advise, isQuiet: client.json)
+    if !applied.deployments.isEmpty {
+      try await applied.awaitServices(shown: shown, onlyChanged: true)
+      do { try await applied.deployments.complete(uploads) } catch let failure as DeploymentProgress.Failure {
+        throw try await applied.failure(of: failure)
+      }
+      applied.add(try await resend(call, isServicesOnly: true, after: applied, shown: &shown))
+    }
+    try await applied.awaitServices(shown: shown)
+    if applied.deferred.isEmpty, applied.deployments.isEmpty { return }
+    let rest = try await resend(call, isServicesOnly: false, after: applied, shown: &shown)
+    try await AppliedChanges(rest, of: call, isStaged: false, remedy: .advise, isQuiet: client.json)
+      .awaitServices(shown: shown)
+    for line in applied.deployments.summaries where !client.json { StandardStreams.out("\(line)\n") }
   }
 
-  /// - Parameter earlier: the warnings that were printed already.
-  private func show(_ result: JSON, of call: ApplyCall, except earlier: [JSON]) async throws {
+  /// Makes deferred changes, and prints them.
+  private func resend(_ call: ApplyCall, isServicesOnly: Bool, after applied: AppliedChanges, shown: inout [JSON])
+    async throws -> JSON
+  {
+    var call = call
+    // The node warns if a call adopts nothing. The name of applications also permits creating their deleted schedules.
+    let adopts = adopt == "application" || applied.deferred.contains { $0["action"] == "adopt" }
+    if !adopts { call.options["adopt"] = nil }
+    let result = try await call.resend(isServicesOnly: isServicesOnly)
+    try await show(result, of: call, except: &shown, isFirst: applied.deployments.isEmpty)
+    return result
+  }
+
+  /// - Parameters:
+  ///   - earlier: the warnings that were printed already. The new ones are added.
+  ///   - isFirst: whether to print a summary even without changes.
+  private func show(_ result: JSON, of call: ApplyCall, except earlier: inout [JSON], isFirst: Bool = true) async throws
+  {
     let (warnings, planned) = (result["warnings"]?.elements ?? [], result["changes"]?.elements ?? [])
-    let changes = planned.filter { $0["deferred"] != true }
+    // A dry run is followed by no other call, so it shows what a deployment would defer too.
+    let changes = planned.filter { dryRun || $0["deferred"] != true }
     for warning in warnings where !earlier.contains(warning) { StandardStreams.error("warning: \(warning.cell)\n") }
+    earlier += warnings
     let (shown, updated) = (Set(warnings), Set(changes.map { [$0["kind"], $0["name"]] }))
     let local = await call.definitions.warnings(on: call.node) {
       ["schedule", "service", "template"].contains($0) && updated.contains([.string($0), $1])
@@ -88,7 +125,7 @@ struct ApplyCommand: AsyncParsableCommand {
     for change in changes where change[cell: "kind"] == "webhook" {
       WebhookEntry.warnIfPrivate(change["after"], name: change[cell: "name"], remedy: "set allow_private: true")
     }
-    if !client.json {
+    if !client.json, isFirst || !changes.isEmpty {
       await report(changes, deferring: planned.count - changes.count)
       await DefaultTimeouts.report(changes, runners: call.definitions.fields["runners"]?.elements ?? [], on: call.node)
     }

@@ -11,6 +11,8 @@ struct DefinitionFile {
   let kind: Kind
   /// What its paths are relative to.
   let directory: String
+  /// Where it was read from; `nil` for standard input.
+  private(set) var path: String?
   var fields = JSONObject()
 
   var name: String { report.name }
@@ -20,6 +22,7 @@ struct DefinitionFile {
   init(_ path: String, as kind: Kind?) throws(CommandFailure) {
     let full = path.hasPrefix("/") ? path : "\(DataDirectory.workingDirectory)/\(path)"
     try self.init(InputText(path), in: String(full[..<(full.lastIndex(of: "/") ?? full.startIndex)]), as: kind)
+    if path != "-" { self.path = full }
   }
 
   init(_ input: InputText, in directory: String, as kind: Kind?) throws(CommandFailure) {

@@ -1,4 +1,5 @@
 import JSONRPC
+import JobFiles
 import Supervisor
 import Terminal
 
@@ -23,6 +24,15 @@ enum FileCheck {
       for kind in DefinitionKind.all {
         guard let entries = merged.fields[kind.list] else { continue }
         contents.append(kind.isSingle ? kind.list : counted(entries.elements.count, kind.noun))
+      }
+      // The cluster's limits are unknown here.
+      var limits = FileLimits()
+      (limits.bytes, limits.count) = (1 << 40, 1_000_000)
+      for source in merged.codeSources {
+        _ = source.scan(limits: limits, definitionFiles: merged.paths, secretFiles: merged.secretFiles)
+      }
+      if !merged.codeSources.isEmpty {
+        unchecked.append("whether the code fits jobs.max_files and jobs.max_file_bytes")
       }
       StandardStreams.warn(check.warnings + (await merged.warnings(on: nil) { _, _ in true }))
       runners.formUnion(check.foreignRunners.map(\.rawValue))

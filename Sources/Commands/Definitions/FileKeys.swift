@@ -22,7 +22,7 @@ struct FileKey: Sendable {
     /// As their flags take them.
     case backoff, limit, rate, unique, check, time, retries, sources, secretFile
     /// Mappings with keys of their own.
-    case job, steps
+    case job, steps, code
   }
 
   /// Where the API has it; dots lead into objects.
@@ -150,9 +150,25 @@ extension FileSection {
         FileKey("lease_seconds", "lease", .duration), FileKey("rate", "rate rate_limit", .rate),
         FileKey("require", "", .commas),
         FileKey("prefer", "", .commas), FileKey("resources", "resources resource", .pairs),
-        FileKey("max_resources", "max_resources max_resource", .pairs),
-      ],
-    advice: ["timeout": "write default_timeout", "parallel parallelism slots max_concurrency": "write concurrency: N"])
+        FileKey("max_resources", "max_resources max_resource", .pairs), FileKey("code", "", .code),
+      ] + jobKeys(RunnerVariables.fields),
+    advice: [
+      "timeout": "write default_timeout", "parallel parallelism slots max_concurrency": "write concurrency: N",
+      "from prepare before_update": "move it into code: {…}", "directory source": "write code: {from: DIRECTORY}",
+    ])
+
+  static let code = FileSection(
+    "runner's code",
+    [
+      FileKey("from"), FileKey("include", "", .list), FileKey("exclude", "", .list), FileKey("id"),
+      FileKey("prepare", "", .command), FileKey("before_update", "", .command), FileKey("executor"),
+      FileKey("timeout", "", .duration),
+    ] + jobKeys(RunnerVariables.fields),
+    advice: [
+      "path directory source context": "write from: DIRECTORY", "build install setup": "write prepare: COMMAND",
+      "migrate migration release": "write before_update: COMMAND", "ignore": "write exclude: PATTERN",
+      "git repository url": "check the repository out, and write from: DIRECTORY",
+    ])
 
   static let scheduledJob = FileSection("schedule's job", scheduledJobKeys)
 

@@ -16,8 +16,11 @@ struct FileSchema {
     "retries": "How often to try again after a failure, timeout or signal.",
     "array": "Ranges such as 1-20, or a list of items; each gets a job.", "after": "The steps to wait for.",
     "input_from": "The steps to wait for, and whose results to provide.", "inputs": "Local files for the workspace.",
-    "exclude": "Patterns of files to leave out of inputs.", "stdin": "A local file for standard input.",
+    "exclude": "Patterns of files to leave out of an upload.", "stdin": "A local file for standard input.",
     "sequential": "Whether each step waits for those above it, besides its own dependencies.",
+    "from": "The directory with a runner's code, relative to this file.",
+    "include": "Paths or patterns to send although Git ignores them or they look like keys.",
+    "code": "The code that each node prepares, and in which the runner's jobs and services start.",
     "ca_file": "A local file with the receiver's CA.",
     "timeout": "The time limit of each attempt, such as 30m, or none.",
     "url": "The receiver's URL, or env:NAME or file:PATH.",
@@ -33,7 +36,7 @@ struct FileSchema {
       ("services", .service, [parameters(of: "service.create")]),
       ("webhooks", .webhook, [parameters(of: "webhook.create")]),
       ("scheduled_job", .scheduledJob, job), ("template_job", .templateJob, job), ("step", .step, job),
-      ("pipeline", .pipeline, job),
+      ("pipeline", .pipeline, job), ("code", .code, [api["components"]?["schemas"]?["RunnerCode"] ?? .null]),
     ]
     var definitions = JSONObject()
     for (name, section, schemas) in sources {
@@ -91,6 +94,8 @@ struct FileSchema {
       case .plain where section == "templates" && key.field == "params": [["type": "object"]]
       case .plain where key.field == "sequential": [loosened(["type": "boolean"])]
       case .plain, .secretFile: [own]
+      case .list where section == "code": [Self.text, Self.texts]
+      case .code: [Self.text, Self.reference("code")]
       case .duration: [["type": ["number", "string"], "pattern": "^(none$|[ .0-9])"]]
       case .retries: [["type": ["integer", "string"], "pattern": "^[0-9]+$", "minimum": 0]]
       case .command, .listOrText: [Self.text, Self.texts]
@@ -105,8 +110,10 @@ struct FileSchema {
       case .steps: [Self.named("step")]
       }
     var schema: JSONObject = ["anyOf": .array(forms + [["type": "null"]])]
-    schema["description"] =
-      Self.descriptions[String(key.field.trimmingPrefix("job."))].map(JSON.string) ?? api?["description"]
+    // The keys of a runner's code and of a webhook share names with those of jobs.
+    let prefersAPI = section == "code" || section == "webhooks" && key.field == "from"
+    let general = Self.descriptions[String(key.field.trimmingPrefix("job."))].map(JSON.string)
+    schema["description"] = prefersAPI ? api?["description"] ?? general : general ?? api?["description"]
     return .object(schema)
   }
 

@@ -108,6 +108,10 @@ struct FileTranslator {
   /// Returns the fields that a setting stands for; none if its value is wrong.
   private func translate(_ setting: Setting, path: String) -> [(field: String, value: JSON)] {
     if setting.key.shape == .steps { return [(setting.field, steps(setting, path: Self.join(path, setting.field)))] }
+    if setting.key.shape == .code, setting.value.elements.isEmpty {
+      let fields = object(setting.value.members, .code, path: Self.join(path, setting.field), at: setting.place)
+      return [(setting.field, setting.value.text.map { ["from": .string($0)] } ?? .object(fields))]
+    }
     do throws(CommandFailure) {
       let value = try convert(setting.value, for: setting.key)
       guard setting.key.shape == .retries else { return [(setting.field, value)] }

@@ -5,7 +5,7 @@ import Supervisor
 /// Writes the API's entries as users would: without defaults, and with the keys and values of flags.
 enum ShortForm {
   /// The objects whose members may be defaults. The others have the user's names as keys.
-  private static let settingObjects = ["job", "backoff", "limit", "unique", "check"]
+  private static let settingObjects = ["job", "backoff", "limit", "unique", "check", "code"]
 
   /// Returns an entry's settings, without its name.
   static func of(_ entry: JSONObject, _ kind: DefinitionKind, _ section: FileSection) -> JSONObject {
@@ -83,6 +83,7 @@ enum ShortForm {
     case .unique, .check:
       let members = (value.objectValue?.members ?? []).map { ($0.key, duration($0.value)) }
       return sole(value, key) ?? .object(JSONObject(members: members))
+    case .code: return .object(spelled(value.objectValue ?? [:], .code, isVerbatim: false))
     case .rate: return rate(value).map(JSON.string) ?? value
     case .limit:
       let bound =

@@ -62,6 +62,13 @@ enum WebhookEntry {
     }
   }
 
+  static func secretFiles(of entry: JSONObject, in directory: String) -> [String] {
+    references(in: entry).compactMap { field in
+      guard case .file(let path) = SecretReference(entry[field]?.stringValue ?? "") else { return nil }
+      return path.hasPrefix("/") ? path : "\(directory)/\(path)"
+    }
+  }
+
   /// - Parameter definition: a webhook as a node returns it.
   static func warnIfPrivate(_ definition: JSON?, name: String, remedy: String) {
     guard let server = definition?["server"]?.stringValue, definition?["allow_private"]?.boolValue != true,

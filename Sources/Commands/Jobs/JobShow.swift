@@ -28,6 +28,7 @@ struct JobShow: AsyncParsableCommand {
         StandardStreams.out("\nnot retried: \(reason.printable())\n")
       }
     }
+    if let note = await Self.changeOfRelease(before: job, on: node) { StandardStreams.error("note: \(note)\n") }
     var failed = job
     if let step = job["failed_step"]?["id"]?.stringValue {
       failed = (try? await node.silent.details(ofJob: step)) ?? job
@@ -38,7 +39,7 @@ struct JobShow: AsyncParsableCommand {
   }
 
   /// The end of the standard output of a failed job, or of the step at fault. Many programs report their errors there.
-  private static func lastOutput(of job: JSON, on node: NodeConnection) async -> [String] {
+  static func lastOutput(of job: JSON, on node: NodeConnection) async -> [String] {
     let hasFailed = job["result"]?["error"] != nil && site(of: job) != nil
     guard let id = (job["failed_step"] ?? (hasFailed ? job : JSON.null))["id"],
       let log = await node.lookUp("job.logs", ["job_id": id, "tail": 10]), log["eof"] == true,
@@ -46,6 +47,20 @@ struct JobShow: AsyncParsableCommand {
     else { return [] }
     let text = log["encoding"] == "base64" ? String(decoding: Base64.decode(data) ?? [], as: UTF8.self) : data
     return ErrorSummary.lastLines(5, of: text, maximumBytes: maximumWidth)
+  }
+
+  private static func release(of job: JSON) -> String? { job["attempts"]?.elements.last?["release"]?.stringValue }
+
+  /// Each step gets the release that is current at its start, so a deployment can fall between two steps.
+  private static func changeOfRelease(before job: JSON, on node: NodeConnection) async -> String? {
+    guard let own = release(of: job) else { return nil }
+    for id in job["after"]?.strings?.prefix(10) ?? [] {
+      guard let earlier = try? await node.silent.details(ofJob: id), earlier["runner"] == job["runner"],
+        let other = release(of: earlier), other != own
+      else { continue }
+      return "it ran with release \(own), but job \(id) before it with release \(other)"
+    }
+    return nil
   }
 
   /// Whether the job failed in a way that `retry_on` could match.
@@ -95,6 +110,7 @@ struct JobShow: AsyncParsableCommand {
     let place = Self.site(of: job)
     rows += [("runner", job[cell: "runner"]), ("node", place ?? "-")]
     if place != job[cell: "node"] { rows.append(("owner", job[cell: "node"])) }
+    if let release = Self.release(of: job) { rows.append(("release", release)) }
     rows += [("executor", job[cell: "executor"]), ("timeout", timeout)]
     for name in ["caller_id", "context_id", "created_at", "started_at", "completed_at"] {
       rows.append((name.replacing("_", with: " "), job[cell: name]))

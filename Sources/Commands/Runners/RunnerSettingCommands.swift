@@ -1,5 +1,6 @@
 import ArgumentParser
 import JSONRPC
+import Supervisor
 import Terminal
 
 /// `hero-supervisor runner pause`
@@ -76,13 +77,20 @@ struct RunnerSet: AsyncParsableCommand {
         hero-supervisor runner set renders --workers remote --lease 5m
         hero-supervisor runner set mails --rate 100/1m
         hero-supervisor runner set train --resource cpus=4 --resource gpus=1
+        hero-supervisor runner set reports --env DB_HOST=db --secret-env DB_PASSWORD=db
         hero-supervisor runner set reports --reset
       """)
 
   @OptionGroup var client: ClientOptions
   @Argument(help: "The runner name.", completion: .runnerName) var name: String
   @OptionGroup(title: "Settings") var changes: RunnerOptions
-  @Flag(help: "Revert to the configured settings.") var reset = false
+  @Option(help: ArgumentHelp("Set a variable for its jobs and services. Repeatable.", valueName: "name=value"))
+  var env: [String] = []
+  @Option(help: ArgumentHelp("Set such a variable to one of the runner's secrets. Repeatable.", valueName: "var=name"))
+  var secretEnv: [String] = []
+  @Option(help: ArgumentHelp("Remove a variable, as env.NAME or secret-env.NAME. Repeatable.", valueName: "field"))
+  var unset: [String] = []
+  @Flag(help: "Revert to the configured settings, without code or variables.") var reset = false
 
   func run() async throws {
     var params: JSONObject = ["name": .string(name)]
@@ -93,12 +101,25 @@ struct RunnerSet: AsyncParsableCommand {
       let present = try await node.call("runner.get", ["name": .string(name)])
       try changes.addAmounts(to: &params, over: present)
     }
+    try await addVariables(to: &params, on: node)
     // With no parameter besides the name there is nothing to change.
     let update = params.count > 1 ? await RunnerUpdate(of: name, on: node) : nil
     let settings = try await node.call(update == nil ? "runner.get" : "runner.update", .object(params))
     update?.report(params, changes.retry, settings: settings)
-    if client.json { return StandardStreams.out(json: settings) }
-    RunnerShow.print(settings)
-    changes.noteSingleNode(name, settings)
+    if client.json { StandardStreams.out(json: settings) } else { RunnerShow.print(settings) }
+    if !client.json { changes.noteSingleNode(name, settings) }
+    if update?.changesRelease(to: settings) == true {
+      try await ServiceProgress.follow(servicesOf: name, at: node, isQuiet: client.json)
+    }
+  }
+
+  private func addVariables(to params: inout JSONObject, on node: NodeConnection) async throws {
+    let removals = try UnsetFields(unset, among: RunnerVariables.fields)
+    if env.isEmpty, secretEnv.isEmpty, unset.isEmpty { return }
+    var variables = reset ? [:] : try await node.call("runner.get", ["name": .string(name)]).objectValue ?? [:]
+    try removals.remove(from: &variables, of: "runner \(name)")
+    variables["env_vars"] = .object(try JobFlags.variables(env, over: variables["env_vars"]?.objectValue ?? [:]))
+    try variables.add(secretEnv, to: "secret_env", flag: "--secret-env", form: "VAR=NAME")
+    for field in RunnerVariables.fields { params[field] = variables[field] ?? .object([:]) }
   }
 }

@@ -15,11 +15,13 @@ struct RunnerUpdate {
     before = .object(settings)
   }
 
+  func changesRelease(to settings: JSON) -> Bool { before != nil && before?["release"] != settings["release"] }
+
   /// - Parameters:
   ///   - given: the parameters of the change, with the runner's `name`.
   ///   - settings: the result of `runner.get` afterwards.
   func report(_ given: JSONObject, _ retry: RetryFlags, settings: JSON?) {
-    UpdateReport("runner \(name)").print(from: before, to: settings, fields: RunnerOverrides.fields)
+    UpdateReport("runner \(name)").print(from: before, to: settings, fields: RunnerOverrides.fields + Release.fields)
     let finder = SettingWarnings(.flags, runner: { _ in settings?.objectValue })
     StandardStreams.warn(finder.about(given, of: .runner))
     guard retry.impliesConditions, given["reset"] == nil else { return }

@@ -27,9 +27,13 @@ extension NodeConnection {
 
   /// Calls a method that is safe to repeat, retrying for long enough to outlast a node's restart.
   func poll(_ method: String, _ params: JSON) async throws(CommandFailure) -> JSON {
+    try await outlastingFailover { () async throws(CommandFailure) in try await silent.call(method, params) }
+  }
+
+  func outlastingFailover(_ call: () async throws(CommandFailure) -> JSON) async throws(CommandFailure) -> JSON {
     let deadline = ContinuousClock.now + .seconds(30)
     while true {
-      do throws(CommandFailure) { return try await silent.call(method, params) } catch {
+      do throws(CommandFailure) { return try await call() } catch {
         guard Self.isTemporary(error), ContinuousClock.now < deadline, !Task.isCancelled else { throw error }
       }
       try? await Task.sleep(for: .milliseconds(500))

@@ -50,7 +50,7 @@ struct ServiceShowCommand: AsyncParsableCommand {
     let service = answer.warnIfIncomplete().result
     if client.json { return StandardStreams.out(json: service) }
     ServiceProgress.printWarnings(of: service)
-    for field in ["name", "state", "reason", "stopped_by", "revision"] + Service.fields {
+    for field in ["name", "state", "reason", "stopped_by", "revision", "release"] + Service.fields {
       guard let value = service[field], value != .null, value.objectValue?.isEmpty != true else { continue }
       let padding = String(repeating: " ", count: max(1, 13 - field.count))
       let text = field == "resources" ? ResourceFlags.text(value) : value.cell

@@ -80,6 +80,13 @@ struct ServiceProgress: ParsableArguments {
     return outcomes
   }
 
+  /// Waits for the services of a runner whose release has changed, and throws unless they work.
+  static func follow(servicesOf runner: String, at node: NodeConnection, isQuiet: Bool) async throws {
+    let names = try await node.poll("service.list", ["runner": .string(runner)]).elements.map { $0[cell: "name"] }
+    let outcomes = try await follow(applied: names, changed: Set(names), shown: [], at: node, isQuiet: isQuiet)
+    if let failure = failure(of: outcomes, advisesRollback: false) { throw failure }
+  }
+
   /// Returns as soon as one of these services has failed, or else when all work.
   static func firstFailure(among names: [String], at node: NodeConnection) async throws -> JSON? {
     try await withThrowingTaskGroup(of: JSON.self) { group in

@@ -1,0 +1,64 @@
+import ExactText
+import JSONRPC
+import JobFiles
+import Terminal
+
+/// The local directory with a runner's code, as a file for `apply` names it. Nodes never see these keys.
+struct CodeSource {
+  let runner: String
+  let directory: String
+  private let include: [String]
+  private let exclude: [String]
+  private let report: FileReport
+  /// The position of the field `code` in the parameters of `config.apply`.
+  private let path: String
+
+  /// Removes `from`, `include` and `exclude` from a runner's entry. Returns `nil` without a valid `from`.
+  init?(takingFrom entry: inout JSONObject, at entryPath: String, of file: DefinitionFile) {
+    guard var code = entry["code"]?.objectValue else { return nil }
+    let (given, report, path) = (code, file.report, "\(entryPath).code")
+    for key in ["from", "include", "exclude"] { code[key] = .none }
+    entry["code"] = .object(code)
+    func patterns(_ key: String) -> [String] {
+      guard let value = given[key] else { return [] }
+      if given["from"] == nil { report.add("\(path).\(key)", ": has no effect without from") }
+      if value.strings == nil { report.add("\(path).\(key)", ": expected a pattern, or a list of patterns") }
+      return value.strings ?? []
+    }
+    (include, exclude) = (patterns("include"), patterns("exclude"))
+    guard let from = given["from"] else { return nil }
+    guard let text = from.stringValue, !text.isEmpty, !text.hasZeroByte, given["id"] == nil else {
+      report.add(
+        "\(path).from", given["id"] == nil ? ": expected a directory" : ": conflicts with id; keep one of them")
+      return nil
+    }
+    runner = entry["name"]?.stringValue ?? ""
+    directory = text.hasPrefix("/") ? text : "\(file.directory)/\(text)"
+    (self.report, self.path) = (report, path)
+  }
+
+  func isSame(as other: CodeSource) -> Bool {
+    directory.isExactly(other.directory) && include == other.include && exclude == other.exclude
+  }
+
+  /// Finds the files, and names the keys that it leaves out. Returns `nil` after adding an error to the file's report.
+  func scan(limits: FileLimits, definitionFiles: [String], secretFiles: [String]) -> FileScan? {
+    do throws(FileError) {
+      let filter = try CodeFilter(
+        directory, include: include, exclude: exclude, definitionFiles: definitionFiles, secretFiles: secretFiles,
+        ignoredPaths: GitIgnores.paths)
+      let (files, withheld) = try CodeScan.run(filter, limits: limits)
+      if !withheld.isEmpty {
+        let names =
+          withheld.prefix(10).joined(separator: ", ") + (withheld.count > 10 ? " and \(withheld.count - 10) more" : "")
+        StandardStreams.error(
+          "note: the code of runner \(runner) leaves out what may hold keys: \(names); "
+            + "name such a file in code.include to send it, or in code.exclude to silence this\n")
+      }
+      return files
+    } catch {
+      report.add("\(path).from", ": \(error)")
+      return nil
+    }
+  }
+}
