@@ -19,6 +19,7 @@ from machine_checks import (
 )
 
 IMAGE = "docker.io/library/alpine:3"
+ARCHIVE = "docker-archive:/opt/image.tar"
 # Logs each SIGTERM, also that of a child. It then takes longer to finish than the wrapper waits without a reason.
 SERVER = """
 trap 'echo HUP >>reloads' HUP
@@ -48,17 +49,23 @@ def log(name):
 
 
 def guide():
-    """runs the guide's job in a container"""
+    """deploys the guide's runner, and runs its job in a container"""
     _, section = Path("/root/environments.md").read_text().split("## A container image")
-    pull, executor, job = re.findall(r"```\w+\n(.*?)```", section, re.S)
-    must("sh", "-ec", pull.replace(IMAGE, "docker-archive:/opt/image.tar"))
+    executor, definition, commands = re.findall(r"```\w+\n(.*?)```", section, re.S)
+    Path("/root/hero.yaml").write_text(definition.replace(f"pull {IMAGE}", f"pull {ARCHIVE}"))
+    # The other checks use a runner without code.
+    home = make_directory("images")
+    must("runuser", "-u", UNIT, "--", "env", f"HOME={home}", "hero-container", "pull", ARCHIVE)
     must("hero-supervisor", "cluster", "init", "--advertise", "127.0.0.1:7946")
     executors = json.loads(executor)["executors"]
+    executors["container"]["env"] = {"HOME": str(home)}
     executors["small"] = executors["container"] | {"limits": {"memory_max_bytes": 128 << 20}}
     settings = {"executors": executors, "runners": [{"name": "default", "concurrency": 2}]}
     file = DATA / "node.json"
     file.write_text(json.dumps(json.loads(file.read_text()) | settings))
     use_drop_ins("unrestricted")
+    apply, job = commands.splitlines()
+    must("sh", "-ec", f"cd /root; {apply}")
     text = must("sh", "-ec", job)
     expect(text == "ID=image", text)
     return text

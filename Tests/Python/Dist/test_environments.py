@@ -1,4 +1,4 @@
-"""The recipes of docs/guides/environments.md, on a confined node without privileges. /srv is a temporary directory."""
+"""The recipes of docs/guides/environments.md, on a confined node without privileges."""
 
 import contextlib
 import json
@@ -19,8 +19,7 @@ AS_USER = ["setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups"]
 
 
 def blocks(path):
-    text = (ROOT / "docs/guides/environments.md").read_text().replace("/srv", str(path))
-    text = text.replace("/usr/bin/hero-", f"{path}/bin/hero-")
+    text = (ROOT / "docs/guides/environments.md").read_text().replace("/usr/bin/hero-", f"{path}/bin/hero-")
     return re.findall(r"```\w+\n(.*?)```", text, re.S)
 
 
@@ -32,13 +31,17 @@ def make_image(archive, name=IMAGE, release="image"):
     run("chroot", root, "/bin/busybox", "--install", "-s", "/bin")
     # Real images have files of other users, whom the node's user cannot map.
     run("install", "-D", "-g", "42", "/dev/stdin", root / "etc/os-release", input=f"ID={release}\n")
+    run("install", "-D", "-o", "7", "/dev/null", root / "home/other/file")
+    run("chown", "7", root / "home/other")
+    # Red Hat's images have directories that their owner cannot write to.
+    run("chmod", "555", root / "bin")
     run("buildah", "config", "--env=PATH=/image:/bin", "--env=HOME=/image", "--env=LANG=image", container)
     run("buildah", "commit", "--rm", container, f"docker-archive:{archive}:{name}")
     return archive
 
 
 def as_user(path, *command):
-    """Returns a command that runs as the node's user, with the guide's HOME."""
+    """Returns a command that runs as the node's user, with the executor's HOME."""
     return [*AS_USER, "env", "-i", f"PATH={path}/bin:/usr/bin:/bin", f"HOME={path}/images", *command]
 
 
@@ -46,10 +49,10 @@ def as_user(path, *command):
 def node(binary):
     with Sandbox() as sandbox:
         path = sandbox.path
-        create, virtualenv, _, pull, container, _ = blocks(path)
         shutil.copytree(binary.parent, path / "bin")
         shutil.copytree(binary.parents[1] / "lib", path / "lib")
-        executors = json.loads(virtualenv)["executors"] | json.loads(container)["executors"]
+        executors = json.loads(blocks(path)[2])["executors"]
+        executors["container"]["env"] = {"HOME": f"{path}/images", "PATH": f"{path}/bin:/usr/bin:/bin", "TZ": "node"}
         program, action, payload = executors["container"]["command"]
         executors["alpine"] = executors["container"] | {"command": [program, action, "--image", IMAGE, payload]}
         config = {
@@ -60,9 +63,7 @@ def node(binary):
         node = Node(sandbox, path / "bin" / binary.name, "n1", config)
         archive, newer = make_image(path / "image.tar"), make_image(path / "a newer.tar", NEWER_IMAGE, "newer")
         run("chown", "-R", "nobody:", path)
-        run(*as_user(path, "sh", "-ec", create), cwd=path)
-        pull = pull.replace(IMAGE, f"docker-archive:{archive}").replace("hero-supervisor", "nobody")
-        run("sh", "-ec", pull, env={"PATH": f"{path}/bin:/usr/sbin:/usr/bin"})
+        run(*as_user(path, "hero-container", "pull", f"docker-archive:{archive}"), cwd=path)
         run(*as_user(path, "hero-container", "load", newer.name), cwd=path)
         yield node.start(AS_USER)
 
@@ -84,17 +85,73 @@ def start(node, name, script, **fields):
     wait_for(lambda: f"the start of {node.call('job.get', job_id=name)}", lambda: "sleep\x00600\0" in leftovers(node))
 
 
+def deploy(node, directory, definition, commands):
+    """Runs the guide's `apply` on a definition. Returns the output of the guide's job."""
+    file = directory / "hero.yaml"
+    file.write_text(definition)
+    apply, run_it = (shlex.split(line)[1:] for line in commands.splitlines())
+    node.cli(*(file if word == file.name else word for word in apply))
+    return node.cli(*run_it).stdout
+
+
 def test_virtualenv(node):
-    environment = node.sandbox.path / "reports"
-    assert node.cli(*shlex.split(blocks(node.sandbox.path)[2])[1:]).stdout == f"{environment}\n"
-    run(environment / "bin/pip", "install", "--no-index", artifact("*.whl"))
-    script = "import hero_supervisor, shutil; print(shutil.which('pip'))"
-    assert node.cli("job", "run", "--runner=default", "--executor=reports", script).stdout == f"{environment}/bin/pip\n"
+    project = make_directory(node, "reports")
+    wheel = Path(shutil.copy(artifact("*.whl"), project))
+    (project / "requirements.txt").write_text(f"--no-index\n./{wheel.name}\n")
+    (project / "report.py").write_text("import hero_supervisor; print(hero_supervisor.__file__)")
+    assert "/.venv/lib/" in deploy(node, project, *blocks(node.sandbox.path)[:2])
+
+
+def test_a_runner_carries_its_image(node):
+    path, project = node.sandbox.path, make_directory(node, "shop")
+    definition, commands = blocks(path)[3:]
+    # The executor's own store has yet another image of this name.
+    for release in ("first", "second", "third"):
+        archive = make_image(path / f"{release}.tar", release=release)
+        archive.chmod(0o644)
+        pulling = definition.replace(f"pull {IMAGE}", f"pull docker-archive:{archive}")
+        assert deploy(node, project, pulling, commands) == f"ID={release}\n"
+    wait_for("the first image to be deleted", lambda: len([*node.data.glob("**/.hero-container")]) == 2)
+    node.cli("runner", "rollback", "shop")
+    assert node.cli(*shlex.split(commands.splitlines()[1])[1:]).stdout == "ID=second\n"
+
+
+def test_the_code_is_read_only(node):
+    path, project = node.sandbox.path, make_directory(node, "site")
+    (project / "page").write_text("text\n")
+    shutil.copy(path / "image.tar", project)
+    code = {"from": ".", "executor": "container", "prepare": "hero-container load image.tar"}
+    runner = {"executors": ["container"], "code": code, "env": {"HERO_IMAGE": IMAGE, "HOME": "/runner"}}
+    (project / "hero.yaml").write_text(json.dumps({"name": "site", "runners": {"site": runner}}))
+    node.cli("apply", "-f", project / "hero.yaml")
+    script = """
+        echo $PWD $HOME; cat page "$HERO_CODE/page"; cp page "$HERO_WORKSPACE/copy"
+        touch new "$HERO_CODE/new" 2>&1 | grep -c Read-only"""
+    done = node.cli("run", "--runner=site", "--executor=container", "--artifact=copy", script)
+    assert done.stdout == "/work /runner\ntext\ntext\n2\n"
+    assert (path / "copy").read_text() == "text\n"
+
+
+def test_the_code_home_is_the_only_store(node):
+    path, home = node.sandbox.path, make_directory(node, "empty home")
+    command = as_user(path, f"HERO_CODE_HOME={home}", "hero-container", "run", "--image", IMAGE, "/etc/passwd")
+    done = attempt(*command, cwd=home)
+    assert done.returncode == 125 and f"code.prepare: hero-container pull {IMAGE}" in done.stderr, done
+
+
+def test_a_user_with_subordinate_ids_can_delete_the_code_home(node):
+    path, home = node.sandbox.path, make_directory(node, "subordinate")
+    (path / "ids").write_text("nobody:3000000:65536\n")
+    script = 'mount --bind "$0" /etc/subuid; mount --bind "$0" /etc/subgid; exec "$@"'
+    command = as_user(path, f"HERO_CODE_HOME={home}", "hero-container", "load", path / "image.tar")
+    run("unshare", "--mount", "sh", "-ec", script, path / "ids", *command)
+    assert run("find", home, "-path", "*/home/other/file")
+    assert run("find", home, "!", "-user", "nobody", "-o", "!", "-group", "nogroup") == ""
+    run(*AS_USER, "rm", "-rf", home / ".hero-container")
 
 
 def test_files_variables_and_status(node):
     path = node.sandbox.path
-    assert node.cli(*shlex.split(blocks(path)[-1])[1:]).stdout == "ID=image\n"
     (path / "in").write_text("text\n")
     options = ["--id=files", "--input=in", "--stdin=in", "--artifact=out", "--arg=a b", "--env=APP_X=x"]
     script = 'grep -q localhost /etc/hosts && cat in - >out; echo "$1" $APP_X $HERO_JOB_ID $(ls -A .podman); exit 3'
@@ -135,10 +192,83 @@ def test_variables_arrive_as_text(node):
     text = 'it\'s "$(a)" `b` \\n *\n\nü '
     # The wrapper has variables named `image` and `state`, and Podman would obey the last.
     variables = {"DB_HOST": text, "image": "", "state": "-x", "TZ": "UTC0", "CONTAINERS_STORAGE_CONF": "/missing"}
-    options = [f"--env={name}={value}" for name, value in (variables | {"PATH": "/host", "LANG": "C"}).items()]
+    options = [f"--env={name}={value}" for name, value in variables.items()]
     script = "printf '%s|' " + " ".join(f'"${{{name}?}}"' for name in [*variables, "PATH", "HOME", "LANG", "1", "2"])
     seen = run_job(node, NAMES_IMAGE, *options, f"--arg={text}", "--arg=--image", f"{script} >/dev/stdout")
     assert seen.split("|")[:-1] == [*variables.values(), "/image:/bin", "/image", "image", text, "--image"]
+
+
+@pytest.mark.parametrize(
+    ("declared", "expected"),
+    [
+        ([], "/image:/bin /image image node"),
+        (["HOME=/job", "TZ=job"], "/image:/bin /job image job"),
+        (["PATH=/job", "LANG=C"], "/job /image C node"),
+    ],
+)
+def test_declared_variables_replace_those_of_the_image(node, declared, expected):
+    options = [f"--env={variable}" for variable in declared]
+    assert run_job(node, NAMES_IMAGE, *options, "echo $PATH $HOME $LANG $TZ $HERO_DECLARED") == f"{expected}\n"
+
+
+def test_background_processes_are_killed_and_named(node):
+    script = "sleep 600 & sleep 600 & setsid tail -f /dev/null &"
+    done = node.cli("run", "--id=left", "--executor=alpine", script)
+    note = r"killed 3 processes that the command left running \((sleep, tail|tail, sleep)\); set wait_for"
+    assert re.search(note, done.stderr) and re.search(note, node.cli("job", "show", "left").stdout)
+    assert not leftovers(node)
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [["--wait-for=main", "sleep 600 &"], ["sleep 600 & exit 3"], ["sleep 0.05 &"]],
+    ids=["main", "failure", "brief"],
+)
+def test_background_processes_without_a_note(node, arguments):
+    done = node.cli("run", "--executor=alpine", *arguments, check=False)
+    assert "killed" not in done.stderr and bool(done.returncode) == ("exit 3" in arguments[-1]), done
+    assert not leftovers(node)
+
+
+def test_wait_for_all(node):
+    script = "(sleep 3; echo late) & echo early"
+    assert run_job(node, NAMES_IMAGE, "--wait-for=all", script) == "early\nlate\n"
+
+
+@pytest.mark.parametrize("end", ["timeout", "stop"])
+def test_waiting_for_all_can_be_ended(node, end):
+    name, log = f"all-{end}", make_directory(node, f"all-{end}") / "log"
+    # The first pause outlasts the time that a container gives its background processes anyway.
+    script = "(trap 'echo TERM >>log; exit' TERM; sleep 3; echo ready >>log; sleep 600) &"
+    options = [f"--id={name}", f"--directory={log.parent}", f"--timeout={20 if end == 'timeout' else 600}"]
+    node.cli("run", "--detach", "--executor=alpine", "--wait-for=all", *options, script)
+    wait_for("the background process", lambda: lines(log))
+    if end == "stop":
+        node.call("job.stop", job_id=name)
+    assert "error" in node.call("job.result", job_id=name)
+    assert node.call("job.status", job_id=name)["status"] == ("timeout" if end == "timeout" else "failed")
+    wait_for(lambda: f"the end of {leftovers(node)}", lambda: not leftovers(node))
+    assert lines(log) == ["ready", "TERM"]
+
+
+def test_a_plain_service_command_is_the_main_process(node):
+    directory = make_directory(node, "plain")
+    (directory / "server").write_text(SERVER)
+    with service(node, "plain", f"--directory={directory}", "--stop-target=main", "--stop-grace=10m", "sh server"):
+        wait_for("the server", lambda: lines(directory / "log"))
+    assert sorted(lines(directory / "log")) == STOPS["main"][1]
+
+
+def test_a_check_runs_on_the_host_and_needs_no_other_executor(node):
+    directory = make_directory(node, "checked")
+    node.cli("runner", "register", "containers", "--executors=container")
+    options = ["--runner=containers", "--executor=container", NAMES_IMAGE, f"--directory={directory}"]
+    check = f"--check=test -e {directory}/ready"
+    try:
+        node.cli("service", "create", "checked", *options, check, "touch ready; exec sleep 600")
+    finally:
+        node.cli("service", "delete", "checked", check=False)
+    wait_for(lambda: f"the end of {leftovers(node)}", lambda: not leftovers(node))
 
 
 def test_a_secret_is_in_no_command_line_or_file(node):
