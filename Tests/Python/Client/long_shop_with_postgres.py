@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import re
 import shutil
 import subprocess
 import sys
@@ -26,15 +27,16 @@ class ShopTests(TaskCase):
         self.variables = dict(PGHOST="127.0.0.1", PGPORT=self.database.port, PGUSER="hero", PGDATABASE="hero")
         self.environment.update(self.variables)
         self.site = f"127.0.0.1:{free_port(self)}"
+        self.check_ports = [free_port(self), free_port(self)]
         self.old, self.new = self.directory / "old", self.directory / "new"
         for release in self.old, self.new:
             shutil.copytree(ROOT / "examples/django-shop", release, ignore=shutil.ignore_patterns(".venv"))
-            (release / ".venv").symlink_to(sys.prefix)
         with (self.new / "shop/tasks.py").open("a") as tasks:
             tasks.write(NEW_TASK)
+        self.python("manage.py", "test", cwd=self.old)
+        self.client.register_runner("shop")
+        self.command("secret", "set", "shop-secret-key", "--runner", "shop", stdin="a key for the test")
         self.deploy(self.old)
-        for command in "test", "migrate", "hero_apply":
-            self.python("manage.py", command, cwd=self.old)
         stack = contextlib.ExitStack()
         self.addCleanup(stack.close)
         stack.enter_context(mock.patch.object(sys, "path", [str(self.new), *sys.path]))
@@ -57,11 +59,17 @@ class ShopTests(TaskCase):
             if self.is_deploying.is_set():
                 count_orders.enqueue()
 
+    def command(self, *arguments, stdin=""):
+        subprocess.run([BINARY, *arguments], input=stdin.encode(), env=self.environment, check=True, timeout=240)
+
     def deploy(self, release):
-        text = (release / "hero.yaml").read_text().replace("/srv/shop", str(release))
+        text = (ROOT / "examples/django-shop/hero.yaml").read_text()
+        text = re.sub("prepare: .*", f"prepare: ln -s {sys.prefix} .venv", text)
         text = text.replace("127.0.0.1:8000", self.site)
+        text = text.replace("810$HERO_REPLICA", "$((HERO_REPLICA?{1}:{0}))".format(*self.check_ports))
         text = text.replace("{PGDATABASE: shop}", json.dumps({**self.variables, "PYTHONPATH": str(PACKAGE)}))
-        subprocess.run([BINARY, "apply", "-f", "-"], input=text.encode(), env=self.environment, check=True, timeout=120)
+        (release / "hero.yaml").write_text(text)
+        self.command("apply", "-f", release / "hero.yaml")
 
     def is_logged(self, text):
         return text in str(self.client.call("service.logs", {"name": "shop-workers", "tail": 10_000}))
@@ -104,9 +112,9 @@ class ShopTests(TaskCase):
             for attempt in self.client.get(job.id).attempts[:-1]:
                 self.assertTrue(attempt.ended_at >= down and attempt.started_at <= up, attempt)
         copies = [copy for service in self.client.call("service.list") for copy in service["copies"]]
-        self.assertEqual([(copy["revision"], copy["restarts"]) for copy in copies], [(2, 0)] * 3)
+        self.assertEqual([(copy["revision"], copy["restarts"]) for copy in copies], [(2, 0)] * 4)
         # The database may have stopped between a commit and its acknowledgement.
         self.assertLessEqual(Order.objects.filter(invoice="").count(), 1)
         Order.objects.create(cents=5)
-        self.client.trigger_schedule("shop.tasks.invoice_missed_orders")
+        self.client.trigger_schedule("shop-missed-invoices")
         eventually(lambda: not Order.objects.filter(invoice="").exists(), "every order has an invoice")

@@ -9,8 +9,8 @@ USE_TZ = True
 TIME_ZONE = "Europe/Berlin"
 ROOT_URLCONF = "shop.urls"
 ALLOWED_HOSTS = ["127.0.0.1", "localhost"]
-# The example signs nothing. A real site sets this through the service's secret_env.
-SECRET_KEY = os.environ.get("SECRET_KEY") or os.urandom(32).hex()
+# From secret_env in hero.yaml. Without it, Django refuses to sign anything.
+SECRET_KEY = os.environ.get("SECRET_KEY", "")
 
 # PGHOST, PGPORT, PGUSER and PGPASSWORD supply the rest.
 DATABASES = {
@@ -26,9 +26,7 @@ TASKS = {
         "BACKEND": "hero_supervisor.django.backend.HeroBackend",
         "OPTIONS": {
             "runner": "shop",
-            "time_zone": TIME_ZONE,
             "defaults": {"timeout": "1m", "retry_on": [OperationalError], "max_attempts": 10},
-            "tasks": {"shop.tasks.invoice_missed_orders": {"cron": "0 3 * * *"}},
         },
     }
 }

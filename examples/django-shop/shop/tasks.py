@@ -14,10 +14,3 @@ def write_invoice(order_id: int) -> str:
     order.invoice = f"Invoice {order.pk}: {order.cents / 100:.2f} EUR"
     order.save(update_fields=["invoice"])
     return order.invoice
-
-
-@task
-def invoice_missed_orders() -> None:
-    """Covers a crash between an order's commit and the submission of its task."""
-    for order_id in Order.objects.filter(invoice="").values_list("pk", flat=True):
-        write_invoice.enqueue(order_id)
