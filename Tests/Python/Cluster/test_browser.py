@@ -625,3 +625,28 @@ def test_the_overview_has_notes_and_failures_show_their_standard_output(page, no
     assert "Runner resting is stopped" in page.find("//section[@aria-label='Notes']//li").text
     page.sees("stdout: <b>no tape</b>")
     node.call("remove_runner", actor_id="resting")
+
+
+def test_runners_jobs_and_services_name_their_release(page, node):
+    def deploy(prepare):
+        runner = {"name": "coded", "env_vars": {"MODE": "live"}, "code": {"prepare": prepare}}
+        service = {"name": "coded", "runner": "coded", "payload": "sleep 600"}
+        return {"name": "coded", "runners": [runner], "services": [service]}
+
+    [begun] = settled(node, "config.apply", **deploy("touch first"))["deployments"]
+    step = {"name": "coded", "token": begun["token"]}
+    wait_for("the preparation", lambda: node.call("runner.deploy", **step)["step"] == "updating")
+    node.call("config.apply", deployments={"coded": begun["token"]}, **deploy("touch first"))
+    run(node, "coded", runner="coded")
+    for view in "job/coded", "services/coded":
+        page.go(f"#/{view}")
+        page.find(f"//table//small[.='release {begun['release']}']")
+    [unfinished] = node.call("config.apply", **deploy("touch second"))["deployments"]
+    page.go("#/runners?name=coded")
+    page.click("Settings …")
+    page.click("Reset", within="//dialog")
+    page.sees("This also removes its code")
+    page.confirm("Cancel")
+    page.click("Release")
+    page.sees(begun["release"], "Unfinished deployment", unfinished["release"], "MODE", "touch first")
+    node.call("config.apply", name="coded", services=[], prune=True)

@@ -6,7 +6,7 @@ import pytest
 from harness import Cluster, error_code
 from live_nodes import KEY, Sandbox, wait_for
 
-from hero_supervisor import Client, WrongState
+from hero_supervisor import Client, Job, WrongState
 
 IDLE = {"name": "idle", "runner": "r", "payload": "exec sleep 600", "count": 0}
 
@@ -74,6 +74,20 @@ def test_the_python_client_rolls_back(node):
         client.update_service("undone", payload="exec sleep 601")
         assert client.rollback_service("undone")["payload"] == "exec sleep 600"
         client.delete_service("undone")
+
+
+def test_the_python_client_deploys_and_rolls_back_a_runner(node):
+    runners = [{"name": "coded", "env_vars": {"MODE": "live"}, "code": {"prepare": "echo prepared > file"}}]
+    with Client(node.address, KEY) as client:
+        [begun] = client.apply_config("coded", runners=runners)["deployments"]
+        wait_for("the preparation", lambda: client.deploy_runner("coded", begun["token"])["step"] == "updating")
+        client.apply_config("coded", runners=runners, deployments={"coded": begun["token"]})
+        assert client.update_runner("coded", env_vars={"MODE": "test"})["previous_release"] == begun["release"]
+        assert client.rollback_runner("coded")["release"] == begun["release"]
+        job = Job("coded", "echo $MODE $(cat file)")
+        assert client.run(job).strip() == "live prepared"
+        assert [attempt.release for attempt in client.get(job.id).attempts] == [begun["release"]]
+        client.apply_config("coded", prune=True)
 
 
 def test_a_change_needs_both_scopes_for_the_runner(node):
