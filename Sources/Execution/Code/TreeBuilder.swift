@@ -25,7 +25,9 @@ package struct TreeBuilder: Sendable {
       let root = try await SideThreads.files.run { try directory.make(tree, for: account) }
       try await FileWriter(in: root, owner: account.map { ($0.uid, $0.gid) }).write(files, fetch: fetch)
       if let command = code.prepare { try await prepare(code, command, by: executor) }
-      try await SideThreads.files.run { try directory.complete(tree, builtBy: account) }
+      // Only modes restrain the jobs of another user. An image must keep its own.
+      let sealsHome = account != nil && !executor.configuration.runsContainers
+      try await SideThreads.files.run { try directory.complete(tree, builtBy: account, sealsHome: sealsHome) }
       trees.noteReady(tree)
     } catch {
       // If this fails too, the next try or the sweep reports it.

@@ -55,7 +55,12 @@ struct TreeDirectory: Sendable {
   }
 
   /// Makes a tree's files read-only and durable, and then writes its marker.
-  func complete(_ tree: String, builtBy account: ProcessExecutor.Account?) throws(FileError) {
+  /// - Parameter sealsHome: whether the same is done to what `prepare` has installed in its `HOME`.
+  func complete(_ tree: String, builtBy account: ProcessExecutor.Account?, sealsHome: Bool) throws(FileError) {
+    if sealsHome {
+      let installed = try OpenFile(home(of: tree), flags: O_RDONLY | O_DIRECTORY | O_NOFOLLOW)
+      try seal(installed, builder: account?.uid ?? geteuid(), depth: 0)
+    }
     let files = try OpenFile(code(of: tree), flags: O_RDONLY | O_DIRECTORY | O_NOFOLLOW)
     try seal(files, builder: account?.uid ?? geteuid(), depth: 0)
     guard account != nil || chmod(root(of: tree), 0o755) == 0, hero_sync_file_system(files.descriptor) == 0 else {

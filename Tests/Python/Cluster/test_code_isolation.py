@@ -43,13 +43,13 @@ def test_code_is_read_only_and_private(sandbox, isolation):
     project.define({"prepare": f"{build}; ({reach}) >reached"}).apply()
     allowed = ["cat version deep/er/file", "./true", "cat $HERO_CODE_HOME/cache", "touch $HERO_WORKSPACE/new"]
     denied = [
-        *("touch new", "rm version", "mv version other", "rm -r deep", "touch ../new"),
+        *("touch new", "rm version", "mv version other", "rm -r deep", "touch ../new", "touch $HERO_CODE_HOME/new"),
         *("chmod u+w version; echo 2 >version", "chmod u+w .; touch new", "chmod u+w version; truncate -s0 version"),
         "ln version $HERO_WORKSPACE/h && chmod u+w version && echo 2 >$HERO_WORKSPACE/h",
     ]
     # Nothing separates the jobs of one other user from each other.
     if isolation != "user":
-        denied += ["touch $HERO_CODE_HOME/new", f"cat {foreign}/version"]
+        denied += [f"cat {foreign}/version"]
         assert project.run("cat reached") == "no\n"
     assert succeeding(project, allowed + denied) == allowed
     assert project.run("cat version") == "1"
