@@ -94,7 +94,7 @@ extension MethodTraits {
     "runner.update": MethodTraits(scopes: [.register], subjects: [Subject(["name"], "runner")]),
     "runner.pause": MethodTraits(scopes: [.register], subjects: [Subject(["name"], "runner")]),
     "runner.resume": MethodTraits(scopes: [.register], subjects: [Subject(["name"], "runner")]),
-    "runner.deploy": MethodTraits(scopes: [.register], alsoScope: .user, subjects: [Subject(["name"], "runner"), Subject(["action"], "action")]),
+    "runner.deploy": MethodTraits(scopes: [.register], alsoScope: .user, subjects: [Subject(["name"], "runner"), Subject(["action"], "action")], isAuditedEarly: true),
     "runner.rollback": MethodTraits(scopes: [.register], alsoScope: .user, subjects: [Subject(["name"], "runner")]),
     "runner.defaults": MethodTraits(scopes: [.user, .register, .read], isOpen: true),
     "runner.set_defaults": MethodTraits(scopes: [.admin], subjects: [Subject(["workers"], "workers"), Subject(["concurrency"], "concurrency"), Subject(["reset"], "reset")]),

@@ -14,10 +14,12 @@ extension SupervisorAPI {
         let action: DeployAction = try params.choice("action") ?? .migrate
         if action == .abandon {
           try await mapCatalogErrors { try await catalog.releases.abandon(token, of: name) }
+          audit?.accepted("runner.deploy", params, call, authenticator)
           return .null
         }
         // Without its secrets, a first deployment would fail only after every node has prepared it.
-        if let next = registry.overrides.deployments[name]?.next, next.token == token,
+        let known = registry.overrides.deployments[name]?.next
+        if let next = known, next.token == token,
           let reason = catalog.releases.missingSecret(of: next.release, name)
         {
           return Self.status(of: next, isPrepared: false, error: "runner \(name) \(reason), and apply again")
@@ -26,6 +28,8 @@ extension SupervisorAPI {
           await Result.of { try await registry.releases.advance(token, of: name, migrates: action == .migrate) }
         }
         let status = try await mapCatalogErrors { try result.get() }
+        // Most calls only ask for the progress.
+        if status.candidate != known { audit?.accepted("runner.deploy", params, call, authenticator) }
         return Self.status(
           of: status.candidate, isPrepared: status.isPrepared, status.nodes, waiting: status.waiting,
           error: status.error)

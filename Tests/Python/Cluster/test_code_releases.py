@@ -213,6 +213,13 @@ def test_a_release_needs_both_scopes(project):
 
 
 @on_sqlite
+def test_the_audit_log_has_the_steps_but_not_the_polls(project):
+    project.define({"prepare": "sleep 2"}).apply()
+    log = (project.node.sandbox.path / "n1.log").read_text().splitlines()
+    assert len([line for line in log if "method=runner.deploy" in line and project.name in line]) == 2
+
+
+@on_sqlite
 def test_a_shared_queue_has_no_release(project):
     node = project.node
     project.define(False, env={"A": "1"}).apply()
