@@ -66,7 +66,7 @@ package struct Deployment: Hashable, Sendable {
 
   static func replacement(of runner: RunnerName) -> JSONRPCError {
     .conflict(
-      "Another change has replaced this deployment of runner \"\(runner)\"",
+      "Another change has replaced this deployment of runner \"\(runner)\", so this one stops and undoes nothing",
       data: ["runner": .string(runner.rawValue), "replaced": true])
   }
 

@@ -60,6 +60,6 @@ struct CodeUploads {
   }
 
   private static func size(of files: [FileEntry]) -> String {
-    "\(counted(files.count, "file")), \(files.totalBytes / 1_000_000).\(files.totalBytes / 100_000 % 10) MB"
+    "\(counted(files.count, "file")), \(sizeText(files.totalBytes))"
   }
 }

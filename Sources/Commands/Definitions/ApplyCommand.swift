@@ -126,7 +126,9 @@ struct ApplyCommand: AsyncParsableCommand {
       WebhookEntry.warnIfPrivate(change["after"], name: change[cell: "name"], remedy: "set allow_private: true")
     }
     if !client.json, isFirst || !changes.isEmpty {
-      await report(changes, deferring: planned.count - changes.count)
+      let condition =
+        result["deployments"]?.elements.isEmpty == false && isFirst ? "the code is ready" : "the services work"
+      await report(changes, deferring: planned.count - changes.count, until: condition)
       await DefaultTimeouts.report(changes, runners: call.definitions.fields["runners"]?.elements ?? [], on: call.node)
     }
     for change in changes where dryRun && change["restarts"] == true {
@@ -134,7 +136,7 @@ struct ApplyCommand: AsyncParsableCommand {
     }
   }
 
-  private func report(_ changes: [JSON], deferring deferred: Int) async {
+  private func report(_ changes: [JSON], deferring deferred: Int, until condition: String) async {
     for change in changes {
       StandardStreams.out(change.cells("action", "kind", "name").joined(separator: " ") + "\n")
       Self.printDifference(change["before"], change["after"], path: [])
@@ -145,7 +147,7 @@ struct ApplyCommand: AsyncParsableCommand {
     if deferred == 0 {
       StandardStreams.out("\(summary)\n")
     } else if !changes.isEmpty {
-      StandardStreams.out("\(summary); \(deferred) more once the services work\n")
+      StandardStreams.out("\(summary); \(deferred) more once \(condition)\n")
     }
     if dryRun { return }
     await SchedulePlacement.report(
