@@ -27,7 +27,7 @@ PAIRS = [
     "postgres/patient/pause-runner+full-restart",
     "postgres/patient/2/join,kill",
     "sqlite/patient/2/failing-jobs+move",
-    "sqlite/patient/2/bad-deployment,deployment",
+    "sqlite/patient/2/bad-deployment,deployment,bad-code-deployment,code-deployment",
 ]
 
 

@@ -5,6 +5,7 @@ from guarantees import driver, known_faults
 from guarantees.history import (
     JOBS,
     LEASED,
+    NO_CODE,
     PINNED,
     UNPINNED,
     Alert,
@@ -115,6 +116,14 @@ def released(flaw=None, **fields):
 
 def seen(name, version, moment):
     return add("sightings", Sighting(moment, moment + 0.1, name, version))
+
+
+def shipped(flaw=None):
+    return add("code_releases", Release("v2", flaw, start=100, end=120))
+
+
+def used(name, version, moment, seconds=0.1):
+    return add("code_sightings", Sighting(moment, moment + seconds, name, version))
 
 
 def spent(moment):
@@ -231,6 +240,17 @@ BAD = {
         "a bad version outlasts its undo": [released("web"), seen("workers", "v2", 121)],
         "it reaches the schedule meanwhile": [released("web"), seen("schedule", "v2", 110)],
     },
+    "nothing_runs_without_its_code": {
+        "a job": [used("job", NO_CODE, 50)],
+        "a service, during a deployment": [shipped(), used("service", NO_CODE, 110)],
+    },
+    "only_the_deployed_code_runs": {
+        "a job gets the old code after a deployment": [shipped(), used("job", "v1", 121)],
+        "a copy keeps it": [shipped(), used("service", "v1", 121)],
+        "a job gets bad code": [shipped("service"), used("job", "v2", 110)],
+        "a copy keeps bad code": [shipped("service"), used("service", "v2", 121)],
+        "a copy starts although the migration fails": [shipped("before_update"), used("service", "v2", 110)],
+    },
     "a_bad_version_halts_at_its_first_copy": {
         "two workers fail": [released("workers"), worker("n1", "v2", "fail at 102"), worker("n2", "v2", "fail at 104")],
     },
@@ -276,6 +296,8 @@ BAD = {
     },
 }
 GOOD = {
+    "both codes run during a deployment": [shipped(), used("service", "v2", 105), used("job", "v1", 118, seconds=5)],
+    "bad code is tried and undone": [shipped("service"), used("service", "v2", 110), used("job", "v1", 121)],
     "nothing happens": [],
     "a disk is lost": [gone("job"), gone(RUN), add("losses", Span(start=0, end=105))],
     "a submission and a firing are lost": [gone("job"), put("submissions", "job", 95), gone(RUN), ROLLBACK],

@@ -31,6 +31,8 @@ def finish(scene, work, events):
     scene.history.spent_attempts = list(spent_attempts(scene))
     scene.history.progress |= work.streams.successes()
     scene.history.entries = ledger.entries(work.app)
+    if work.codebase:
+        scene.history.code_sightings.extend(work.codebase.starts())
 
 
 def drains_last(scene):

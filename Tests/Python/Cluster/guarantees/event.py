@@ -25,6 +25,8 @@ class Event:
     is_exclusive = False
     # Whether a node or the database does not respond while it lasts.
     is_outage = False
+    # Whether a node's processes may continue while it hears nothing of the cluster's changes.
+    isolates_node = False
     # Whether it calls `outage_began`, which ends a job.
     ends_job = False
     # Whether the manual describes the state before its recovery.
@@ -35,8 +37,8 @@ class Event:
     refuses_writes = False
     # Whether it is an order that waits for a job of its own.
     waits_for_job = False
-    # Whether it applies a new version of the application.
-    deploys = False
+    # Whether it applies a new version of the application, or of a runner's code.
+    deploys = deploys_code = False
     # What the whole plan needs for its sake, and the variables of all nodes.
     needs_volumes = needs_loop_devices = needs_network = needs_standby = needs_own_directories = False
     variables = {}

@@ -64,7 +64,7 @@ class LongAbsence(Kill):
 
 
 class SilentHost(NodeFault):
-    title, may_fail_restarts, ends_job = "Silent host", True, True
+    title, may_fail_restarts, ends_job, isolates_node = "Silent host", True, True, True
 
     def begin(self):
         scene = self.scene
@@ -419,7 +419,8 @@ class Upgrade(RestartInPlace):
 
     def prepare(self):
         super().prepare()
-        self.target.install(os.environ.get("HERO_OLD_BINARY") or BINARY)
+        # A cluster with code cannot go back to 0.5.0.
+        self.target.install(not self.scene.has_code and os.environ.get("HERO_OLD_BINARY") or BINARY)
         self.scene.restart_in_place(self.target)
         self.target.install(BINARY)
 

@@ -20,6 +20,8 @@ WEB, WORKERS, TASKS = f"{SERVICE}web(:.*)?", f"{SERVICE}workers:.*", "(steady-)?
 # A copy of a service on all nodes is bound to its node like a pinned one.
 UNPINNED, ALL_BUT_PINNED = f"(?!{PINNED}|{WORKERS}){SERVICES}", f"(?!{PINNED}|{WORKERS}).*"
 FIRST_VERSION = "v1"
+# The version of a program whose code is missing, unprepared or not migrated.
+NO_CODE = "none"
 
 # A job as the cluster has it at the end. The times are those of its last attempt, or None.
 Outcome = namedtuple("Outcome", "status started ended log")
@@ -85,7 +87,7 @@ class Release(Span):
     """From the `apply` of a version until only that one may run, or only the former one if it has a flaw."""
 
     version: str
-    # The service that does not work in it.
+    # The service that does not work in it. For a runner's code: `prepare`, `before_update` or `service`.
     flaw: str | None = None
     # Whether another event overlaps it.
     is_disturbed: bool = False
@@ -135,6 +137,8 @@ class History:
     # By job whose row a failover lost: from the promotion until it was last found running.
     orphans: dict = field(default_factory=dict)
     sightings: list = field(default_factory=list)
+    # Those of the runner with code, named `job` or `service`.
+    code_sightings: list = field(default_factory=list)
     spent_attempts: list = field(default_factory=list)
     # While the probes and the schedule ran.
     probed: Span = field(default_factory=Span)
@@ -147,6 +151,7 @@ class History:
 
     excuses: list = field(default_factory=list)
     releases: list = field(default_factory=list)
+    code_releases: list = field(default_factory=list)
     pauses: list = field(default_factory=list)
     allowed_problems: list = field(default_factory=list)
     required_problems: list = field(default_factory=list)

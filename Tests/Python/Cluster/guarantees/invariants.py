@@ -6,7 +6,7 @@ import re
 from datetime import datetime
 
 from . import reports
-from .history import FIRST_VERSION, PINNED, SERVICE, TASKS, WORKERS, Excuse, Span, clock
+from .history import FIRST_VERSION, NO_CODE, PINNED, SERVICE, TASKS, WORKERS, Excuse, Span, clock
 
 FIRING_SECONDS = 10
 # How long the cluster may take to repair itself after the database has lost commits.
@@ -167,7 +167,7 @@ def is_restored(history, release, earlier, later):
     if not release.flaw or not earlier.job.startswith(SERVICE) or not release.has(later.time, LAUNCH_SECONDS):
         return False
     copy, _, version = earlier.job.rpartition(":")
-    if version != version_at(history, release.start):
+    if version != version_at(history.releases, release.start):
         return False
     replacements = launches(history, release, f"{copy}:{release.version}")
     if release.is_disturbed or any(earlier.time < entry.time < later.time for entry in replacements):
@@ -197,20 +197,37 @@ def the_pinned_service_stays(history):
             yield f"the pinned service ran on {entry.node} at {clock(entry.time)}"
 
 
-def version_at(history, moment):
-    deployed = [release.version for release in history.releases if not release.flaw and release.end <= moment]
+def version_at(releases, moment):
+    deployed = [release.version for release in releases if not release.flaw and release.end <= moment]
     return [FIRST_VERSION, *deployed][-1]
+
+
+def wrong_versions(sightings, releases, may_reach):
+    """`may_reach` tells whether a bad release may reach the program of a name before it is undone."""
+    wrong = {}
+    for seen in sightings:
+        running = [each for each in releases if each.start <= seen.end and seen.start <= each.end]
+        arriving = [each.version for each in running if not each.flaw or may_reach(each, seen.name)]
+        if seen.version not in (version_at(releases, seen.start), *arriving):
+            wrong.setdefault((seen.name, seen.version), f"{seen.name} had {seen.version} at {clock(seen.start)}")
+    return wrong.values()
 
 
 def only_the_deployed_version_runs(history):
     """A bad version never reaches the schedule."""
-    wrong = {}
-    for seen in history.sightings:
-        releases = [each for each in history.releases if each.start <= seen.end and seen.start <= each.end]
-        arriving = [each.version for each in releases if not (each.flaw and seen.name == "schedule")]
-        if seen.version not in (version_at(history, seen.start), *arriving):
-            wrong.setdefault((seen.name, seen.version), f"{seen.name} had {seen.version} at {clock(seen.start)}")
-    yield from wrong.values()
+    yield from wrong_versions(history.sightings, history.releases, lambda _, name: name != "schedule")
+
+
+def nothing_runs_without_its_code(history):
+    for seen in history.code_sightings:
+        if seen.version == NO_CODE:
+            yield f"a {seen.name} started without prepared and migrated code at {clock(seen.end)}"
+
+
+def only_the_deployed_code_runs(history):
+    """Bad code never reaches a job, and reaches the service only if no earlier step fails."""
+    sightings = [seen for seen in history.code_sightings if seen.version != NO_CODE]
+    yield from wrong_versions(sightings, history.code_releases, lambda release, name: release.flaw == name)
 
 
 def a_bad_version_halts_at_its_first_copy(history):
@@ -248,6 +265,8 @@ INVARIANTS = (
     every_rerun_has_its_own_excuse,
     the_pinned_service_stays,
     only_the_deployed_version_runs,
+    nothing_runs_without_its_code,
+    only_the_deployed_code_runs,
     a_bad_version_halts_at_its_first_copy,
     deployments_spend_no_attempts,
     gaps_are_bounded,

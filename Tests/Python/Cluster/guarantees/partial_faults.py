@@ -24,7 +24,7 @@ class BrokenLink(Event):
     """It lasts longer than the job leases. A third node reaches both ends."""
 
     title, needs_network, fewest_nodes = "Broken link", True, 3
-    may_fail_restarts = True
+    may_fail_restarts = isolates_node = True
 
     @classmethod
     def may_overlap(cls, earlier):
@@ -77,7 +77,7 @@ class BrokenLink(Event):
 
 class HungDisk(BrokenMachine):
     title, needs_loop_devices = "Hung disk", True
-    may_fail_restarts = refuses_writes = True
+    may_fail_restarts = refuses_writes = isolates_node = True
 
     @classmethod
     def may_overlap(cls, earlier):

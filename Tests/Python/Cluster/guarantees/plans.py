@@ -8,6 +8,7 @@ import re
 from harness import SAFE_LEASE
 from live_nodes import STORES
 
+from .code_deployments import CODE_DEPLOYMENTS
 from .deployments import DEPLOYMENTS
 from .events import FAULTS
 from .failovers import FAILOVERS
@@ -15,7 +16,9 @@ from .features import table
 from .orders import ORDERS
 from .partial_faults import PARTIAL_FAULTS
 
-EVENTS = {event.name(): event for event in (*FAULTS, *FAILOVERS, *PARTIAL_FAULTS, *ORDERS, *DEPLOYMENTS)}
+EVENTS = {
+    event.name(): event for event in (*FAULTS, *FAILOVERS, *PARTIAL_FAULTS, *ORDERS, *DEPLOYMENTS, *CODE_DEPLOYMENTS)
+}
 SIZES, USUAL_SIZE = range(2, 7), 3
 # The node lease, the gossip profile, the round trip to PostgreSQL and `History.margin`. Job leases keep their default.
 SETTINGS = {

@@ -29,6 +29,7 @@ class Scene:
         self.network, self.volumes = machines.network, machines.volumes
         self.directories, self.machines = machines.directories, machines.nodes
         self.has_deployments = any(event.deploys for event in plan.events)
+        self.has_code = any(event.deploys_code for event in plan.events)
         if plan.needs_standby:
             self.new_store = ReplicatedStores(sandbox)
         elif self.network:

@@ -16,6 +16,7 @@ from live_nodes import job, wait_for
 from . import ending, invariants, reports
 from .application import Application
 from .cases import CASES
+from .codebase import Codebase
 from .feature import for_all
 from .history import FIRST_VERSION, SERVICE, Span
 from .observer import Observer
@@ -49,7 +50,8 @@ class Work:
         # It holds the long jobs of the cases, which are not replaced once they have ended.
         self.first_gate = self.gate("cases")
         self.application = Application(self)
-        self.cases = [self.application, *(case(self) for case in CASES)]
+        self.codebase = Codebase(self) if scene.has_code else None
+        self.cases = [self.application, *filter(None, [self.codebase]), *(case(self) for case in CASES)]
 
     def arrange(self):
         scene, first = self.scene, self.scene.first
