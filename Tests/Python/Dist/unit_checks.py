@@ -14,6 +14,8 @@ from machine_checks import (
 
 HOME = Path("/home/reports")
 PORT = Path("/dev/ttyS0")
+# `processes` finds it by its arguments, which end with a zero byte.
+CODE_SERVICE = "sleep\x0086403"
 # Each works in a crontab of the service's user.
 NEEDS = {
     "sudo": "sudo -n sh -c 'mount -t tmpfs none /mnt && umount /mnt && touch /etc/from-job'",
@@ -110,6 +112,65 @@ def other_users():
     return f"jobs ran as daemon; without the drop-in again, {expect_confined()}"
 
 
+def deploy(executor):
+    """Deploys a runner named like its executor. Its service and its jobs print the moment of `prepare`."""
+    project = Path("/root", executor)
+    project.mkdir()
+    (project / "source").write_text("#!/bin/sh\ncat built\n")
+    prepare = "install source program; date +%s%N >built; mkdir ~/.cache"
+    code = {"from": ".", "executor": executor, "prepare": prepare, "before_update": "./program"}
+    service = {"runner": executor, "executor": executor, "command": "./program && exec sleep 86403"}
+    runner = {"executors": [executor], "code": code}
+    file = {"name": executor, "runners": {executor: runner}, "services": {executor: service}}
+    (project / "hero.yaml").write_text(json.dumps(file))
+    must("hero-supervisor", "apply", "-f", str(project / "hero.yaml"))
+    eventually("the service runs", lambda: processes(CODE_SERVICE), 90)
+
+
+def expect_read_only_code(executor):
+    """Returns the moment of `prepare`."""
+    writes = ["echo >>program", "touch new", "rm -f built", "mv source other", 'touch "$HERO_CODE_HOME/new"']
+    # A confined job owns the files, so their modes alone would not stop it.
+    script = "exec 2>/dev/null; chmod u+w . program; "
+    script += "".join(f"if ({write}); then echo 'allowed: {write}'; fi; " for write in writes)
+    text = output(script + 'touch "$HERO_WORKSPACE/file" && ./program', executor, executor)
+    expect(text.isdigit(), text)
+    return text
+
+
+def remove_deployment(name):
+    must("hero-supervisor", "service", "delete", name)
+    must("hero-supervisor", "runner", "remove", name, "--yes")
+    eventually("the code is deleted", lambda: not [*(DATA / "code").iterdir()], 120)
+
+
+def code():
+    """deploys a runner's code, which its jobs cannot change, and keeps it through a restart in place"""
+    deploy("shell")
+    before = expect_read_only_code("shell"), processes(CODE_SERVICE)
+    text = must("hero-supervisor", "cluster", "restart", "--all")
+    after = expect_read_only_code("shell"), processes(CODE_SERVICE)
+    expect("service copies kept: 1" in text and before == after, f"{text}; before: {before}; after: {after}")
+    remove_deployment("shell")
+    return "prepare ran once, and the service kept its process"
+
+
+def code_with_drop_ins():
+    """also deploys code for a sandbox and for another user, with their drop-ins"""
+    executors = {
+        "boxed": (["sandbox"], {"sandbox": True}),
+        "guest": (["other-users"], {"user": "daemon"}),
+        "boxed-guest": (["other-users", "sandbox"], {"user": "daemon", "sandbox": True}),
+    }
+    for name, (drop_ins, settings) in executors.items():
+        restart(*drop_ins, **{name: settings})
+        deploy(name)
+        expect_read_only_code(name)
+        remove_deployment(name)
+    restart()
+    return ", ".join(executors)
+
+
 def declared_memory():
     """kills a job or a service that exceeds its declared memory, also after a crash"""
     greedy, size = "head -c 300M /dev/zero | tail >/dev/null; echo survived", "--resource=memory=64MiB"
@@ -176,6 +237,6 @@ def worker_purge():
 
 
 UNIT_CHECKS = [
-    confinement, declared_memory, hidden_gpus, worker, worker_purge, hardening, devices, unrestricted, root_processes,
-    other_users,
+    confinement, code, declared_memory, hidden_gpus, worker, worker_purge, hardening, devices, unrestricted,
+    root_processes, other_users, code_with_drop_ins,
 ]
