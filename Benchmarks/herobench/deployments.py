@@ -10,7 +10,7 @@ from collections.abc import Callable
 import yaml  # type: ignore[import-untyped]
 from hosts import Host, Network, blocks
 from live_nodes import Sandbox, wait_for
-from recipes import QUEUE, WEB, Requests, Tasks, install_shop, start_nginx, start_queue, start_web
+from recipes import QUEUE, WEB, Requests, Tasks, in_directory, install_shop, start_nginx, start_queue, start_web
 
 PROGRAM = """[program:{name}]
 command=sh -c {command}
@@ -32,7 +32,7 @@ class Supervisord:
     """Runs the last service of a guide's file on each host, with the same command, user and times."""
 
     def __init__(self, hosts: list[Host], file: str, variables: str = "") -> None:
-        name, settings = list(yaml.safe_load(file)["services"].items())[-1]
+        name, settings = list(yaml.safe_load(in_directory(file))["services"].items())[-1]
         service = {"name": name, "count": 1} | settings
         times = {key: seconds(service[key]) for key in ("healthy_after", "stop_grace")}
         command = {"command": shlex.quote(service["command"])}
@@ -75,8 +75,8 @@ class Site:
         load.wait_for_version(str(self.version))
         return taken
 
-    def recipe(self, page: str, section: str) -> Callable[[], object]:
-        return lambda: self.hosts[0].run(blocks(page, section)[0])
+    def service(self, arguments: str) -> Callable[[], object]:
+        return lambda: self.hosts[0].run(f"hero-supervisor service {arguments}")
 
 
 def can_run(part: str) -> bool:
@@ -97,10 +97,10 @@ def gunicorn(options: argparse.Namespace, stack: contextlib.ExitStack) -> None:
         total = failed + requests.versions.total()
         print(f"{title}: {failed} of {total} requests failed (target 0); {taken:.1f} s each", *requests.failures)
 
-    start_web(site.hosts)
+    start_web(site.hosts, in_directory)
     start_nginx(site.proxy)
-    measure("rolling update, hero", site.recipe(WEB, "Deploy"))
-    measure("reload, hero", site.recipe(WEB, "Reload"))
+    measure("rolling update, hero", site.service("restart web"))
+    measure("reload, hero", site.service("signal web HUP"))
     peer = Supervisord(site.hosts, blocks(WEB, "Define the service")[0])
     measure("rolling update, supervisord", peer.restart)
     measure("reload, supervisord", peer.reload)
@@ -110,13 +110,13 @@ def celery(options: argparse.Namespace, stack: contextlib.ExitStack) -> None:
     if not can_run("celery"):
         return
     site = Site(options.binary, stack)
-    url = start_queue(site.hosts)
+    url = start_queue(site.hosts, in_directory)
 
     def measure(title: str, action: Callable[[], object]) -> None:
         with Tasks(site.proxy, url) as tasks:
             taken = sum(site.deploy(tasks, action) for _ in range(options.rounds)) / options.rounds
         print(f"{title}: {len(tasks.lost())} of {len(tasks.submitted)} tasks lost (target 0); {taken:.1f} s each")
 
-    measure("Celery deployment, hero", site.recipe(QUEUE, "Deploy"))
+    measure("Celery deployment, hero", site.service("restart celery"))
     peer = Supervisord(site.hosts, blocks(QUEUE, "Define the services")[0], f'CELERY_BROKER_URL="{url}"')
     measure("Celery deployment, supervisord", peer.restart)

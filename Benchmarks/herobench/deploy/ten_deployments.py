@@ -17,7 +17,7 @@ import yaml  # type: ignore[import-untyped]
 from hero_supervisor import Client, HeroError, Job
 from hosts import Host, blocks
 from live_nodes import ROOT, wait_for
-from recipes import WEB, Requests, start_nginx
+from recipes import WEB, Requests, in_directory, start_nginx
 
 from ..deployments import Site, can_run
 
@@ -107,9 +107,10 @@ class Shop:
         shutil.copytree(ROOT / "clients/python/hero_supervisor", self._package)
         compileall.compile_dir(self._package, quiet=1)
         web, sysctl, _ = blocks(WEB, "Define the service")
-        self._file = yaml.safe_load(blocks("guides/services.md", "Run Python workers on every node")[0])
+        self._file = yaml.safe_load(in_directory(blocks("guides/services.md", "Run Python workers on every node")[0]))
         self._file["services"][WORKERS].pop("check", None)
-        self._file["services"] |= yaml.safe_load(web)["services"]
+        for section in "runners", "services":
+            self._file[section] |= yaml.safe_load(in_directory(web))[section]
         self._can_undo = "--undo-on-failure" in self.hosts[0].run("hero-supervisor apply --help")
         #: The version of each service that should serve.
         self._versions, self._latest = {WORKERS: "0", "web": "0"}, 0

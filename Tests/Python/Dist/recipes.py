@@ -2,6 +2,7 @@
 
 import contextlib
 import http.client
+import json
 import secrets
 import shutil
 import subprocess
@@ -10,6 +11,7 @@ import time
 from collections import Counter
 from pathlib import Path
 
+import yaml
 from hosts import blocks
 from live_nodes import PATIENCE, ROOT, wait_for
 
@@ -30,6 +32,31 @@ def install_shop(hosts, version):
         (shop / "next").replace(shop / "version")
 
 
+def check_out_shop(host, version):
+    """Puts the application in the directory from which the host's commands run."""
+    shutil.copytree(Path(__file__).with_name("shop"), host.path / "home", dirs_exist_ok=True)
+    (host.path / "home/version").write_text(version)
+
+
+def without_index(definition, host):
+    """Returns a recipe's file with a `prepare` that copies the virtualenv, since the hosts reach no package index."""
+    file = yaml.safe_load(definition)
+    relocate = 'sed -i "1c #!$PWD/.venv/bin/python" .venv/bin/celery .venv/bin/gunicorn'
+    for runner in file["runners"].values():
+        runner["code"]["prepare"] = f"cp -R {host.sandbox.path}/virtualenv .venv; {relocate}"
+    return json.dumps(file)
+
+
+def in_directory(definition, _=None):
+    """Returns a recipe's file without its code, for the application that `install_shop` has put on each host."""
+    file = yaml.safe_load(definition)
+    for runner in file["runners"].values():
+        del runner["code"]
+    for service in file["services"].values():
+        service.setdefault("directory", "/srv/shop")
+    return json.dumps(file)
+
+
 def start_nginx(proxy):
     proxy.write("/etc/nginx/conf.d/shop.conf", blocks(WEB, "Configure nginx")[0])
     proxy.run("mkdir /var/lib/nginx /var/log/nginx")
@@ -37,22 +64,22 @@ def start_nginx(proxy):
     wait_for("nginx to listen", lambda: proxy.run("ss -Hlnt sport = 80"))
 
 
-def start_web(hosts):
+def start_web(hosts, adapt=without_index):
     definition, sysctl, apply = blocks(WEB, "Define the service")
     for host in hosts:
         host.run(sysctl)
-    hosts[0].write("web.yaml", definition)
+    hosts[0].write("web.yaml", adapt(definition, hosts[0]))
     hosts[0].run(apply)
 
 
-def start_queue(hosts):
+def start_queue(hosts, adapt=without_index):
     """Starts Redis on the third host and Celery on all, and returns the broker's URL."""
     hosts[2].run(blocks(QUEUE, "Prepare the data directory")[0])
     hosts[2].stop()
     hosts[2].start()
     password = hosts[0].run(blocks(QUEUE, "Store the password")[0] + "echo $password").split()[-1]
     definition, apply = blocks(QUEUE, "Define the services")
-    hosts[0].write("shop.yaml", definition)
+    hosts[0].write("shop.yaml", adapt(definition, hosts[0]))
     hosts[0].run(apply)
     return f"redis://default:{password}@n3:6379"
 

@@ -8,7 +8,18 @@ import secrets
 import pytest
 from hosts import Network, blocks
 from live_nodes import STORES, Sandbox, wait_for
-from recipes import QUEUE, WEB, Requests, Tasks, install_shop, start_nginx, start_queue, start_web
+from recipes import (
+    QUEUE,
+    WEB,
+    Requests,
+    Tasks,
+    check_out_shop,
+    in_directory,
+    install_shop,
+    start_nginx,
+    start_queue,
+    start_web,
+)
 
 ALL = ["n1", "n2", "n3"]
 
@@ -18,16 +29,17 @@ def site(request, binary):
     with Sandbox() as sandbox:
         network = Network(sandbox, binary)
         hosts, proxy = network.cluster(request.param), network.host("proxy")
-        install_shop([*hosts, proxy], "first")
+        install_shop([proxy], "first")
+        check_out_shop(hosts[0], "first")
         yield hosts, proxy
 
 
 def installed(hosts):
-    return (hosts[0].path / "srv/shop/version").read_text()
+    return (hosts[0].path / "home/version").read_text()
 
 
 def install_new_version(hosts):
-    install_shop(hosts, secrets.token_hex(4))
+    check_out_shop(hosts[0], secrets.token_hex(4))
     return installed(hosts)
 
 
@@ -41,23 +53,22 @@ class TestGunicorn:
         start_web(site[0])
         start_nginx(site[1])
 
-    @pytest.mark.parametrize(("section", "survivors"), [("Deploy", 0), ("Reload", 6)])
-    def test_a_new_version_fails_no_request(self, site, section, survivors):
+    def test_a_new_version_fails_no_request(self, site):
         hosts, proxy = site
         before = hosts[0].wait_for_copies("web", 2 * ALL)
         with Requests(proxy) as requests:
             requests.wait_for_version(installed(hosts))
             version = install_new_version(hosts)
-            hosts[0].run(blocks(WEB, section)[0])
+            hosts[0].run(blocks(WEB, "Deploy")[0])
             requests.wait_for_version(version)
         assert requests.failures == {}
-        assert len(pids(before) & pids(hosts[0].wait_for_copies("web", 2 * ALL))) == survivors
+        assert not pids(before) & pids(hosts[0].wait_for_copies("web", 2 * ALL))
 
     def test_a_broken_version_halts_and_fails_no_request(self, site):
         hosts, proxy = site
         with Requests(proxy) as requests:
             working = installed(hosts)
-            install_shop(hosts, "broken")
+            check_out_shop(hosts[0], "broken")
             assert hosts[0].attempt(blocks(WEB, "Deploy")[0]).returncode == 1
             requests.wait_for_version(working)
             version = install_new_version(hosts)
@@ -77,6 +88,21 @@ class TestGunicorn:
             n1.wait_for_copies("web", 2 * ALL)
             requests.wait_for_version(installed([n1]))
         assert requests.failures == {}
+
+
+def test_a_reload_by_signal_fails_no_request(site):
+    hosts, proxy = site
+    install_shop(hosts, "first")
+    start_web(hosts, in_directory)
+    start_nginx(proxy)
+    before = hosts[0].wait_for_copies("web", 2 * ALL)
+    with Requests(proxy) as requests:
+        requests.wait_for_version("first")
+        install_shop(hosts, "second")
+        hosts[0].run("hero-supervisor service signal web HUP")
+        requests.wait_for_version("second")
+    assert requests.failures == {}
+    assert pids(before) == pids(hosts[0].wait_for_copies("web", 2 * ALL))
 
 
 class TestRedisAndCelery:
