@@ -60,7 +60,7 @@ actor CodeKeeper: NodeActor {
     guard services.lifecycle.phase == .open else { return true }
     startBuilds(needs)
     if let named = local.overrides.namedCode {
-      for tree in onDisk.subtracting(named.map(\.tree)) { evict(tree) }
+      for tree in onDisk.subtracting(keptTrees) { evict(tree) }
       copyFiles(of: named)
     }
     for name in local.overrides.deployments.all.map(\.runner) {
@@ -68,6 +68,14 @@ actor CodeKeeper: NodeActor {
     }
     await worker.reviewOffers()
     return !onDisk.isEmpty
+  }
+
+  /// A service's `earlier` revision keeps only its files, or each service could add a tree of its own.
+  private var keptTrees: [String] {
+    let ofServices = local.overrides.services.all.flatMap {
+      [$0.current.program.release, $0.previous?.program.release]
+    }
+    return (local.overrides.deployments.all.flatMap(\.releases) + ofServices).compactMap { $0?.code?.tree }
   }
 
   /// A previous release is only kept. A node that never had it prepares it when a rollback asks for it.

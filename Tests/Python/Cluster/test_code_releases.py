@@ -152,7 +152,8 @@ def test_unused_trees_are_deleted_and_needed_files_stay(project, cluster):
     outside = project.path.parent / "outside"
     outside.mkdir()
     (outside / "file").touch()
-    project.define({"prepare": f"ln -s {outside} link"}, concurrency=2).apply()
+    services = {"services": {"idle": project.service()}}
+    project.define({"prepare": f"ln -s {outside} link"}, services, concurrency=2).apply()
     submit(
         node, job(project.name, project.name, f"touch {gate}.in; until [ -e {gate} ]; do sleep 0.1; done; cat version")
     )
@@ -167,7 +168,8 @@ def test_unused_trees_are_deleted_and_needed_files_stay(project, cluster):
     assert node.call("job.result", job_id=project.name) == {"success": "1"}
     wait_for("two trees", lambda: [len(trees(each)) for each in cluster.nodes] == [2, 2])
     assert (outside / "file").exists() and (outside / "file").stat().st_mode & 0o200
-    wait_for("the sweep of the first two versions", lambda: stored_sets(cluster) & {*sets} == {*sets[2:]})
+    # The service still names the second version.
+    wait_for("the sweep of the first version", lambda: stored_sets(cluster) & {*sets} == {*sets[1:]})
     for each in cluster.nodes:
         for marker in each.data.glob("code/*.ready"):
             marker.unlink()
