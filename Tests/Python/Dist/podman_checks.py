@@ -24,8 +24,8 @@ ARCHIVE = "docker-archive:/opt/image.tar"
 SERVER = """
 trap 'echo HUP >>reloads' HUP
 trap 'echo TERM >>log; stopping=1' TERM
-(trap 'echo child >>log; exit' TERM; echo ready >>log; while :; do sleep 0.1; done) &
-until [ "$stopping" ]; do sleep 0.1; done
+(trap 'echo child >>log; exit' TERM; echo ready >>log; while :; do sleep 1; done) &
+until [ "$stopping" ]; do sleep 1; done
 for second in 1 2 3; do sleep 1; done
 echo finished >>log
 """
@@ -73,7 +73,7 @@ def guide():
 
 def restart():
     """keeps the containers of a job and of services through a restart in place"""
-    script = "echo ready >>log; until [ -e finish ]; do sleep 0.5; done; echo finished"
+    script = "echo ready >>log; until [ -e finish ]; do sleep 1; done; echo finished"
     must("hero-supervisor", "job", "create", "--id=kept", *OPTIONS, f"--directory={make_directory('job')}", script)
     must("hero-supervisor", "job", "start", "kept")
     for target, (command, _) in STOPS.items():
