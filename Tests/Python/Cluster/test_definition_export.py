@@ -143,6 +143,8 @@ class Definitions:
             node="n1",
             resources={"cpus": 1},
             max_resources={"cpus": 4, "memory": 2**31},
+            env_vars={name: self.text() for name in NAMES[4:6]},
+            secret_env={"TOKEN": self.pick(NAMES)},
             **self.retry(),
         )
 
