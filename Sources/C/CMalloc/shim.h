@@ -1,0 +1,2 @@
+/* The module Glibc lacks mallopt(3). */
+#include <malloc.h>
