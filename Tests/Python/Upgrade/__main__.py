@@ -6,7 +6,7 @@ import sys
 
 from live_nodes import BINARY, STORES, Node, Sandbox, job, wait_for
 
-from . import alerts, calls, controls, in_place, leftovers, orders, rollback, services, succession
+from . import alerts, calls, controls, in_place, leftovers, orders, releases, rollback, services, succession
 from .catalog import Catalog
 from .cluster import DIRECTIONS, OLD_BINARY, Cluster, present
 from .features import Features
@@ -116,6 +116,7 @@ def check(store):
     alerts.check(store, OLD_BINARY)
     return_to_old_node(store)
     leftovers.check(store)
+    releases.check(store)
     services.check(store)
     if store == "sqlite":
         move_store()
