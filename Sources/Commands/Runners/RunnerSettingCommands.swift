@@ -77,7 +77,7 @@ struct RunnerSet: AsyncParsableCommand {
         hero-supervisor runner set renders --workers remote --lease 5m
         hero-supervisor runner set mails --rate 100/1m
         hero-supervisor runner set train --resource cpus=4 --resource gpus=1
-        hero-supervisor runner set reports --env DB_HOST=db --secret-env DB_PASSWORD=db
+        hero-supervisor runner set reports --env DB_HOST=db --secret-env PASSWORD=db
         hero-supervisor runner set reports --reset
       """)
 
