@@ -10,7 +10,7 @@ struct AppliedChanges {
 
   private var changes: [JSON] = []
   private(set) var deferred: [JSON] = []
-  /// The services that the latest call has changed.
+  /// The services that the latest call has changed, except those that it has deleted or disowned.
   private var changed: Set<String> = []
   private let call: ApplyCall
   /// Whether the changes that follow the services are deferred.
@@ -34,7 +34,8 @@ struct AppliedChanges {
     let made = planned.filter { $0["deferred"] != true }
     changes += made
     deferred = planned.filter { $0["deferred"] == true }
-    changed = Set(made.filter { $0["kind"] == "service" }.map { $0[cell: "name"] })
+    let remaining = made.filter { $0["action"] != "delete" && $0["action"] != "disown" }
+    changed = Set(remaining.filter { $0["kind"] == "service" }.map { $0[cell: "name"] })
   }
 
   /// Throws unless the services work, and the programs in force are still the file's.

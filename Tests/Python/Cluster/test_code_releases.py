@@ -195,6 +195,17 @@ def test_a_node_that_cannot_prepare_takes_no_jobs_and_says_so(project, cluster):
 
 
 @on_sqlite
+@pytest.mark.parametrize("code", [False, None], ids=["plain", "code"])
+@pytest.mark.parametrize("flag", ["--prune", "--disown"])
+def test_apply_does_not_wait_for_a_service_that_leaves_the_file(project, code, flag):
+    leaving = project.service("exit 1", directory="/")
+    project.define(code, {"services": {"leaving": leaving | {"count": 0}}}).apply()
+    project.node.call("service.update", name="leaving", count=1)
+    project.write(version="2")
+    assert "service leaving" in project.define(code).apply(flag).stdout
+
+
+@on_sqlite
 def test_a_release_needs_both_scopes(project):
     node = project.node
     project.define(env={"A": "1"}).apply()
