@@ -86,7 +86,6 @@ let package = Package(
     .systemLibrary(name: "CLibPQ", path: "Sources/C/CLibPQ", providers: [.apt(["libpq-dev"])]),
     .systemLibrary(
       name: "COpenSSL", path: "Sources/C/COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"])]),
-    .systemLibrary(name: "CMalloc", path: "Sources/C/CMalloc"),
     .systemLibrary(name: "CYAML", path: "Sources/C/CYAML", pkgConfig: "yaml-0.1", providers: [.apt(["libyaml-dev"])]),
     .target(name: "CLLHTTP", path: "Sources/C/CLLHTTP"),
     // Debian's libsimdjson-dev. Its file for pkg-config has flags that SwiftPM does not take.
@@ -295,8 +294,7 @@ let package = Package(
     .target(
       name: "Commands",
       dependencies: [
-        "CMalloc", "COpenSSL", "CYAML", "Cluster", "NodeSettings", "EventLoop", "ExactText", "JobFiles", "JSONRPC",
-        "Node",
+        "COpenSSL", "CYAML", "Cluster", "NodeSettings", "EventLoop", "ExactText", "JobFiles", "JSONRPC", "Node",
         "PostgresJobStore", "StoreTransfer",
         "Supervisor", "SupervisorAPI",
         "SupervisorClient", "TLS", "Terminal", .product(name: "ArgumentParser", package: "swift-argument-parser"),

@@ -1,6 +1,4 @@
 import ArgumentParser
-import CMalloc
-import Glibc
 import Logging
 import Node
 import NodeSettings
@@ -33,7 +31,6 @@ package struct NodeCommand: ParsableCommand {
   package func run() throws {
     let loaded = try options.load()
     if checksRestart { return try RestartCheck.respond(loaded.configuration) }
-    Self.returnFreedMemory()
     ProcessLog.start(loaded.configuration.log)
     defer { ProcessLog.flush() }
     let logger = Logger(label: "configuration")
@@ -42,13 +39,5 @@ package struct NodeCommand: ParsableCommand {
     try Node.run(loaded.configuration) { [options] () throws(CommandFailure) in
       do { _ = try options.load() } catch { throw error as? CommandFailure ?? .failed("\(error)") }
     }
-  }
-
-  /// By default glibc raises these thresholds to the largest block that it has seen, and each thread's arena then keeps
-  /// twice that much free memory. See mallopt(3), whose variables take precedence here.
-  private static func returnFreedMemory() {
-    guard getenv("MALLOC_MMAP_THRESHOLD_") == nil, getenv("MALLOC_TRIM_THRESHOLD_") == nil else { return }
-    mallopt(M_MMAP_THRESHOLD, 2 << 20)
-    mallopt(M_TRIM_THRESHOLD, 1 << 20)
   }
 }

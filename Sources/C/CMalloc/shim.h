@@ -1,2 +1,0 @@
-/* The module Glibc lacks mallopt(3). */
-#include <malloc.h>
