@@ -36,6 +36,10 @@ END_WATCH = "removeEventListener('click', onNextClick, {capture: true}); return 
 WATCH_PAGE = """
 window.drawnRoute = location.hash;
 addEventListener("hashchange", () => drawnRoute = location.hash);
+history.replaceState = (...given) => {
+  History.prototype.replaceState.apply(history, given);
+  drawnRoute = location.hash;
+};
 window.pastNotices = [];
 new MutationObserver(changes => {
   for (const {addedNodes} of changes) pastNotices.push(...[...addedNodes].filter(node => !node.matches(".error")));

@@ -30,6 +30,7 @@ VIEWS = {
     "#/keys": ("No keys yet",), "#/new": ("Payload",), "#/schedules": ("nightly",), "#/newschedule": ("Payload",),
     "#/workers": (), "#/templates": ("No templates yet",), "#/job/etl.load": ("3 of 3 finished", "Artifacts"),
     "#/schedules/nightly": ("Duration of recent runs", "Waiting and running"),
+    "#/runners/r": ("Code and variables", "Settings …"), "#/services": ("No services yet",),
 }
 
 
@@ -311,7 +312,7 @@ def keeps_schedules(page):
     page.fill(every_seconds="1")
     page.find("//select[@name='overlap']/option[@value='allow']").choose()
     page.click("Create")
-    page.sees("every 1 s")
+    page.sees("every second")
     assert {each["name"]: each["overlap"] for each in call("schedule.list")} == {"nightly": "queue", "pulse": "allow"}
     page.until("a firing", lambda: call("jobs.query", caller_id="schedule:pulse")["jobs"])
     # On a slow machine its jobs would pile up.

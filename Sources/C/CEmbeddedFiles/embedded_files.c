@@ -87,6 +87,9 @@ static const unsigned char keys_js[] = {
 static const unsigned char lastoutput_js[] = {
 #embed "../../Dashboard/Page/lastoutput.js"
 };
+static const unsigned char listing_js[] = {
+#embed "../../Dashboard/Page/listing.js"
+};
 static const unsigned char login_js[] = {
 #embed "../../Dashboard/Page/login.js"
 };
@@ -107,6 +110,9 @@ static const unsigned char overview_js[] = {
 };
 static const unsigned char parameters_js[] = {
 #embed "../../Dashboard/Page/parameters.js"
+};
+static const unsigned char period_js[] = {
+#embed "../../Dashboard/Page/period.js"
 };
 static const unsigned char plots_js[] = {
 #embed "../../Dashboard/Page/plots.js"
@@ -140,6 +146,12 @@ static const unsigned char schedules_js[] = {
 };
 static const unsigned char selection_js[] = {
 #embed "../../Dashboard/Page/selection.js"
+};
+static const unsigned char servicelog_js[] = {
+#embed "../../Dashboard/Page/servicelog.js"
+};
+static const unsigned char servicereader_js[] = {
+#embed "../../Dashboard/Page/servicereader.js"
 };
 static const unsigned char services_js[] = {
 #embed "../../Dashboard/Page/services.js"
@@ -211,6 +223,7 @@ const struct hero_embedded_file *hero_dashboard_files(void) {
     FILE("jobs.js", jobs_js),
     FILE("keys.js", keys_js),
     FILE("lastoutput.js", lastoutput_js),
+    FILE("listing.js", listing_js),
     FILE("login.js", login_js),
     FILE("needs.js", needs_js),
     FILE("nodes.js", nodes_js),
@@ -218,6 +231,7 @@ const struct hero_embedded_file *hero_dashboard_files(void) {
     FILE("output.js", output_js),
     FILE("overview.js", overview_js),
     FILE("parameters.js", parameters_js),
+    FILE("period.js", period_js),
     FILE("plots.js", plots_js),
     FILE("problems.js", problems_js),
     FILE("refresh.js", refresh_js),
@@ -229,6 +243,8 @@ const struct hero_embedded_file *hero_dashboard_files(void) {
     FILE("scheduleform.js", scheduleform_js),
     FILE("schedules.js", schedules_js),
     FILE("selection.js", selection_js),
+    FILE("servicelog.js", servicelog_js),
+    FILE("servicereader.js", servicereader_js),
     FILE("services.js", services_js),
     FILE("session.js", session_js),
     FILE("steps.js", steps_js),

@@ -48,6 +48,8 @@ let ending = new AbortController();
 let isKnown = false;
 /** Why the last login ended. It stays with the login form, also if the route changes. */
 let logoutWarning;
+/** The view that a user without a key left in order to log in. */
+let beforeLogin;
 
 function showView({keepsFocus = false} = {}) {
   ending.abort();
@@ -55,6 +57,7 @@ function showView({keepsFocus = false} = {}) {
   ending = new AbortController();
   const {name: focused, selectionStart, selectionEnd} = document.activeElement ?? {};
   const route = currentRoute();
+  if (route.view !== "keys") beforeLogin = undefined;
   const error = h("p", {role: "alert", class: "problem", hidden: true});
   main.replaceChildren(error);
   showFrame(route);
@@ -90,7 +93,7 @@ function showFrame({view, name}) {
   const user = session.holder?.name;
   const logInOrOut = user
     ? h("button", {type: "button", onclick: logOut, title: `Logged in with ${user}`}, "Log out")
-    : session.holder && h("a", {class: "button", href: "#/keys"}, "Log in");
+    : session.holder && h("a", {class: "button", href: "#/keys", onclick: () => { if (view !== "keys") beforeLogin = location.hash || "#/"; }}, "Log in");
   document.getElementById("account").replaceChildren(...(logInOrOut ? [logInOrOut] : []));
 }
 
@@ -152,7 +155,7 @@ connection.addEventListener("open", async () => {
 });
 addEventListener("online", () => { if (!connection.isOpen) connection.open(); });
 addEventListener("hashchange", () => showView());
-addEventListener("session", () => showView());
+addEventListener("session", () => { if (beforeLogin) location.hash = beforeLogin; else showView(); });
 
 // A submitted login identifies the user itself.
 main.addEventListener("submit", event => { isKnown ||= event.target.matches(".login"); });

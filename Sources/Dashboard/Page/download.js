@@ -1,4 +1,4 @@
-// Saves what a job produced as a file.
+// Saves what a job or a service produced as a file.
 
 import {h} from "./dom.js";
 

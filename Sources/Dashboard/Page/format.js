@@ -51,6 +51,13 @@ export function preciseSpan(seconds) {
 export const exactSpan = seconds =>
   seconds % 3600 === 0 ? `${seconds / 3600} h` : seconds % 60 === 0 ? `${seconds / 60} min` : `${seconds} s`;
 
+/** An exact interval as people say it: `every hour`, `every 7 days`, `every 1 hour 30 minutes`. */
+export function every(seconds) {
+  const units = [["day", 86400, Infinity], ["hour", 3600, 24], ["minute", 60, 60], ["second", 1, 60]];
+  const parts = units.map(([unit, length, limit]) => [Math.floor(seconds / length) % limit, unit]).filter(([number]) => number);
+  return `every ${parts.length === 1 && parts[0][0] === 1 ? parts[0][1] : parts.map(part => count(...part)).join(" ")}`;
+}
+
 /** How long something took, or has taken until now. */
 export const took = (from, to) => from ? preciseSpan(((to ? new Date(to) : Date.now()) - new Date(from)) / 1000) : "";
 

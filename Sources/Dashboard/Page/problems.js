@@ -7,17 +7,18 @@ import {address} from "./route.js";
 
 /** The overview itself shows nodes and webhooks. */
 const ADDRESSES = {
-  job: jobAddress, schedule: scheduleAddress, service: serviceAddress, runner: () => "#/runners",
-  failures: runner => address("jobs", {runner}),
+  job: jobAddress, schedule: scheduleAddress, service: serviceAddress,
+  runner: name => name ? runnerAddress(name) : "#/runners", failures: runner => address("jobs", {runner}),
 };
 
-const RELEASE_KINDS = ["code_failing", "deployment_unfinished"];
+/** The node refers to the whole cluster for an unavailable runner. */
+const addressOf = ({kind, subject, see}) => kind === "runner_unavailable" ? runnerAddress(subject) : ADDRESSES[see.type]?.(see.name);
 
 /** Returns the items, the worst first, and then the notes, each with the `href` to look at if there is one. */
 export async function loadProblems(params = {}) {
   try {
     const {items, omitted, notes = []} = await connection.call("cluster.attention", params);
-    const link = item => ({...item, href: (RELEASE_KINDS.includes(item.kind) ? runnerAddress : ADDRESSES[item.see.type])?.(item.see.name)});
+    const link = item => ({...item, href: addressOf(item)});
     const rest = omitted ? [{kind: "omitted", text: `${omitted} more are not listed`}] : [];
     return [...items.map(link), ...rest, ...notes.map(note => ({...link(note), isNote: true}))];
   } catch (error) {

@@ -20,6 +20,10 @@ export function address(view, filters = {}) {
   return `#/${view}${query.size ? `?${query}` : ""}`;
 }
 
+/** Puts the filters of the current view into the URL, without showing the view again. */
+export const replaceFilters = filters =>
+  history.replaceState(null, "", address(location.hash.replace(/^#\/?/, "").split("?")[0], filters));
+
 const PAGE = 50;
 
 /** Returns the page of `items` that the URL selects, and the pagination links for `showLinks`. */

@@ -6,19 +6,46 @@ import {ask, field} from "./dialog.js";
 import {cell, h, number, showList, table} from "./dom.js";
 import {watchCluster} from "./feed.js";
 import {ago, ownerNote, runnerAddress, state} from "./format.js";
-import {keepFresh, PROMPTLY} from "./refresh.js";
-import {address, pageOf, showLinks} from "./route.js";
+import {headingsOf, Listing, rankIn} from "./listing.js";
+import {loadProblems, problemItem} from "./problems.js";
+import {keepFresh, PROMPTLY, REGULARLY} from "./refresh.js";
+import {address, currentRoute} from "./route.js";
 import {changeDefaults, changeSettings} from "./runnersettings.js";
 
-const NAMES = new Intl.Collator(undefined, {numeric: true});
+const stateRank = rankIn(["unavailable", "stopped", "stopping", "paused"]);
+const counter = (title, name) => [title, name, runner => runner[name]];
+const COLUMNS = [
+  ["Runner", "name", ({name}) => name],
+  ["State", "state", runner => stateRank(runner.paused && runner.state === "running" ? "paused" : runner.state)],
+  ["Node", "node", ({node}) => node], counter("Queued", "queued"), counter("Running", "running"), ["Jobs/min", "pace", ({pace}) => pace || 0],
+  counter("Completed", "completed"), counter("Failed", "failed"), counter("Timeout", "timeout"), "",
+];
 
 export function show(main, {name, query}, signal, report) {
-  if (name) showRelease(main, name, signal, report); else showAll(main, query, signal, report);
+  if (name) showOne(main, name, signal, report); else showAll(main, query, signal, report);
 }
 
-function showRelease(main, name, signal, report) {
-  const details = h("section", {"aria-label": "Release"});
-  main.append(h("h1", {}, name), details);
+function showOne(main, name, signal, report) {
+  const [problems, details] = [h("ul", {class: "problems"}), h("section", {"aria-label": "Release"})];
+  const summary = table("Runner", headingsOf(COLUMNS));
+  summary.className = "runners";
+  summary.hidden = true;
+  const gaps = h("p", {class: "problem", hidden: true});
+  main.append(h("h1", {}, name), problems, gaps, summary, details);
+  const refresh = watchRunners(gaps, signal, report, all => {
+    const own = all.filter(runner => runner.name === name);
+    summary.hidden = !own.length;
+    showList(summary.tBodies[0], own, () => name, runner => row(runner, refreshAll));
+  });
+  const refreshProblems = keepFresh(async () => {
+    const own = (await loadProblems()).filter(({href}) => href === runnerAddress(name));
+    showList(problems, own, ({text}) => text, problem => problemItem({...problem, href: null}));
+  }, signal, report, REGULARLY);
+  const refreshAll = () => {
+    refresh();
+    refreshProblems();
+  };
+  // This call alone fails while the runner's node is down.
   keepFresh(async () => {
     showList(details, [await connection.call("runner.get", [name])], () => "release", describeRelease);
   }, signal, report, PROMPTLY);
@@ -36,49 +63,43 @@ function describeRelease(runner) {
     ["Variables of prepare", variableNames(code)], ["Executor of its code", code.executor],
   ].filter(([, value]) => value);
   const commands = [["prepare", code.prepare], ["before_update", code.before_update]].filter(([, text]) => text);
-  return h("div", {},
+  return h("div", {}, h("h2", {}, "Code and variables"),
     h("dl", {}, facts.map(([name, value]) => h("div", {}, h("dt", {}, name), h("dd", {}, value)))),
     commands.map(([name, text]) => [h("h2", {}, name), h("pre", {role: "group", tabindex: "0", "aria-label": name}, text)]),
     !runner.release && h("p", {class: "none"}, "To give a runner code or variables, use: hero-supervisor apply"));
 }
 
 function showAll(main, query, signal, report) {
-  const form = h("form", {
-    class: "filters", onsubmit: event => event.preventDefault(),
-    onchange: () => { location.hash = address("runners", Object.fromEntries(new FormData(form))); },
-  },
-  field("Name contains", h("input", {name: "name", type: "search", value: query.get("name") ?? ""})),
-  field("Node", h("input", {name: "node", type: "search", value: query.get("node") ?? ""})));
-  const none = h("p", {class: "none", hidden: true}, "No runners.");
-  const runners = table("Runners", ["Runner", "State", "Node", "Queued", "Running", "Jobs/min", "Completed", "Failed", "Timeout", ""]);
-  runners.className = "runners";
+  // Links from earlier versions search by `name`.
+  if (query.has("name")) query.set("search", query.get("name"));
+  query.delete("name");
+  const list = new Listing("Runners", query, {
+    view: "runners", columns: COLUMNS, exact: {node: "Node"}, row: runner => row(runner, refresh),
+    empty: "No runners yet. Register one to run jobs.", isUrgent: runner => runner.state === "unavailable",
+    texts: runner => [runner.name, runner.queue, runner.node, runner.owner, runner.state, runner.paused ? "paused" : ""],
+  });
   const gaps = h("p", {class: "problem", hidden: true});
-  const pace = new Pace();
-  const pages = h("nav", {class: "pages", "aria-label": "Pages"});
-  main.append(h("h1", {}, "Runners"),
-    h("div", {class: "bar"}, form, actionButton("register_runner", "Register a runner …", () => register(refresh)),
-      actionButton("runner.set_defaults", "Defaults for new runners …", changeDefaults)),
-    gaps, none, runners, pages);
+  main.append(
+    h("div", {class: "bar title"}, h("h1", {}, "Runners"),
+      h("div", {class: "actions"}, actionButton("register_runner", "Register a runner …", () => register(refresh)),
+        actionButton("runner.set_defaults", "Defaults for new runners …", changeDefaults))),
+    list.form, gaps, list.element);
+  const refresh = watchRunners(gaps, signal, report, all => list.show(all));
+}
 
+/** Passes all runners to `draw` whenever they are loaded, and names unreachable nodes in `gaps`. */
+function watchRunners(gaps, signal, report, draw) {
+  const pace = new Pace();
   const refresh = keepFresh(async () => {
     const all = await connection.call("get_all_runner_status");
     pace.add(all);
     const missing = [...new Set(all.flatMap(runner => runner.unreachable ?? []))];
     gaps.hidden = !missing.length;
     gaps.textContent = `The counts omit jobs on unreachable nodes: ${missing.join(", ")}.`;
-    const name = query.get("name") ?? "";
-    const node = query.get("node");
-    const matching = all.filter(runner => runner.name.includes(name) && (!node || runner.node === node))
-      .sort((a, b) => (b.state === "unavailable") - (a.state === "unavailable") || NAMES.compare(a.name, b.name));
-    const page = pageOf(matching, "runners", query);
-    none.hidden = matching.length > 0;
-    none.textContent = all.length ? "No matching runners." : "No runners yet. Register one to run jobs.";
-    runners.hidden = !matching.length;
-    const items = page.items.map(runner => ({...runner, pace: pace.of(runner)}));
-    showList(runners.tBodies[0], items, runner => runner.name, runner => row(runner, refresh));
-    showLinks(pages, page.links);
+    draw(all.map(runner => ({...runner, pace: pace.of(runner)})));
   }, signal, report);
   watchCluster(signal, refresh);
+  return refresh;
 }
 
 const countEnded = ({completed, failed, timeout}) => completed + failed + timeout;
@@ -133,7 +154,7 @@ function buttons({name, state, node, paused, owner}, refresh) {
         run("runner.pause", {name}, `${name} paused. New jobs will wait in its queue.`), {label: `Pause ${name}`}),
     actionButton("runner.update", "Settings …", async () => { if (await changeSettings(name, owner)) refresh(); },
       {label: `Settings for ${name}`}),
-    h("a", {class: "button", href: runnerAddress(name), "aria-label": `Release of ${name}`}, "Release"),
+    !currentRoute().name && h("a", {class: "button", href: runnerAddress(name), "aria-label": `Release of ${name}`}, "Release"),
     isStopped && actionButton("start_runner", "Start", () =>
       run("start_runner", {actor_id: name}, `${name} started.`), {label: `Start ${name}`}),
     !isStopped && actionButton("stop_runner", "Stop …", async () => {

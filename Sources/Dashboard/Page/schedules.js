@@ -3,33 +3,39 @@
 import {actionButton, perform} from "./actions.js";
 import {connection} from "./connection.js";
 import {ask} from "./dialog.js";
-import {cell, h, showList, table} from "./dom.js";
-import {ago, command, jobAddress, jobLink, ownerNote, scheduleAddress, state, templateLink, until} from "./format.js";
+import {cell, h} from "./dom.js";
+import {ago, command, every, jobAddress, jobLink, ownerNote, scheduleAddress, state, templateLink, until} from "./format.js";
+import {Listing, rankIn} from "./listing.js";
 import {parametersText} from "./parameters.js";
 import {keepFresh} from "./refresh.js";
-import {address, pageOf, showLinks} from "./route.js";
+import {address} from "./route.js";
 import {describeRun, signOf} from "./runchart.js";
 import {session} from "./session.js";
 
 export const RUNS = 20;
 
+const stateRank = rankIn(["failing", "paused"]);
+const outcomeRank = rankIn(["failed", "timeout", "lost", "refused", "missed", "skipped", "running", "queued", "created"]);
+const COLUMNS = [
+  ["Schedule", "name", ({name}) => name], "Command", ["State", "state", schedule => stateRank(schedule.state)], "Timing",
+  ["Next run", "next", ({next: [at]}) => at && Date.parse(at)], ["Last outcome", "outcome", ({runs}) => outcomeRank(runs[0]?.outcome)], "",
+];
+
+const textsOf = schedule => [
+  schedule.name, schedule.command, schedule.template, schedule.template && parametersText(schedule.params), schedule.job.runner, schedule.owner,
+  schedule.state, schedule.runs[0]?.outcome, schedule.cron ?? every(schedule.every_seconds), schedule.time_zone,
+];
+
 export function show(main, {query}, signal, report) {
-  const none = h("p", {class: "none", hidden: true}, "No schedules yet. Create one to run a recurring job.");
-  const schedules = table("Schedules", ["Schedule", "Command", "State", "Timing", "Next run", `Last ${RUNS} runs`, ""]);
-  schedules.className = "schedules";
-  const pages = h("nav", {class: "pages", "aria-label": "Pages"});
+  const list = new Listing("Schedules", query, {
+    view: "schedules", columns: COLUMNS, texts: textsOf, row: schedule => row(schedule, refresh),
+    empty: "No schedules yet. Create one to run a recurring job.",
+  });
   main.append(
     h("div", {class: "bar title"}, h("h1", {}, "Schedules"),
       session.may("schedule.create") && h("a", {class: "button", href: "#/newschedule"}, "New schedule")),
-    none, schedules, pages);
-  const refresh = keepFresh(async () => {
-    const all = await connection.call("schedule.list", {runs: RUNS});
-    const page = pageOf(all, "schedules", query);
-    none.hidden = all.length > 0;
-    schedules.hidden = !all.length;
-    showList(schedules.tBodies[0], page.items, schedule => schedule.name, schedule => row(schedule, refresh));
-    showLinks(pages, page.links);
-  }, signal, report, {longest: 60000});
+    list.form, list.element);
+  const refresh = keepFresh(async () => list.show(await connection.call("schedule.list", {runs: RUNS})), signal, report, {longest: 60000});
 }
 
 const row = (schedule, refresh) => {
@@ -38,7 +44,7 @@ const row = (schedule, refresh) => {
     h("th", {scope: "row"}, h("a", {href: scheduleAddress(name)}, name),
       !template && h("small", {}, "on ", h("a", {href: address("jobs", {runner: job.runner})}, job.runner)), ownerNote(schedule)),
     template ? templateCell(schedule) : command(schedule.command),
-    cell("", health(schedule)), cell("", timing(schedule), h("small", {}, `overlap: ${overlap}`)),
+    cell("", health(schedule)), h("td", {class: "timing"}, timing(schedule), h("small", {}, `overlap: ${overlap}`)),
     cell("next", next.length > 0 && [until(next[0]), cron && h("small", {}, shortTime(next[0]))]),
     cell("", outcomes(schedule)),
     h("td", {class: "actions"}, buttons(schedule, refresh)));
@@ -77,7 +83,7 @@ export const shortTime = at =>
   new Date(at).toLocaleString([], {month: "short", day: "numeric", hour: "numeric", minute: "2-digit", timeZoneName: "short"});
 
 export const timing = ({cron, time_zone: zone, every_seconds: seconds}) =>
-  cron ? [h("code", {}, cron), " ", h("span", {class: "zone"}, zone)] : `every ${seconds} s`;
+  cron ? [h("code", {}, cron), " ", h("span", {class: "zone"}, zone)] : every(seconds);
 
 export function buttons({name, paused}, refresh, deleted = refresh) {
   const run = async (method, done, then = refresh) => { if (await perform(method, {name}, done)) then(); };

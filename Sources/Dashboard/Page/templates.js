@@ -5,9 +5,10 @@ import {dismissErrors, field, notify} from "./dialog.js";
 import {cell, h, showList, table} from "./dom.js";
 import {ago, command, firstLine, jobAddress, jobLink, ownerNote, state, templateLink, took} from "./format.js";
 import {onSubmit} from "./jobfields.js";
+import {Listing} from "./listing.js";
 import {parameterFields, parametersText, readParameters} from "./parameters.js";
 import {keepFresh, PROMPTLY, REGULARLY} from "./refresh.js";
-import {address, pageOf, showLinks} from "./route.js";
+import {address} from "./route.js";
 import {session} from "./session.js";
 
 const RUNS = 20;
@@ -17,18 +18,16 @@ export function show(main, {name, query}, signal, report) {
 }
 
 function showAll(main, query, signal, report) {
-  const none = h("p", {class: "none", hidden: true}, "No templates yet. To store a job or a pipeline, use: hero-supervisor apply");
-  const list = table("Templates", ["Template", "Description", "Parameters", "Steps", "Runners"]);
-  const pages = h("nav", {class: "pages", "aria-label": "Pages"});
-  main.append(h("h1", {}, "Templates"), none, list, pages);
-  keepFresh(async () => {
-    const {templates} = await connection.call("template.list", {});
-    const page = pageOf(templates, "templates", query);
-    none.hidden = templates.length > 0;
-    list.hidden = !templates.length;
-    showList(list.tBodies[0], page.items, template => template.name, row);
-    showLinks(pages, page.links);
-  }, signal, report, REGULARLY);
+  const list = new Listing("Templates", query, {
+    view: "templates", row, empty: "No templates yet. To store a job or a pipeline, use: hero-supervisor apply",
+    columns: [
+      ["Template", "name", ({name}) => name], "Description", "Parameters", ["Steps", "steps", template => template.step_count || 1],
+      ["Runners", "runners", ({runners}) => runners.join()],
+    ],
+    texts: ({name, description, params, runners, owner}) => [name, description, Object.keys(params), runners, owner],
+  });
+  main.append(h("h1", {}, "Templates"), list.form, list.element);
+  keepFresh(async () => list.show((await connection.call("template.list", {})).templates), signal, report, REGULARLY);
 }
 
 const row = template => h("tr", {},

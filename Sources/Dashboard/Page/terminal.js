@@ -80,6 +80,8 @@ function join(runs, more) {
 
 /** What a terminal would show, without colours. */
 export function plainText(text) {
+  // A search calls this for each line of a log, and few have control characters.
+  if (!/[\x00-\x08\x0b-\x1f\x7f-\x9f]/.test(text)) return text;
   const {finished, current} = new Terminal().write(text);
   return [...finished, ...current].map(run => run[1]).join("");
 }
