@@ -88,18 +88,31 @@ package struct RunnerWriter: Sendable {
   package func update(_ name: RunnerName, _ settings: Params, resets: Bool = false, _ access: any CatalogAccess)
     async throws
   {
-    try await requireSupport(for: settings)
-    if resets || ["resources", "workers"].contains(where: { settings.object.keys.contains($0) }),
-      let queue = host.queue(of: name)
-    {
-      let base = resets ? RunnerOverrides().paused(host.overrides[name].isPaused) : host.overrides[name]
-      let overrides = try settings.runnerOverrides(over: base).inheriting(host.overrides[name].inherited)
-      try await requireEqualSize(name, queue: queue, overrides)
-    }
-    let limit = resets || settings.object.keys.contains("executors") ? await self.limit(for: access) : nil
+    let limit = try await checkUpdate(name, settings, resets: resets, access)
     try await change(name, within: limit) { present throws(JSONRPCError) in
       try settings.runnerOverrides(over: resets ? RunnerOverrides().paused(present.isPaused) : present)
     }
+  }
+
+  /// Throws if `update` would refuse the settings.
+  /// - Returns: the executors that the call may not grant.
+  @discardableResult
+  package func checkUpdate(_ name: RunnerName, _ settings: Params, resets: Bool, _ access: any CatalogAccess)
+    async throws -> ExemptExecutors?
+  {
+    try await requireSupport(for: settings)
+    let present = host.overrides[name]
+    let base = resets ? RunnerOverrides().paused(present.isPaused) : present
+    var wanted = try settings.runnerOverrides(over: base).inheriting(present.inherited)
+    if resets || ["resources", "workers"].contains(where: { settings.object.keys.contains($0) }),
+      let queue = host.queue(of: name)
+    {
+      try await requireEqualSize(name, queue: queue, wanted)
+    }
+    let limit = resets || settings.object.keys.contains("executors") ? await self.limit(for: access) : nil
+    if let limit { wanted.executors = try limit.limiting(wanted.executors, over: present.executors) }
+    _ = try wanted.checkedBody(field: "params")
+    return limit
   }
 
   /// The executors that this key cannot grant; `nil` if it can grant all.

@@ -20,9 +20,11 @@ extension SupervisorAPI {
         let isReset = try params.bool("reset", default: false)
         if catalog.releases.isChanged(by: params, of: name, resets: isReset) {
           try requireScopes(of: .service, params, call)
-          // Invalid settings must not leave the variables changed.
-          _ = try params.runnerOverrides(over: RunnerOverrides())
-          try await mapCatalogErrors { try await catalog.releases.update(name, params, resets: isReset, grant) }
+          try await mapCatalogErrors {
+            // Settings that are refused must not leave the variables changed.
+            try await catalog.runners.checkUpdate(name, params, resets: isReset, grant)
+            try await catalog.releases.update(name, params, resets: isReset, grant)
+          }
         }
         try await mapCatalogErrors { try await catalog.runners.update(name, params, resets: isReset, grant) }
         return try await settings(of: name)

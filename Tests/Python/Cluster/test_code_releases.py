@@ -226,6 +226,17 @@ def test_a_release_needs_both_scopes(project):
 
 
 @on_sqlite
+def test_a_refused_update_changes_no_variable(project):
+    project.define(env={"A": "1"}, executors=["shell"]).apply()
+    before = project.settings()
+    # These settings exceed their record only together.
+    project.node.call("runner.update", name=project.name, prefer=[f"a{n}{'x' * 61}" for n in range(8)])
+    large = {"require": [f"b{n}{'x' * 61}" for n in range(8)], "env_vars": {"A": "2"}}
+    assert "1 KiB" in str(project.node.respond("runner.update", {"name": project.name} | large)["error"])
+    assert project.settings()["release"] == before["release"]
+
+
+@on_sqlite
 def test_the_audit_log_has_the_steps_but_not_the_polls(project):
     project.define({"prepare": "sleep 2"}).apply()
     log = (project.node.sandbox.path / "n1.log").read_text().splitlines()
