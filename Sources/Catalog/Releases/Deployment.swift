@@ -26,11 +26,12 @@ package struct Deployment: Hashable, Sendable {
     package fileprivate(set) var migration: JobID?
 
     /// The id that such a job gets if this deployment submits it.
-    package var ownMigration: JobID { JobID(trusted: "before-update-\(token)") }
+    package var ownMigration: JobID { JobID(trusted: Deployment.migrationPrefix + token) }
   }
 
   /// The `caller_id` and the limit key of the jobs that run `before_update`.
   package static let migrationCaller = "before_update"
+  private static let migrationPrefix = "before-update-"
 
   package let runner: RunnerName
   package private(set) var previous: Release?
@@ -55,7 +56,10 @@ package struct Deployment: Hashable, Sendable {
 
   /// Returns the release for an attempt that starts now; `nil` for a migration whose deployment is over.
   package func release(for job: Job) -> Release? {
-    guard job.callerID.isExactly(Self.migrationCaller) else { return current }
+    guard job.callerID.isExactly(Self.migrationCaller), job.id.rawValue.utf8.starts(with: Self.migrationPrefix.utf8)
+    else {
+      return current
+    }
     return job.id == next?.migration ? next?.release : nil
   }
 

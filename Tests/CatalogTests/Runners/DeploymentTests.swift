@@ -122,6 +122,15 @@ struct DeploymentTests {
     #expect(deployment.next?.migration == nil && deployment.release(for: job) == nil)
   }
 
+  @Test func `a user's job with the caller of migrations gets the current release`() {
+    var deployment = Deployment(of: Self.runner)
+    deployment.set(Self.release(tree: 1), at: Self.now)
+    let job = Job(
+      id: JobID(trusted: "mine"), callerID: "before_update", contextID: "", payload: "", runner: Self.runner,
+      executor: .shell)
+    #expect(deployment.release(for: job) == Self.release(tree: 1))
+  }
+
   @Test func `a new variable makes a new release of the same tree`() {
     let (old, new) = (Self.release(tree: 1), Self.release(tree: 1, variable: 1))
     var deployment = Deployment(of: Self.runner)
