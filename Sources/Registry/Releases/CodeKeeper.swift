@@ -45,8 +45,11 @@ actor CodeKeeper: NodeActor {
     local.overrides.services.observe { _ in wake() }
     var hasTrees = true
     while !Task.isCancelled {
-      let (seen, named) = (trees.changes.count, local.overrides.namedCode)
-      let isIdle = !hasTrees && named?.isEmpty != false && builds.isEmpty
+      let seen = trees.changes.count
+      // A service has code only through its runner, so most clusters need not look at their services.
+      let isIdle =
+        !hasTrees && builds.isEmpty
+        && (local.overrides.deployments.all.isEmpty || local.overrides.namedCode?.isEmpty != false)
       if !isIdle { hasTrees = await reconcile(worker) }
       await trees.changes.wait(after: seen, atMost: isIdle ? nil : .seconds(2))
       // Records may change in thousands.
