@@ -85,10 +85,11 @@ struct AlertEvent: Sendable {
 
   func alert(from node: NodeName, at now: Timestamp, dashboard: String) -> Alert {
     var data = fields
+    let link = DashboardLink(dashboard)
     data["event"] = .string(kind.rawValue)
     data["at"] = .string("\(now)")
     data["reported_by"] = .string(node.rawValue)
-    data["url"] = .string("\(dashboard)/#/\(job == nil ? "overview" : "schedules")")
+    data["url"] = .string(job == nil ? link.to("overview") : link.to("schedules", subject))
     let prefix = kind.rawValue.split(separator: ".").joined(separator: "_")
     return Alert(id: "\(prefix):\(subject):\(stamp ?? String(now.milliseconds))", data: .object(data))
   }

@@ -43,7 +43,7 @@ struct ProblemNotice: Sendable {
       "kind": problem.kind.rawValue, "subject": problem.subject, "runner": problem.runner?.rawValue,
       "since": "\(open.since)", "cause": ErrorSummary.line(problem.cause, maximumBytes: 1000),
       "remedy": problem.remedy.shortened(toBytes: 500), "reported_by": reporter?.rawValue,
-      "url": "\(dashboard)/#/overview",
+      "url": DashboardLink(dashboard).to(problem.reference),
     ]
     var data = JSONObject()
     for (key, value) in fields { if let value { data[key] = .string(value) } }
@@ -55,6 +55,20 @@ struct ProblemNotice: Sendable {
     (isResolved, isPending) = (true, true)
     data["event"] = .string(Alert.Kind.problemResolved.rawValue)
     data["at"] = .string("\(Timestamp.now)")
-    data["url"] = .string("\(dashboard)/#/overview")
+    data["url"] = .string(DashboardLink(dashboard).to(problem.reference))
+  }
+}
+
+extension DashboardLink {
+  func to(_ reference: Problem.Reference) -> String {
+    switch reference {
+    case .job(let id): to("job", id)
+    case .schedule(let name): to("schedules", name)
+    case .service(let name): to("services", name)
+    case .runner(let name): to("runners", name)
+    case .failures(let runner): toJobs(of: runner)
+    // The overview shows nodes and webhooks.
+    case .webhook, .node, .cluster: to("overview")
+    }
   }
 }

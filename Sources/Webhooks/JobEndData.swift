@@ -34,7 +34,7 @@ package enum JobEndData {
     }
     if event.kind == .completed { return .object(data) }
     if let dashboard = await hook.dashboard() {
-      data["url"] = .string("\(dashboard)/#/job/\(percentEncoded(logged.job.rawValue))")
+      data["url"] = .string(DashboardLink(dashboard).to("job", logged.job.rawValue))
     }
     return .object(data)
   }
@@ -50,13 +50,5 @@ package enum JobEndData {
       }
       return scope.includes(record.job) ? JobDetails(record: record, history: history, node: node, waiting: nil) : nil
     }
-  }
-
-  private static func percentEncoded(_ text: String) -> String {
-    text.utf8.map { byte -> String in
-      let character = Character(Unicode.Scalar(byte))
-      if byte < 0x80, character.isLetter || character.isNumber || "-_.".contains(character) { return String(character) }
-      return (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
-    }.joined()
   }
 }

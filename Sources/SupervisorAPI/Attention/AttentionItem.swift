@@ -4,20 +4,6 @@ import Supervisor
 
 /// Something that an operator should look at, worded for the dashboard and for `status`.
 struct AttentionItem {
-  /// What to look at next. Clients turn it into a link or a command.
-  enum Reference {
-    case job(String)
-    case schedule(String)
-    case service(String)
-    /// `nil` for several runners.
-    case runner(String?)
-    /// The failed jobs of a runner.
-    case failures(String)
-    case webhook(String)
-    case node(String)
-    case cluster
-  }
-
   let kind: String
   let subject: String
   let text: String
@@ -25,7 +11,7 @@ struct AttentionItem {
   var since: Timestamp?
   /// Whether work is at a standstill somewhere.
   var isCritical = false
-  var see = Reference.cluster
+  var see = Problem.Reference.cluster
 
   private static let maximumDetailBytes = 4000
 
@@ -45,7 +31,7 @@ struct AttentionItem {
   static func count(_ number: Int, _ noun: String) -> String { "\(number) \(noun)\(number == 1 ? "" : "s")" }
 }
 
-extension AttentionItem.Reference {
+extension Problem.Reference {
   fileprivate var json: JSON {
     let (type, name): (String, String?) =
       switch self {
