@@ -26,6 +26,18 @@ enum FlagValue {
     return parsed
   }
 
+  /// Parses a time, or a duration that counts back from now.
+  static func pastTime(_ flag: String, _ text: String?) throws(CommandFailure) -> Timestamp? {
+    guard let text else { return nil }
+    if let age = TimeSpan(argument: text)?.milliseconds, !text.hasPrefix("+") {
+      return Timestamp(milliseconds: Timestamp.now.milliseconds - age)
+    }
+    guard (try? TimeText(text, localOffset: { _ in 0 })) != nil else {
+      throw .usage("\(flag): expected a duration such as 12h or a time such as 2027-01-05T09:00Z, got \(quoted(text))")
+    }
+    return try time(flag, text).time
+  }
+
   /// Parses a start rate such as `10/m`.
   static func rate(_ text: String) -> JSON? {
     guard let rate = StartRate(typed: text) else { return nil }

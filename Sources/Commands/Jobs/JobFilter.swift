@@ -70,18 +70,8 @@ struct JobFilter: ParsableArguments {
 
   /// Reads the times, and echoes a local one in UTC.
   func window() throws(CommandFailure) -> Window {
-    Window(created: try Self.time("--since", since), ended: try Self.time("--ended-since", endedSince))
-  }
-
-  private static func time(_ flag: String, _ text: String?) throws(CommandFailure) -> Timestamp? {
-    guard let text else { return nil }
-    if let age = TimeSpan(argument: text)?.milliseconds, !text.hasPrefix("+") {
-      return Timestamp(milliseconds: Timestamp.now.milliseconds - age)
-    }
-    guard (try? TimeText(text, localOffset: { _ in 0 })) != nil else {
-      throw .usage("\(flag): expected a duration such as 12h or a time such as 2027-01-05T09:00Z, got \(quoted(text))")
-    }
-    return try FlagValue.time(flag, text).time
+    Window(
+      created: try FlagValue.pastTime("--since", since), ended: try FlagValue.pastTime("--ended-since", endedSince))
   }
 
   /// Returns the `filter` of a bulk method. Several states are a list, which `jobs.query` does not take.

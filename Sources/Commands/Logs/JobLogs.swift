@@ -71,7 +71,7 @@ struct JobLogs: AsyncParsableCommand {
     if let attempt, attempt < 1 { throw ValidationError("--attempt must be at least 1, got \(attempt)") }
     guard let since else { return }
     if runner == nil {
-      throw ValidationError("--since requires --runner; for one job, use --tail, or `service logs NAME --tail N`")
+      throw ValidationError("--since requires --runner; for one job, use --tail, or `service logs NAME --since TIME`")
     }
     guard TimeSpan(argument: since)?.milliseconds != nil else {
       throw ValidationError("--since: expected \(TimeSpan.expectation), got \(quoted(since))")
