@@ -30,6 +30,9 @@ extension CronExpression {
       + (year.isExactly("*") ? "" : " (there is no year field)")
   }
 
+  package static let adviceForSeveral =
+    "a schedule has one expression, so list the times in it, as in \"0 3,15 * * *\", or create a second schedule"
+
   /// Why the expression may not mean what its author intended; `nil` if there is no sign of that.
   package var warning: String? {
     if let advice = Self.adviceForAWS(text) { return advice }

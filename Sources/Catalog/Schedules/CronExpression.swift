@@ -49,7 +49,8 @@ public struct CronExpression: Hashable, Sendable {
           + macros,
         message: words.first?.hasPrefix("@") == true
           ? "shortcut must be one of \(macros), got \"\(text)\""
-          : "must have 5 fields (minute, hour, day, month, day of the week) or 6 (second first), got \(fields.count)")
+          : "must have 5 fields (minute, hour, day, month, day of the week) or 6 (second first), got \(fields.count)"
+            + (fields.count > 8 ? "; \(Self.adviceForSeveral)" : ""))
     }
     seconds = try CronField.second.values(fields[0])
     minutes = try CronField.minute.values(fields[1])

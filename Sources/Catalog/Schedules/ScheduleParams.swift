@@ -78,6 +78,9 @@ extension Params {
   }
 
   private func timing(over present: Schedule.Timing?) throws(JSONRPCError) -> Schedule.Timing {
+    if optional("cron")?.arrayValue != nil {
+      throw rejection("cron", CronExpression.adviceForSeveral, expected: "a string")
+    }
     let cron = try optionalString("cron")
     var zone: String?
     if let name = try optionalString("time_zone") { zone = try self.zone(name, in: "time_zone") }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Catalog
 import Terminal
 
 /// Warns about options that parse but are probably mistakes. Scripts may rely on them, so they are not errors.
@@ -22,7 +23,8 @@ enum MisreadOptions {
     if repeated.isEmpty { return }
     let single = Parameter.all(of: command).filter { $0.takesValue && !$0.isRepeating }
     for name in repeated.sorted() where single[name: name] != nil {
-      StandardStreams.error("warning: \(name) is repeated; only its last value is used\n")
+      let advice = name == "--cron" ? "; \(CronExpression.adviceForSeveral)" : ""
+      StandardStreams.error("warning: \(name) is repeated; only its last value is used\(advice)\n")
     }
   }
 }

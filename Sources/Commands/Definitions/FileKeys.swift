@@ -186,6 +186,7 @@ extension FileSection {
       "concurrency_policy concurrency prohibit_overlap": "write overlap: queue, skip, replace or allow",
       "steps pipeline": "move them to the top level as templates: {NAME: {steps: …}}, and write template: NAME here",
       "node": "write require: node=NAME",
+      "each_node nodes all_nodes": "a schedule starts one job; write one for each node, with require: node=NAME",
       "on_calendar at when": "write cron: \"0 3 * * *\" or every: 5m", "description": "write it as a # comment",
     ])
 
@@ -196,7 +197,10 @@ extension FileSection {
       "id context_id": "a step's id and context follow from the run's --id",
       "if when": "write always: true, or on_failure: run",
       "continue_on_error": "write allow_failure: true",
-      "matrix strategy each_line each_file parallel": "write array: [a, b] or array: 1-10, and use $HERO_ITEM",
+      "matrix strategy each_line each_file parallel foreach for_each loop with_items":
+        "write array: [a, b] or array: 1-10, and use $HERO_ITEM",
+      "output outputs produces":
+        "write artifacts: [FILE] here, and input_from: [STEP] in the step that reads STEP/artifacts/FILE",
       "steps uses with": "steps do not nest or call actions; write one command, which may have several lines",
       "node each_node": "write require: node=NAME",
     ])
@@ -242,7 +246,8 @@ extension FileSection {
       "restart restart_policy autorestart autostart retries":
         "a service is always started, and always restarted; remove it",
       "healthcheck health_check liveness_probe readiness_probe": "write check: COMMAND",
-      "depends_on after needs": "services have no order; let the program wait for what it needs",
+      "depends_on after needs requires priority order":
+        "services have no order; let the program wait for what it needs",
       "deploy scale instances": "write count: N", "require": "set it on the service's runner, or write node: NAME",
       "description": "write it as a # comment",
     ])
@@ -267,6 +272,7 @@ extension FileSection {
       "jobs tasks cronjobs": "write schedules for jobs that recur, or templates for those that you start",
       "pipelines workflows dags": "write templates, each with steps; `hero-supervisor run --template NAME` starts one",
       "version": "remove it",
+      "env environment secret_env": "write runners: {NAME: {env: …}}, which applies to that runner's jobs and services",
       "prune dry_run no_wait": "pass it to `apply` as a flag", "queues": "write runners",
     ])
 }

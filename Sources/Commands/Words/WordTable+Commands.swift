@@ -173,6 +173,7 @@ extension WordTable {
       scale concurrency limit : use `runner set NAME --concurrency N` or `runner set NAME --rate 10/1m`
       disable suspend drain : `runner pause NAME` starts no more jobs; `runner stop NAME` also waits for running ones
       enable restart : `runner resume NAME` ends a pause, and `runner start NAME` starts a stopped runner
+      wait join : pass `job wait` the ids that `job list --runner NAME --status queued,running --all --quiet` prints
       purge clear flush : `job stop --runner NAME --status queued` cancels the queued jobs
       """,
       "template": """

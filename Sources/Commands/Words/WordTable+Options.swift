@@ -56,6 +56,7 @@ extension WordTable {
       --concurrency-policy --no-overlap --prohibit-overlap : use `--overlap skip`
       --paused --suspend --disabled --disable --enable : use `schedule pause NAME` or `schedule resume NAME`
       --node : use `--require node=NAME`
+      --each-node --all-nodes --nodes : a schedule starts one job; create one for each node, with `--require node=NAME`
       ARGUMENT : quote the time and the command: `schedule create NAME --cron '0 3 * * *' 'COMMAND'`
       """,
       "service create, service update": """
@@ -71,6 +72,8 @@ extension WordTable {
       --stop-timeout --stop-grace-period --grace-period = --stop-grace
       --constraint --require : `--node NAME` picks a node, and `runner set NAME --require LABEL` selects by label
       --env-add = --env
+      --after --depends-on --needs --requires --order --priority : services have no order; let the program wait for \
+      what it needs, as in 'until pg_isready; do sleep 1; done; exec ./web'
       --force : `service restart NAME` replaces the copies
       -v --volume --mount : a service sees its node's files; `--directory PATH` sets where it starts
       """,
@@ -80,7 +83,7 @@ extension WordTable {
       "service delete, schedule delete, template delete, secret delete, webhook delete, key revoke": """
       -y --yes -f --force : omit it: the command does not ask
       """,
-      "service logs, schedule logs": """
+      "schedule logs": """
       --since --until : use `--tail N`
       """,
       "runner show, runner status": """
@@ -109,6 +112,13 @@ extension WordTable {
       --diff --plan : use `--dry-run`
       --validate : use `--check`
       -k -R --recursive ARGUMENT : use `--file FILE`, once for each file
+      """,
+      "job wait": """
+      --runner -r --queue -q --all --status : to wait for a queue, pass it the ids that \
+      `job list --runner NAME --status queued,running --all --quiet` prints
+      """,
+      "job": """
+      --failed --running --queued --pending : `job list --status failed` lists the jobs in one state
       """,
       "job wait, job result": """
       --timeout -t : the wait has no limit; run the command under timeout(1)

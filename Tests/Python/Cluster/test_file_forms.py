@@ -345,6 +345,11 @@ def test_all_errors_come_at_once(node):
             "timeout: x\nsteps:\n  a: {cmd: x, limit: k}\n  b: {after: a}\n  c: {cmd: x, priority: 101}",
             {1: "timeout", 3: "a.limit", 4: "command or file", 5: "c.priority"},
         ),
+        ("name: a\nenv: {A: b}\nservices: {s: {command: x}}", {2: "write runners: {NAME: {env:"}),
+        ("name: a\nschedules:\n  s: {command: x, every: 1h, each_node: true}", {3: "one for each node"}),
+        ("name: a\nschedules:\n  s: {command: x, cron: ['0 3 * * *', '0 4 * * *']}", {3: "a second schedule"}),
+        ("name: a\nschedules:\n  s: {command: x, cron: '0 3 * * *; 0 4 * * *'}", {3: "a second schedule"}),
+        ("steps:\n  a: {command: x, foreach: [1]}\n  b: {command: x, output: f}", {2: "write array:", 3: "input_from"}),
     ],
 )
 def test_errors_name_the_written_key(node, text, expected):
