@@ -30,4 +30,12 @@ extension ClientOptions {
     selected.endpoints = named
     return selected
   }
+
+  /// Returns the node of the job or service that runs this command, unless anything else names a node.
+  func ownNode(_ environment: [String: String]) -> ClientProfile? {
+    guard let endpoint = environment["HERO_NODE_ENDPOINT"], isGuessingEndpoint(environment) else { return nil }
+    var profile = ClientProfile(endpoints: [endpoint])
+    profile.authorities = environment["HERO_NODE_CA"]
+    return profile
+  }
 }

@@ -94,6 +94,11 @@ struct ClientOptions: ParsableArguments {
     return [isLocal ? "unix:\(socket)" : Self.defaultEndpoint]
   }
 
+  /// Whether nothing names a node, so that only the default address is left.
+  func isGuessingEndpoint(_ environment: [String: String]) -> Bool {
+    namedEndpoints(environment).isEmpty && endpoints(environment) == [Self.defaultEndpoint]
+  }
+
   /// Returns the API key to send, if any: the user's, the profile's, or else the local node's `admin.secret`.
   ///
   /// Throws rather than send the user's key to the default address when the user named no endpoint, because any local
@@ -106,7 +111,7 @@ struct ClientOptions: ParsableArguments {
     guard let secret = try givenSecret(environment) ?? profile?.key else {
       return isNodeVerified ? AdminSecretFile.load(from: DataDirectory.standard(environment: environment)) : nil
     }
-    guard !namedEndpoints(environment).isEmpty || endpoints(environment) != [Self.defaultEndpoint] else {
+    guard !isGuessingEndpoint(environment) else {
       let directory = DataDirectory.standard(environment: environment)
       throw .usage(
         "the key is not sent to \(Self.defaultEndpoint), where any user of this machine may listen: "

@@ -30,7 +30,7 @@ struct NodeConnection: Sendable {
     throws(CommandFailure) -> NodeConnection
   {
     var environment = processEnvironment()
-    let profile = try options.selectProfile(&environment)
+    let profile = try options.selectProfile(&environment) ?? options.ownNode(environment)
     var options = options
     if let profile { options.endpoint = profile.endpoints }
     var endpoints: [Endpoint] = []
