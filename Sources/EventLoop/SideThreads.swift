@@ -58,7 +58,8 @@ package final class SideThreads: Sendable {
     }
   }
 
-  private func add(_ work: @escaping @Sendable () -> Void) {
+  /// Runs `work` without waiting for it.
+  package func add(_ work: @escaping @Sendable () -> Void) {
     let needsThread = state.withLock { state -> Bool in
       state.waiting.append(work)
       guard state.threads < maximumThreads else { return false }

@@ -12,10 +12,10 @@ import Terminal
 /// the log so that an unauthenticated client cannot fill a disk through it.
 final class AuditLog: Sendable {
   private let logger: Logger
-  private let file: AuditFile?
+  private let file: LineFile?
   private let refusals = Mutex(RefusalWindow())
 
-  init(_ logger: Logger, file: AuditFile?) {
+  init(_ logger: Logger, file: LineFile?) {
     self.logger = logger
     self.file = file
   }
@@ -30,19 +30,10 @@ final class AuditLog: Sendable {
   }
 
   /// The audit file's line counters; `nil` if there is no file.
-  var statistics: AuditFile.Statistics? { file?.statistics }
+  var statistics: LineFile.Statistics? { file?.statistics }
 
   /// Reopens the audit file on SIGHUP, since it may have been rotated.
-  func reopen() async {
-    guard let file else { return }
-    do {
-      try await file.reopen()
-      logger.notice("audit file reopened")
-    } catch {
-      let reason = (error as? FileBytes.Failure)?.reason ?? "\(error)"
-      logger.error("cannot reopen the audit file; still writing to the previous one", metadata: ["reason": "\(reason)"])
-    }
-  }
+  func reopen() async { await file?.reopen() }
 
   func close() async { await file?.close() }
 
@@ -96,7 +87,7 @@ extension AuditLog {
     let logger = Logger(label: "audit")
     guard let path = configuration.log.auditFile else { return AuditLog(logger, file: nil) }
     do throws(FileBytes.Failure) {
-      return AuditLog(logger, file: try AuditFile(path, on: loop, logger: logger))
+      return AuditLog(logger, file: try LineFile("audit file", at: .file(path, mode: 0o600), on: loop, logger: logger))
     } catch {
       throw .usage("cannot open log.audit_file \(error.path): \(error.reason)")
     }

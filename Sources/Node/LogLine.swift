@@ -13,10 +13,21 @@ struct LogLine {
   var fields: Logger.Metadata
 
   /// Returns the formatted line, including the trailing newline.
-  func bytes(_ format: LogConfiguration.Format) -> [UInt8] {
-    switch format {
-    case .text: text
-    case .json: json
+  /// - Parameter withPriority: adds the prefix from which journald takes the priority (sd-daemon(3)).
+  func bytes(_ format: LogConfiguration.Format, withPriority: Bool = false) -> [UInt8] {
+    let line = format == .text ? text : json
+    return withPriority ? Array("<\(priority)>".utf8) + line : line
+  }
+
+  /// See syslog(3).
+  private var priority: Int {
+    switch level {
+    case .critical: 2
+    case .error: 3
+    case .warning: 4
+    case .notice: 5
+    case .info: 6
+    case .debug, .trace: 7
     }
   }
 

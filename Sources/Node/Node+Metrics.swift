@@ -17,7 +17,7 @@ extension Node {
     var leading = membership + [scheduleFamily(registry.schedules), problemFamily(registry.problemChecks.ownProblems)]
     leading += await registry.serviceFamilies()
     let storage = await store.families() + registry.survey.space().families
-    return await leading + storage + auditFamilies() + tlsFamilies(http.handshakes)
+    return await leading + storage + auditFamilies() + outputFamilies() + tlsFamilies(http.handshakes)
       + (lag ?? []) + (webhooks?.families ?? [])
       + ProcessMetrics.families(started: started) + [
         .init(
@@ -106,6 +106,15 @@ extension Node {
     return [
       .counter("hero_audit_lines_total", "Lines of the audit file.", counts.writtenLines),
       .counter("hero_audit_lost_lines_total", "Lines that could not be written to the audit file.", counts.lostLines),
+    ]
+  }
+
+  private func outputFamilies() -> [Metrics.Family] {
+    guard let counts = output?.file.statistics else { return [] }
+    return [
+      .counter("hero_output_file_lines_total", "Lines of the output file.", counts.writtenLines),
+      .counter(
+        "hero_output_file_lost_lines_total", "Lines that could not be written to the output file.", counts.lostLines),
     ]
   }
 

@@ -34,6 +34,8 @@ package actor Node {
   private(set) var lag: LoopLag?
   /// Records API calls and refused keys.
   private(set) var audit: AuditLog?
+  private(set) var output: OutputFile?
+  private let jobRoute: PendingNodeRoute
   /// The API's certificate; `nil` without `api.tls`.
   private(set) var certificate: APICertificate?
   /// The cluster layer; `nil` on a standalone node.
@@ -106,6 +108,7 @@ package actor Node {
     let (result, leaked) = loop.runToCompletion {
       let result = await Result.of { try await node.runUntilStopped() }
       await node.audit?.close()
+      await node.output?.flush()
       return result
     }
     if !leaked.isEmpty {
@@ -134,6 +137,7 @@ package actor Node {
     cluster = NodeCluster(configuration.cluster, name: configuration.nodeName, on: loop, logger: logger)
     secrets = NodeSecrets(configuration, on: loop, logger: logger)
     stopWaiters = Waiters(on: loop)
+    jobRoute = PendingNodeRoute(access: Promise(on: loop))
   }
 
   private func runUntilStopped() async throws -> Sequel {
@@ -141,6 +145,7 @@ package actor Node {
     let createdKeys = KeyDirectory()
     let auth = try configuration.makeAuthenticator(executors, createdKeys: createdKeys, on: loop, logger: logger)
     audit = try AuditLog.open(configuration, on: loop)
+    output = try OutputFile(configuration, on: loop)
     loop.listeners.inherit(handover?.listeners.map { ($0.address, $0.socket.take()) } ?? [])
     if handover == nil { try await StartupWait.forAddress(configuration, on: loop, logger: logger) }
     let store = try await NodeStore.open(
@@ -221,7 +226,7 @@ package actor Node {
         configuration, server: server, address: address, keys: auth.workerKeys, leases: registry.leases, on: loop,
         logger: logger)
       // After a restart in place, clients wait until the node is ready.
-      if handover != nil { await server.setAccepting(false) }
+      if handover != nil { await server.setAccepting(false) } else { jobRoute.access.resolve(workers) }
       let restart = InPlaceRestart(
         program, RestartTerms(configuration, registry.context.executors), registry, store, cluster,
         previous: handover?.report, logger: logger, onCommit: handler { $0.stopForRestart() })
@@ -247,6 +252,7 @@ package actor Node {
         try await workers.listen(with: certificates)
         await server.setAccepting(false)
       }
+      jobRoute.access.resolve(workers)
       if failure == nil {
         await alerts?.start()
         await webhooks?.deliverForOtherNodes()
@@ -289,13 +295,14 @@ package actor Node {
       await alerts?.stop()
       if restartsInPlace, stopRequests == 0, failure == nil, !restartsForMove {
         await webhooks?.stop()
-        await restart.execute(server, api.waits, workers, audit) { self.assumeIsolated { $0.stopRequests > 0 } }
+        await restart.execute(server, api.waits, workers, audit, output) { self.assumeIsolated { $0.stopRequests > 0 } }
       }
       await restart.cancel()
       await stop(server, api.waits, registry)
       await webhooks?.stop()
     } catch {
       if handover != nil { throw error }
+      jobRoute.access.resolve(nil)
       await registry.shutDown(within: .zero)
       await server?.shutdown(grace: .zero)
       await registry.end()
@@ -318,7 +325,7 @@ package actor Node {
       logger: logger)
     groups = parts.groups
     var settings = parts.settings
-    settings.secrets = secrets.vault
+    (settings.secrets, settings.outputSink, settings.nodeRoute) = (secrets.vault, output, jobRoute)
     settings.resources = settings.resources.completed()
     settings.resources.log(to: logger, executors: executors, groups: parts.groups)
     await records.publish(settings.resources, of: configuration.nodeName)
@@ -456,9 +463,10 @@ package actor Node {
 
   // MARK: Reload
 
-  /// Reopens the audit file and reloads certificates and encryption keys, on SIGHUP.
+  /// Reopens the audit and output files, and reloads certificates and encryption keys, on SIGHUP.
   private func reload() async {
     await audit?.reopen()
+    await output?.file.reopen()
     let hasSecretKeys = await secrets.reload()
     if await cluster?.node == nil, certificate == nil, !hasSecretKeys {
       return logger.info("SIGHUP: nothing to reload; this node has no cluster and no api.tls")

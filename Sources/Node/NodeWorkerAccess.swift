@@ -7,10 +7,10 @@ import Supervisor
 import SupervisorAPI
 import TLS
 
-/// Connects worker services to this node's API.
+/// Connects worker services, and programs with a key of their own, to this node's API.
 ///
-/// Their keys are valid only here. The API's own certificate may name a load balancer, come from a CA that the node
-/// does not have, or be replaced while they run. So unless the API is plain HTTP on loopback, the first worker opens
+/// The workers' keys are valid only here. The API's own certificate may name a load balancer, come from a CA that the node
+/// does not have, or be replaced while they run. So unless the API is plain HTTP on loopback, the first client opens
 /// a loopback listener whose CA exists only in memory.
 actor NodeWorkerAccess: WorkerAccess {
   private struct Route {
@@ -32,6 +32,7 @@ actor NodeWorkerAccess: WorkerAccess {
   /// The API's own listener.
   private let direct: Route
   private var route: Route?
+  private var opening: Task<Void, Never>?
   private(set) var certificates: WorkerCertificates?
 
   init(
@@ -51,14 +52,32 @@ actor NodeWorkerAccess: WorkerAccess {
   }
 
   func issue(service: String, runners: [RunnerName], activity: WorkerActivity) async -> WorkerCredentials {
-    if route == nil {
-      do { try await listen(with: Self.makeCertificates()) } catch {
-        logger.error("cannot listen on loopback for worker services", metadata: ["reason": "\(error)"])
-      }
-    }
-    let chosen = route ?? direct
+    let chosen = await openRoute()
     let key = keys.issue(service: service, runners: runners, activity: activity)
     return WorkerCredentials(endpoint: chosen.endpoint, key: key, files: chosen.files)
+  }
+
+  /// See `NodeRoute`. Such a program gets neither an API key nor the workers' client certificate.
+  func routeVariables() async -> [VariableName: String] {
+    if needsClientCertificates { return [:] }
+    let chosen = await openRoute()
+    var variables: [VariableName: String] = ["HERO_NODE_ENDPOINT": chosen.endpoint]
+    variables["HERO_NODE_CA"] = chosen.files["HERO_CA_FILE"].map { String(decoding: $0, as: UTF8.self) }
+    return variables
+  }
+
+  /// Concurrent callers share one listener, since a restart in place keeps only one.
+  private func openRoute() async -> Route {
+    if route == nil, opening == nil { opening = Task(executorPreference: loop) { await self.openListener() } }
+    await opening?.value
+    return route ?? direct
+  }
+
+  private func openListener() async {
+    do { try await listen(with: Self.makeCertificates()) } catch {
+      logger.error("cannot listen on loopback for worker services", metadata: ["reason": "\(error)"])
+    }
+    opening = nil
   }
 
   nonisolated func restore(_ key: String, service: String, runners: [RunnerName], activity: WorkerActivity) {
@@ -94,6 +113,14 @@ actor NodeWorkerAccess: WorkerAccess {
       authority: WireBytes(authority.certificatePEM), server: WireBytes(own.certificate), serverKey: WireBytes(own.key),
       client: WireBytes(client.certificate), clientKey: WireBytes(client.key))
   }
+}
+
+/// Makes a job with a key wait for the API, since a node starts its first jobs before it listens.
+struct PendingNodeRoute: NodeRoute {
+  /// `nil` if the node has failed to start.
+  let access: Promise<NodeWorkerAccess?>
+
+  func variables() async -> [VariableName: String] { await access.value()?.routeVariables() ?? [:] }
 }
 
 /// The PEM files of the workers' loopback listener. They are a part of `Handover`.

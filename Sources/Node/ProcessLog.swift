@@ -4,6 +4,7 @@ import Logging
 import NodeSettings
 import Supervisor
 import Synchronization
+import Terminal
 
 /// The log of a node or worker on standard error. Their leases must not depend on its reader.
 package enum ProcessLog {
@@ -11,19 +12,22 @@ package enum ProcessLog {
 
   /// Makes all loggers write there. Call `flush` before the program ends or is replaced.
   package static func start(_ configuration: LogConfiguration) {
+    let isJournal = StandardStreams.errorIsJournal
     let lines =
       writesDirectly
       ? nil
       : LineQueue(capacity: 1 << 20, write: write) { count in
         let message = "dropped log lines, because standard error was blocked"
         return LogLine(time: .now, level: .warning, message: message, fields: ["lines": "\(count)"]).bytes(
-          configuration.format)
+          configuration.format, withPriority: isJournal)
       }
     queue.withLock { $0 = lines }
     LoggingSystem.bootstrap { label in
-      LineLogHandler(label: label, configuration: configuration) {
+      var handler = LineLogHandler(label: label, configuration: configuration) {
         if let lines { lines.append($0) } else { write($0) }
       }
+      handler.showsPriority = isJournal
+      return handler
     }
   }
 
@@ -31,15 +35,7 @@ package enum ProcessLog {
 
   static var droppedLines: Int { queue.withLock { $0 }?.droppedLines ?? 0 }
 
-  @Sendable private static func write(_ line: [UInt8]) {
-    var rest = line
-    // Another process that shares the descriptor may have made it non-blocking.
-    while case (let count, EAGAIN) = writeLogLines(rest, to: STDERR_FILENO) {
-      rest.removeFirst(count)
-      var output = pollfd(fd: STDERR_FILENO, events: Int16(POLLOUT), revents: 0)
-      poll(&output, 1, -1)
-    }
-  }
+  @Sendable private static func write(_ line: [UInt8]) { writeLogLines(line[...], to: STDERR_FILENO, waits: true) }
 
   /// Tests read a log file as soon as a call has returned. Optimised builds always use the queue.
   private static var writesDirectly: Bool {

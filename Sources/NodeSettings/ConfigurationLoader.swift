@@ -113,6 +113,7 @@ package struct ConfigurationLoader {
     for runner in reading.runners where runner.node != nil { preferredNodes[runner.settings.queue] = runner.node }
     var log = reading.log
     log.auditFile = log.auditFile.map { absolutePath($0, relativeTo: directory) }
+    log.outputFile = log.outputFiles.first.map { absolutePath($0, relativeTo: directory) } ?? log.outputFile
     let configuration = NodeConfiguration(
       nodeName: name, dataDirectory: directory, file: file, cluster: cluster, api: api, auth: auth,
       secretKeys: secretKeys,
@@ -176,7 +177,7 @@ package struct ConfigurationLoader {
     "HERO_CA_FILE", "HERO_TLS_CERTIFICATE", "HERO_TLS_KEY", "HERO_PROFILE", "HERO_PATIENCE",
     // A node sets these for its jobs, which may run this program too.
     "HERO_JOB_ID", "HERO_RUNNER", "HERO_NODE", "HERO_CALLER_ID", "HERO_CONTEXT_ID", "HERO_INDEX", "HERO_ITEM",
-    "HERO_STEP", "HERO_CPUS", "HERO_MEMORY",
+    "HERO_STEP", "HERO_CPUS", "HERO_MEMORY", "HERO_ATTEMPT", "HERO_NODE_ENDPOINT", "HERO_NODE_CA",
   ]
 
   private func apply(_ flag: FlagSetting, to tree: inout SettingNode) {

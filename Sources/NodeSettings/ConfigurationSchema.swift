@@ -265,6 +265,8 @@ struct ConfigurationSchema {
     section.fill(&log.level, "level", .word)
     section.fill(&log.format, "format", .word)
     log.auditFile = section.optional("audit_file", .string("a path"))
+    log.outputFile = section.optional("output_file", .string("a path, or - for standard output"))
+    section.fill(&log.outputFileMaxBytes, "output_file_max_bytes", .bytes(65_536...(1 << 40)))
     return log
   }
 }

@@ -61,7 +61,7 @@ package struct NodeConfiguration: Sendable {
     if let key = cluster.tls?.caKey { paths.append(key) }
     if case .sqlite(let path) = store { paths += [path, "\(path)-wal", "\(path)-shm"] }
     if let path = log.auditFile { paths.append(path) }
-    return paths
+    return paths + log.outputFiles
   }
 }
 
@@ -183,6 +183,19 @@ package struct LogConfiguration: Sendable {
   package var format = Format.text
   /// The absolute path of a file that also records every mutating call; `nil` for none.
   package var auditFile: String?
+  /// The absolute path of a file that gets the output of all jobs and services, or `standardOutput`.
+  package var outputFile: String?
+  /// The size at which that file is rotated.
+  package var outputFileMaxBytes = 100 << 20
+
+  /// The value of `outputFile` that names no file.
+  package static let standardOutput = "-"
+
+  /// The output file and its rotated copies, newest first.
+  package var outputFiles: [String] {
+    guard let outputFile, outputFile != Self.standardOutput else { return [] }
+    return [outputFile] + (1...4).map { "\(outputFile).\($0)" }
+  }
 }
 
 /// An entry of `webhooks`.

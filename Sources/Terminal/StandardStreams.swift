@@ -3,6 +3,13 @@ import Glibc
 /// Unbuffered output through write(2). Byte arrays, such as job output, are written unchanged. Strings may contain
 /// untrusted text, so unprintable characters are escaped; this does not change the meaning of JSON.
 package enum StandardStreams {
+  /// Whether systemd has connected standard error to the journal (systemd.exec(5)).
+  package static var errorIsJournal: Bool {
+    var status = stat()
+    guard let stream = getenv("JOURNAL_STREAM"), fstat(STDERR_FILENO, &status) == 0 else { return false }
+    return String(cString: stream) == "\(status.st_dev):\(status.st_ino)"
+  }
+
   /// Writes escaped text to standard output, without adding a newline.
   package static func out(_ text: String) { write(Array(text.printable(keepingLines: true).utf8), to: STDOUT_FILENO) }
   /// Writes raw bytes to standard output.

@@ -23,6 +23,7 @@ struct HTTPSource: WorkSource {
     self.client = client
     self.worker = worker
     assignment = Assignment(job)
+    assignment.attempt = item["attempt"]?.intValue.map { Int($0) }
     assignment.maxResultBytes = item["max_result_bytes"]?.intValue.map { Int($0) }
     for (name, value) in item["secrets"]?.objectValue?.members ?? [] {
       assignment.secrets[VariableName(trusted: name)] = value.stringValue

@@ -8,7 +8,7 @@ public actor WorkExecution {
   nonisolated let loop: EventLoop
   public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   let executors: Executors
-  private let settings: JobSettings
+  let settings: JobSettings
   let processes: ProcessGuard
   let launcher: Launcher
   let groups: ControlGroups?
@@ -64,7 +64,7 @@ public actor WorkExecution {
     guard case .process(let executor)? = executors[attempt.executor] else {
       guard var assignment = await source.fetch() else { return }
       let refusal = loadSecrets(of: &assignment, attempt)
-      return await finish(attempt, refusal ?? reportWithoutProcess(attempt, assignment.job), to: source)
+      return await finish(attempt, refusal ?? reportWithoutProcess(attempt, assignment), to: source)
     }
     let workspace = Workspace(in: workspaces, for: executor, groups)
     let making = Task(executorPreference: loop) {
@@ -96,6 +96,7 @@ public actor WorkExecution {
         files = await stage(assignment, attempt, in: workspace, executor)
       }
       let mask = await assignment.makeMask()
+      let route = await settings.route(for: assignment.job, executor, secrets: assignment.secrets)?.variables() ?? [:]
       await processes.gate.waitForTurn(in: .jobs)
       // Do not suspend between these checks and the launch: a cancelled attempt counts as quiescent.
       if case .cancelled(let reason) = attempt.state {
@@ -106,7 +107,7 @@ public actor WorkExecution {
         report = .notStarted(
           "cannot provide the inputs: \(error.reason)", error.fault, summary: "cannot provide the inputs")
       } else {
-        let process = try launch(attempt, assignment, by: executor, in: workspace, payloadFile, group, mask)
+        let process = try launch(attempt, assignment, by: executor, in: workspace, payloadFile, group, mask, route)
         unlaunched[ObjectIdentifier(attempt)] = nil
         source.noteLaunch(after: begun.duration(to: .now))
         await process.countTime(from: begun)
@@ -210,7 +211,8 @@ public actor WorkExecution {
     }
   }
 
-  private func reportWithoutProcess(_ attempt: Attempt, _ job: Job) -> AttemptReport {
+  private func reportWithoutProcess(_ attempt: Attempt, _ assignment: Assignment) -> AttemptReport {
+    let job = assignment.job
     if case .cancelled(let reason) = attempt.state { return AttemptReport(.released, summary: reason) }
     guard executors[job.executor] != nil else {
       let reason = "this \(attempt.lease == nil ? "node" : "worker") has no executor \"\(job.executor)\""
@@ -220,18 +222,23 @@ public actor WorkExecution {
       let reason = "executor \"\(job.executor)\" takes no arguments or files"
       return AttemptReport(.aborted(reason), summary: reason)
     }
+    var copy = OutputCopy(to: settings.outputSink, of: job.id, runner: attempt.runner, attempt: assignment.attempt)
+    copy?.pass(Array(job.payload.utf8), isStderr: false)
+    copy?.finish()
     return AttemptReport(
       .finished(WorkOutcome(.success(job.payload))), output: JobOutput(stdout: Array(job.payload.utf8)))
   }
 
   private func launch(
     _ attempt: Attempt, _ assignment: Assignment, by executor: ProcessExecutor, in workspace: Workspace,
-    _ payloadFile: String?, _ group: ControlGroups.Group?, _ mask: OutputMask?
+    _ payloadFile: String?, _ group: ControlGroups.Group?, _ mask: OutputMask?, _ route: [VariableName: String]
   ) throws(UVError) -> JobProcess {
     let job = assignment.job
     var variables = settings.environment(
       of: job, executor, runner: attempt.runner, secrets: assignment.secrets, in: workspace.path,
       holding: attempt.resources)
+    if let number = assignment.attempt, variables["HERO_ATTEMPT"] == nil { variables["HERO_ATTEMPT"] = String(number) }
+    variables.merge(route) { $1 }
     trees.describe(job.codeTree, workspace: workspace.path, in: &variables)
     var order = executor.order(
       for: job, payloadFile: payloadFile, environment: variables.map { "\($0.key)=\($0.value)" },
@@ -251,11 +258,15 @@ public actor WorkExecution {
         from: processes.pool, group: group, maxOutputBytes: settings.maxOutputBytes, killGrace: settings.killGrace,
         on: loop, mask: mask, onExec: assignment.onExec)
     }
-    register(process, of: attempt)
+    register(process, of: attempt, assignment)
     return process
   }
 
-  func register(_ process: JobProcess, of attempt: Attempt) {
+  func register(_ process: JobProcess, of attempt: Attempt, _ assignment: Assignment) {
+    if let sink = settings.outputSink {
+      let (job, runner, number) = (assignment.job.id, attempt.runner, assignment.attempt)
+      process.assumeIsolated { $0.copyOutput(OutputCopy(to: sink, of: job, runner: runner, attempt: number)) }
+    }
     attempt.state = .running(process)
     if let lease = attempt.lease, let leaseEnd = attempt.deadline {
       processes.assumeIsolated { $0.add(process.pid, under: lease, until: leaseEnd) }
@@ -270,6 +281,7 @@ public actor WorkExecution {
     let (process, assignment, executor, stdin) = (
       launch.process, launch.assignment, launch.executor, launch.files?.stdin
     )
+    defer { finishCopy(of: process) }
     if let limit = assignment.maxResultBytes { await process.streamOutput(resultBytes: limit) }
     let recording = DelayedTask(after: Self.timeUntilRecorded, on: loop) {
       await source.noteRunning(process.pid)
@@ -310,6 +322,8 @@ public actor WorkExecution {
     }
     return await process.report(ending, timeoutSeconds: seconds, notesLeftovers: job.options?.waitFor == nil)
   }
+
+  private func finishCopy(of process: JobProcess) { process.assumeIsolated { $0.finishCopy() } }
 
   /// Describes a failed launch. A shortage or an expired lease is not the job's fault.
   private static func report(_ error: UVError, of executor: ProcessExecutor, _ job: Job) -> AttemptReport {

@@ -58,7 +58,7 @@ package struct Assignment: Sendable {
   /// The largest standard output that becomes the result. `nil` keeps all output in memory, for an owner that could not
   /// serve it from pieces.
   package var maxResultBytes: Int?
-  /// The attempt's number, if no lease identifies it.
+  /// The attempt's number, counted from 1.
   package var attempt: Int?
   /// The values of the job's `secret_env`. They are kept apart from the job, which is stored and shown.
   package var secrets: [VariableName: String] = [:]

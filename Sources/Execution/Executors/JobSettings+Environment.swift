@@ -42,4 +42,11 @@ extension JobSettings {
     return variables
   }
 
+  /// Returns the route to this node for a program that has an API key but no endpoint.
+  func route(for job: Job, _ executor: ProcessExecutor, secrets: [VariableName: String]) -> (any NodeRoute)? {
+    func has(_ name: VariableName) -> Bool {
+      secrets[name] ?? job.environment[name] ?? executor.configuration.environment[name] != nil
+    }
+    return has("HERO_SECRET") && !has("HERO_ENDPOINTS") ? nodeRoute : nil
+  }
 }

@@ -54,6 +54,7 @@ package actor JobProcess {
   private var waitsForStore = false
   private var isPaused = false
   private var outputHandler: (@Sendable ([UInt8], _ isStderr: Bool) -> Void)?
+  private var copy: OutputCopy?
   /// After `run`: what the job consumed, if its launcher could tell.
   private(set) var usage: ResourceUsage?
   /// After `run`: the processes that outlived a successful main process, and were killed.
@@ -245,6 +246,15 @@ package actor JobProcess {
   /// Before `run`: also passes all output, masked, to `handler` on the loop.
   func forwardOutput(to handler: @escaping @Sendable ([UInt8], _ isStderr: Bool) -> Void) { outputHandler = handler }
 
+  /// Before `run`: also passes all output to `copy`, beginning with the lines that the previous program left unfinished.
+  func copyOutput(_ copy: OutputCopy?) {
+    self.copy = copy
+    self.copy?.pass(stdout.unfinishedLine ?? [], isStderr: false)
+    self.copy?.pass(stderr.unfinishedLine ?? [], isStderr: true)
+  }
+
+  func finishCopy() { copy?.finish() }
+
   /// Lets large output leave memory once `spoolOutput` has stored it, and slows the job to the store's pace.
   /// - Parameter resultBytes: the size up to which standard output is still needed as the result.
   func streamOutput(resultBytes: Int) {
@@ -408,6 +418,7 @@ package actor JobProcess {
 
   private func capture(_ bytes: UnsafeRawBufferPointer, isStderr: Bool) {
     outputHandler?(Array(bytes), isStderr)
+    copy?.pass(Array(bytes), isStderr: isStderr)
     clock.noteOutput(stdout: stdout.count, stderr: stderr.count)
     if isStderr { stderr.append(bytes) } else { stdout.append(bytes) }
     outputSignal.signal()
@@ -432,6 +443,9 @@ package actor JobProcess {
   /// Returns `nil` after `close`. The exec must follow before the loop does anything else.
   func keep() -> KeptProcess? {
     guard let launcher else { return nil }
+    // The next program finds a shorter line in the capture.
+    if stdout.unfinishedLine == nil { copy?.endLine(isStderr: false) }
+    if stderr.unfinishedLine == nil { copy?.endLine(isStderr: true) }
     let stopReason: String? = if case .stopped(let reason)? = cause { reason } else { nil }
     return KeptProcess(
       launcher: launcher.keep(),

@@ -72,15 +72,25 @@ package struct OutputCapture {
 
   /// Returns at most the last `maximum` bytes as text, trimmed of white space and starting at a character boundary.
   package func end(maximum: Int = OutputCapture.explanationBytes) -> String {
-    // `tailBuffer` is contiguous with the head as long as nothing was discarded from it.
-    let isWhole = count == headCount + tailBuffer.count
-    let last = isWhole ? head.suffix(maximum) + tailBuffer : tailBuffer[...]
+    let last = latest(atLeast: maximum)
     let isCut = last.count > maximum || dropped > 0 || headCount > maximum
     let part = isCut ? Self.droppingPartialCharacter(last.suffix(maximum)) : last.suffix(maximum)
     let trimmed = part.drop(while: Self.isSpace)
     let stop = trimmed.lastIndex { !Self.isSpace($0) } ?? trimmed.startIndex - 1
     let text = String(decoding: trimmed[trimmed.startIndex..<stop + 1], as: UTF8.self)
     return isCut ? "… \(text)" : text
+  }
+
+  /// What follows the last line feed; `nil` if that is too long to be kept for certain.
+  var unfinishedLine: [UInt8]? {
+    let last = latest(atLeast: Self.explanationBytes).suffix(Self.explanationBytes)
+    if let end = last.lastIndex(of: 0x0A) { return Array(last[(end + 1)...]) }
+    return last.count == count ? Array(last) : nil
+  }
+
+  private func latest(atLeast bytes: Int) -> ArraySlice<UInt8> {
+    // `tailBuffer` is contiguous with the head as long as nothing was discarded from it.
+    count == headCount + tailBuffer.count ? head.suffix(bytes) + tailBuffer : tailBuffer[...]
   }
 
   private static func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || (0x09...0x0D).contains(byte) }

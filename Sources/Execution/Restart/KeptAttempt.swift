@@ -8,7 +8,7 @@ import Wire
 package struct KeptAttempt {
   package let job: Job
   let runner: RunnerName
-  /// `nil` if a lease identifies the attempt.
+  /// Older programs leave it out if a lease identifies the attempt.
   package let number: Int?
   let lease: WorkLease?
   /// When the guard process kills a leased job.

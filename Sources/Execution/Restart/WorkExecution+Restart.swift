@@ -39,7 +39,7 @@ extension WorkExecution {
     attempt.launch = Attempt.Launch(
       process: process, assignment: assignment, executor: executor, workspace: workspace, files: files, mask: mask,
       isKept: true)
-    register(process, of: attempt)
+    register(process, of: attempt, assignment)
     trees.retain(kept.job.codeTree)
     if let lease = kept.lease { leased[lease] = attempt }
     return attempt

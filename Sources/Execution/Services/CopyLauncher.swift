@@ -92,6 +92,9 @@ struct CopyLauncher: Sendable {
     if program.directory != nil { variables["HERO_WORKSPACE"] = workspace.path }
     if executor.configuration.runsContainers { variables["HERO_WAIT_FOR"] = WaitFor.main.rawValue }
     trees.describe(job.codeTree, workspace: workspace.path, in: &variables)
+    if credentials == nil, let route = settings.route(for: job, executor, secrets: secrets) {
+      variables.merge(await route.variables()) { $1 }
+    }
     var masked = Array(secrets.values)
     var group: ControlGroups.Group?
     do throws(UVError) {

@@ -441,5 +441,7 @@ package actor ServiceCopy {
     guard !lines.isEmpty else { return }
     let (chunk, service) = (LogChunk(replica: program.replica, stream: stream, lines: lines), logName)
     logs.assumeIsolated { $0.append(chunk, to: service) }
+    launcher.settings.outputSink?.append(
+      lines, stream, of: .service(program.service, runner: program.job.runner, replica: program.replica))
   }
 }

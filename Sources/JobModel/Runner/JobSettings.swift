@@ -34,6 +34,10 @@ public struct JobSettings: Sendable {
   public var killGrace = Duration.seconds(5)
   /// Where jobs' secrets come from; `nil` in a remote worker, which receives them with each job.
   package var secrets: (any SecretSource)?
+  /// Where a copy of all output goes; `nil` without `log.output_file`.
+  package var outputSink: (any OutputSink)?
+  /// Tells a program that has an API key of its own how to reach this node; `nil` in a remote worker.
+  package var nodeRoute: (any NodeRoute)?
   /// What children inherit of the node's environment: `PATH`, `HOME`, `LANG`, `TZ`.
   public var baseEnvironment: [VariableName: String] = ["PATH": "/usr/local/bin:/usr/bin:/bin"]
 

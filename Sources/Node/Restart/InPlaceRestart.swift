@@ -71,7 +71,7 @@ actor InPlaceRestart: NodeRestarter {
 
   /// Executes the installed program or, if that fails, the running one again.
   func execute(
-    _ server: HTTPServer, _ waits: JobWaits, _ workers: NodeWorkerAccess, _ audit: AuditLog?,
+    _ server: HTTPServer, _ waits: JobWaits, _ workers: NodeWorkerAccess, _ audit: AuditLog?, _ output: OutputFile?,
     mustStop: @Sendable () -> Bool
   )
     async -> Never
@@ -83,11 +83,13 @@ actor InPlaceRestart: NodeRestarter {
     await audit?.close()
     await registry.workKeeper.flush()
     await store.shared?.renewLease()
-    replaceProgram(sockets, await workers.certificates, mustStop: mustStop())
+    replaceProgram(sockets, await workers.certificates, output, mustStop: mustStop())
   }
 
   /// It does not suspend, so nothing changes between the snapshot and the exec.
-  private func replaceProgram(_ sockets: [ListeningSockets.Socket], _ certificates: WorkerCertificates?, mustStop: Bool)
+  private func replaceProgram(
+    _ sockets: [ListeningSockets.Socket], _ certificates: WorkerCertificates?, _ output: OutputFile?, mustStop: Bool
+  )
     -> Never
   {
     var handover = Handover(
@@ -96,6 +98,7 @@ actor InPlaceRestart: NodeRestarter {
       listeners: sockets.map { Handover.Listener(address: $0.address, socket: KeptDescriptor($0.descriptor)) },
       workerCertificates: certificates, mustStop: mustStop, work: registry.workKeeper.assumeIsolated { $0.keep() })
     (handover.report.jobs, handover.report.copies) = (handover.work.allAttempts.count, handover.work.replicas.count)
+    output?.flush()
     let variables = store.shared?.options.preferredServer.map { ["\(NodeStore.serverVariable)=\($0)"] } ?? []
     // The report stays pending, because the peers hold their calls only for that long.
     handover.report.error = handover.execute(program, adding: variables).message

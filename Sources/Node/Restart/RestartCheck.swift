@@ -46,6 +46,7 @@ package enum RestartCheck {
   ) async throws {
     _ = try configuration.makeAuthenticator(executors, createdKeys: KeyDirectory(), on: loop, logger: logger)
     _ = try AuditLog.open(configuration, on: loop)
+    _ = try OutputFile(configuration, on: loop)
     try NodeSecrets(configuration, on: loop, logger: logger).start()
     if let files = configuration.api.tls { try APICertificate(files, on: loop, logger: logger).close() }
     _ = try configuration.cluster.tls?.load(for: configuration.nodeName.rawValue)

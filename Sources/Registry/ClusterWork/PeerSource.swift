@@ -19,7 +19,7 @@ struct PeerSource: WorkSource {
 
   func fetch() async -> Assignment? {
     var assignment = Assignment(leased.record.job)
-    assignment.maxResultBytes = maxResultBytes
+    (assignment.attempt, assignment.maxResultBytes) = (leased.record.attempt, maxResultBytes)
     return assignment
   }
 

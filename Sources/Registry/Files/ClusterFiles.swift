@@ -72,7 +72,7 @@ package final class ClusterFiles: Sendable {
 
   /// The files of a running attempt; without a lease, of one that this node executes as the job's owner.
   package func attempt(of job: JobID, by lease: WorkLease?, number: Int? = nil) -> any AttemptFiles {
-    RoutedAttemptFiles(files: self, job: job, lease: lease, attempt: number)
+    RoutedAttemptFiles(files: self, job: job, lease: lease, attempt: lease == nil ? number : nil)
   }
 
   /// Finds a job that has ended.

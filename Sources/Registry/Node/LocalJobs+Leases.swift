@@ -68,7 +68,15 @@ extension LocalJobs {
       return false
     }
     let limit = 2 * local.execution.settings.maxOutputBytes
-    return try await mappingStoreErrors(await store.keep(piece, of: lease, for: silent, limit: limit))
+    guard try await mappingStoreErrors(await store.keep(piece, of: lease, for: silent, limit: limit)) else {
+      return false
+    }
+    if let sink = local.execution.settings.outputSink, var copy = UploadCopy(to: sink, of: try await record(lease.job))
+    {
+      copy.pass(piece)
+      copy.finish()
+    }
+    return true
   }
 
   /// Ends a lease, and returns once that is on disk.

@@ -11,6 +11,8 @@ package actor LeasedWork {
   /// The state machine of the lease; unrelated to a queue being on hold.
   private var hold: LeaseHold
   private var output = UploadedOutput()
+  private var copy: UploadCopy?
+  private let isResumed: Bool
   /// The number for a piece that comes without one, and whether it allows for those that an earlier owner stored.
   private var nextPiece = (number: 0, coversStore: false)
   /// What the worker has reported, if that has ended the lease.
@@ -34,8 +36,9 @@ package actor LeasedWork {
 
   init(
     _ lease: JobLease, of job: JobID, attempt: Int, timeLeft: Duration? = nil, isResumed: Bool = false,
-    store: StoreAbilities, maxOutputBytes: Int, on loop: EventLoop
+    store: StoreAbilities, maxOutputBytes: Int, copy: UploadCopy? = nil, on loop: EventLoop
   ) {
+    (self.copy, self.isResumed) = (copy, isResumed)
     self.lease = lease
     self.store = store
     self.maxOutputBytes = maxOutputBytes
@@ -96,10 +99,29 @@ package actor LeasedWork {
     changes.resumeAll()
   }
 
+  /// Copies the output that came with the worker's report, once that is recorded.
+  func copyReportedOutput() async {
+    guard copy != nil, let report else { return }
+    if let output = report.output {
+      copy?.pass(OutputPiece(number: 0, output: output))
+      return
+    }
+    // A program's standard output is not uploaded if it is all that its result says. A task's result is not output.
+    guard copy?.hasPieces == false, case .finished(let outcome) = report.end, outcome.exitStatus != nil,
+      case .success(let text) = outcome.result
+    else { return }
+    if isResumed { try? await countStoredPieces(of: job) }
+    if nextPiece.number == 0 { copy?.pass(OutputPiece(number: 0, output: JobOutput(stdout: Array(text.utf8)))) }
+  }
+
+  /// Copies the lines that have no line feed yet.
+  func finishCopy() { copy?.finish() }
+
   /// Notes that the runner has finished with this attempt: the end of the lease is on disk, or will not be written.
   func dropped(isRecorded: Bool) {
     stage = isRecorded ? .recorded : .abandoned
     hold.settle()
+    finishCopy()
     changes.resumeAll()
     outputSignal.signal()
   }
@@ -128,6 +150,8 @@ package actor LeasedWork {
     outputSignal.signal()
     // The job may have been offered to its next owner without this piece.
     if isDetached, store.embedded != nil { return nil }
+    copy?.pass(piece)
+    if stage >= .abandoned { finishCopy() }
     return replacement == nil
   }
 

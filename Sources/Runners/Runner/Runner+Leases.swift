@@ -83,7 +83,8 @@ extension Runner {
     let work = LeasedWork(
       lease, of: ticket.id, attempt: record.attempt,
       timeLeft: record.job.timeoutSeconds > 0 && lease.holder == nil ? timeLeft : nil, isResumed: isResumed,
-      store: abilities, maxOutputBytes: execution.settings.maxOutputBytes, on: loop)
+      store: abilities, maxOutputBytes: execution.settings.maxOutputBytes,
+      copy: UploadCopy(to: execution.settings.outputSink, of: record), on: loop)
     running[ticket.id]?.site = .leased(work)
     if let holder = lease.holder { events.send(.leased(work, to: holder)) }
     Task(executorPreference: loop) {
@@ -121,6 +122,7 @@ extension Runner {
       report.summary = report.summary.map { "\($0), which node \(node) resumed after a restart or takeover" }
     }
     guard await recordEnd(of: record.job.id, report) else { return false }
+    if execution.settings.outputSink != nil { await work.copyReportedOutput() }
     switch reported?.end ?? .expired {
     case .finished, .aborted: measurements.leases.add(.finished)
     case .released, .interrupted: measurements.leases.add(.released)

@@ -36,6 +36,7 @@ extension Runner {
     for (id, attempt) in running {
       guard case .running(let record) = attempt.phase else { continue }
       if let kept = attempt.local?.keep(in: attempt.slot) { attempts.append(kept) }
+      attempt.lease?.assumeIsolated { $0.finishCopy() }
       guard case .requested(let reason, let cause, let key)? = attempt.stop else { continue }
       stops.append(KeptStop(job: id, attempt: record.attempt, reason: reason, cause: cause.rawValue, key: key))
     }

@@ -10,6 +10,16 @@ struct OutputCaptureTests {
     return capture
   }
 
+  @Test(arguments: [0, 10, 5000, 1 << 20])
+  func `knows an unfinished line of less than a page, whatever it has dropped`(limit: Int) {
+    let (earlier, line) = (Array(repeating: UInt8(0x0A), count: 20_000), Array(repeating: UInt8(0x61), count: 4095))
+    #expect(capture([], limit: limit).unfinishedLine == [])
+    #expect(capture(line, limit: limit).unfinishedLine == line)
+    #expect(capture(earlier, limit: limit).unfinishedLine == [])
+    #expect(capture(earlier, line, limit: limit).unfinishedLine == line)
+    #expect(capture(earlier, line, [0x61], limit: limit).unfinishedLine == nil)
+  }
+
   @Test("text that is cut ends with a whole character, wherever the bound falls")
   func textEnd() {
     let bytes = Array("aé€😀z".utf8)

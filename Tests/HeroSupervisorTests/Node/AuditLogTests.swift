@@ -143,16 +143,23 @@ struct AuditLogTests {
         complaints.withLock { $0.append(String(decoding: line, as: UTF8.self)) }
       }
     }
-    let file = try AuditFile(path, on: loop, logger: logger)
+    let file = try LineFile("audit file", at: .file(path, mode: 0o600), on: loop, logger: logger)
     let line = Array("{\"n\":\"\(String(repeating: "x", count: 991))\"}\n".utf8)
     for _ in 0..<40 {
       file.append(line)
       await file.close()
     }
     let counts = file.statistics
-    #expect(counts.writtenLines == 16 && counts.lostLines == 24, "\(counts)")
+    // The rest of the seventeenth waits for space.
+    #expect(counts.writtenLines == 17 && counts.lostLines == 23, "\(counts)")
     #expect(complaints.withLock { $0.count } == 1)
     #expect(complaints.withLock { $0[0] }.contains("reason=\"no space left on device\""))
+    #expect(mount("tmpfs", directory.path, "tmpfs", UInt(MS_REMOUNT), "size=32k") == 0)
+    file.append(line)
+    await file.close()
+    #expect(FileManager.default.contents(atPath: path) == Data(repeatElement(line, count: 18).joined()))
+    for _ in 0..<20 { file.append(line) }
+    await file.close()
     truncate(path, off_t(3 * line.count + 10))
     file.append(line)
     await file.close()

@@ -55,6 +55,12 @@ struct LogLineTests {
       ])
   }
 
+  @Test(arguments: [(Logger.Level.error, "<3>"), (.warning, "<4>"), (.info, "<6>")])
+  func `begins with its priority for the journal`(level: Logger.Level, prefix: String) {
+    let line = LogLine(time: .now, level: level, message: "m", fields: [:])
+    #expect(line.bytes(.json, withPriority: true) == Array(prefix.utf8) + line.bytes(.json))
+  }
+
   @Test("is written once, and only from the configured level on")
   func handler() {
     let written = Mutex<[String]>([])

@@ -178,12 +178,12 @@ struct ExecutionTests {
       let text = try #require(result["success"]?.stringValue)
       for line in [
         "MINE=a b=c\né", "BOTH=job", "FROM_EXECUTOR=x", "EMPTY=", "PATH=/usr/bin:/bin", "HERO_JOB_ID=id 1",
-        "HERO_RUNNER=r", "HERO_NODE=n1", "HERO_CALLER_ID=caller", "HERO_CONTEXT_ID=context",
+        "HERO_RUNNER=r", "HERO_NODE=n1", "HERO_CALLER_ID=caller", "HERO_CONTEXT_ID=context", "HERO_ATTEMPT=1",
       ] { #expect("\n\(text)".contains("\n\(line)\n"), "\(line) is not in \(text)") }
       let names = Set(text.split(separator: "\n").compactMap { $0.split(separator: "=").first.map(String.init) })
       let known: Set = [
         "MINE", "é", "BOTH", "FROM_EXECUTOR", "EMPTY", "PATH", "HOME", "PWD", "OLDPWD", "SHLVL", "_", "HERO_JOB_ID",
-        "HERO_RUNNER", "HERO_NODE", "HERO_CALLER_ID", "HERO_CONTEXT_ID", "HERO_INSTANCE",
+        "HERO_RUNNER", "HERO_NODE", "HERO_CALLER_ID", "HERO_CONTEXT_ID", "HERO_INSTANCE", "HERO_ATTEMPT",
       ]
       #expect(names.subtracting(known) == [])
     }

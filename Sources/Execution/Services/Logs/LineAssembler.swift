@@ -42,7 +42,7 @@ extension ArraySlice<UInt8> {
   }
 
   /// Removes and returns the first line with its line feed; `nil` if there is no whole line.
-  mutating func popLogLine() -> ArraySlice<UInt8>? {
+  package mutating func popLogLine() -> ArraySlice<UInt8>? {
     guard let end = firstLineFeed else { return nil }
     defer { self = self[(end + 1)...] }
     return self[...end]

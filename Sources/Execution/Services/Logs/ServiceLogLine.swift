@@ -3,11 +3,7 @@ import JobModel
 
 /// One line of a service's log. A file holds it as `2026-01-31T12:00:00.000Z REPLICA STREAM TEXT`.
 package struct ServiceLogLine: Hashable, Sendable {
-  package enum Stream: String, Sendable {
-    case stdout, stderr
-    /// Written by the node: a start, an exit, a failed check or dropped output.
-    case event
-  }
+  package typealias Stream = LogStream
 
   package let unixMilliseconds: Int64
   package let replica: Int
