@@ -48,7 +48,10 @@ enum EntryPoint {
   /// Says what went wrong, or prints what was asked for (`--help`, `--version`), and ends the program.
   private static func end(_ error: any Error) -> Never {
     if let failure = error as? CommandFailure {
-      StandardStreams.error(failure.rendered)
+      // The journal files each line that begins with <3> as an error.
+      let prefix = StandardStreams.errorIsJournal ? "<3>" : ""
+      let lines = failure.rendered.utf8.split(separator: 0x0A, omittingEmptySubsequences: false).dropLast()
+      StandardStreams.error(lines.flatMap { Array(prefix.utf8) + $0 + [0x0A] })
       exit(failure.status.rawValue)
     }
     let code = HeroSupervisor.exitCode(for: error)
