@@ -42,6 +42,8 @@ def page(node):
     from browser import Page
 
     page = Page(f"http://{node.address}")
+    # The driver's own way takes seconds for a page of the log.
+    page.text = lambda: page.browser.execute_script("return document.body.innerText")
     try:
         page.browser.execute_cdp_cmd("Emulation.setTimezoneOverride", {"timezoneId": "Asia/Tokyo"})
         page.load()
