@@ -8,7 +8,7 @@ import signal
 from pathlib import Path
 
 from machine_checks import (
-    DATA, GROUP, SHELL, UNIT, eventually, expect, journal, must, output, processes, run_job, start_job, unit,
+    DATA, GROUP, SHELL, UNIT, eventually, expect, journal, must, output, processes, run, run_job, start_job, unit,
     use_drop_ins,
 )
 
@@ -201,7 +201,25 @@ def hidden_gpus():
     restart()
     file.write_text(json.dumps(settings))
     eventually("the warning", lambda: "no GPU device is accessible" in journal(), 60)
-    return "the journal has the warning"
+    warnings = must("journalctl", "-o", "cat", "-p", "warning", f"_SYSTEMD_INVOCATION_ID={unit('InvocationID')}")
+    ordinary = "jobs are contained by"
+    expect("no GPU device is accessible" in warnings and ordinary in journal() and ordinary not in warnings, warnings)
+    return "`journalctl -p warning` has the warning, and no ordinary line"
+
+
+def output_file():
+    """ships output with output-file.conf, to a file that confined jobs can neither read nor write"""
+    file = Path("/var/log/hero-supervisor/output.jsonl")
+    restart("output-file", trusted={"confine": False})
+    output("echo shipped", runner="default")
+    shipper = ["setpriv", "--reuid=nobody", f"--regid={UNIT}", "--clear-groups", "cat", str(file)]
+    eventually("a shipper in the group reads the line", lambda: '"shipped"' in must(*shipper), 60)
+    expect(run("runuser", "-u", "nobody", "cat", str(file))[0] != 0, "any user can read the file")
+    text = output(f"exec 2>&1; true <{file}; true >>{file}; true >{file}.1; rm -f {file}; true", runner="default")
+    expect(text.count("Permission denied") == 4, text)
+    output(f"true <{file}", "trusted", "default")
+    restart()
+    return "the group can read the file, and a confined job cannot"
 
 
 def worker():
@@ -237,6 +255,6 @@ def worker_purge():
 
 
 UNIT_CHECKS = [
-    confinement, code, declared_memory, hidden_gpus, worker, worker_purge, hardening, devices, unrestricted,
-    root_processes, other_users, code_with_drop_ins,
+    confinement, code, declared_memory, hidden_gpus, output_file, worker, worker_purge, hardening, devices,
+    unrestricted, root_processes, other_users, code_with_drop_ins,
 ]
