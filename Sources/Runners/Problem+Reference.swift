@@ -19,7 +19,7 @@ extension Problem {
     case .scheduleBlocked, .scheduleFailing, .scheduleRunsFailing, .scheduleSlow: .schedule(subject)
     case .runLost: Schedule.firing(of: JobID(trusted: subject)).map { .schedule($0.0.rawValue) } ?? .cluster
     case .serviceAccessLost, .serviceFailing, .serviceHalted, .serviceUnplaced: .service(subject)
-    case .codeFailing, .dependencyMissing, .deploymentUnfinished, .runnerStopped: .runner(subject)
+    case .codeFailing, .dependencyMissing, .deploymentUnfinished, .runnerStopped, .runnerUnavailable: .runner(subject)
     case .queueUnserved: MessageText.unplaceableJob(in: cause).map { .job($0.id) } ?? .runner(subject)
     case .jobStarving: .runner(nil)
     case .jobsFailing: .failures(runner?.rawValue ?? subject)

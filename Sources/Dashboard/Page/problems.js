@@ -11,14 +11,11 @@ const ADDRESSES = {
   runner: name => name ? runnerAddress(name) : "#/runners", failures: runner => address("jobs", {runner}),
 };
 
-/** The node refers to the whole cluster for an unavailable runner. */
-const addressOf = ({kind, subject, see}) => kind === "runner_unavailable" ? runnerAddress(subject) : ADDRESSES[see.type]?.(see.name);
-
 /** Returns the items, the worst first, and then the notes, each with the `href` to look at if there is one. */
 export async function loadProblems(params = {}) {
   try {
     const {items, omitted, notes = []} = await connection.call("cluster.attention", params);
-    const link = item => ({...item, href: addressOf(item)});
+    const link = item => ({...item, href: ADDRESSES[item.see.type]?.(item.see.name)});
     const rest = omitted ? [{kind: "omitted", text: `${omitted} more are not listed`}] : [];
     return [...items.map(link), ...rest, ...notes.map(note => ({...link(note), isNote: true}))];
   } catch (error) {
