@@ -92,11 +92,16 @@ final class LineFile: Sendable {
   func close() async { await SideThreads.state.run { self.wait(until: nil) } }
 
   /// Like `close` before the program ends or is replaced, but it blocks, and gives up on a stalled disk or reader.
-  func flush(within time: Duration) {
+  /// - Returns: whether it did not have to give up.
+  func flush(within time: Duration) -> Bool {
     wait(until: .now + time)
-    guard state.withLock({ $0.cost > 0 }) else { return }
+    guard state.withLock({ $0.cost > 0 }) else { return true }
     logger.error("lost the last lines of the \(name), because the disk or the reader is too slow")
+    return false
   }
+
+  /// Makes the next line begin with a line feed, since an earlier program may have left one unfinished.
+  func endForeignLine() { state.withLock { $0.target }.endForeignLine() }
 
   private func wait(until deadline: ContinuousClock.Instant?) {
     while state.withLock({ $0.cost > 0 }), deadline.map({ .now < $0 }) ?? true { usleep(500) }

@@ -52,6 +52,9 @@ final class LineTarget: Sendable {
     return own.st_dev == theirs.st_dev && own.st_ino == theirs.st_ino
   }
 
+  /// A file shows by itself whether that is needed.
+  func endForeignLine() { if case .standardOutput = place { unfinished.withLock { $0 = ([0x0A], status.st_size) } } }
+
   /// Writes some whole lines, and removes them from `lines`.
   /// - Returns: the file in which to continue, if this one was rotated.
   func write(_ lines: inout ArraySlice<UInt8>) throws(FileBytes.Failure) -> LineTarget? {

@@ -67,6 +67,7 @@ package actor Node {
     let logger = Logger(label: "node")
     var handover = try Handover.take()
     let (afterMove, server) = (AfterMove.take(), Reexecution.takeVariable(NodeStore.serverVariable))
+    let isOutputCut = Reexecution.takeVariable(OutputFile.cutVariable) != nil
     let program = handover.map { Reexecution(path: $0.program) } ?? .installed()
     do throws(FileBytes.Failure) { try DataDirectory.prepare(configuration.dataDirectory) } catch {
       throw CommandFailure.usage(
@@ -106,7 +107,7 @@ package actor Node {
       try reload()
     }
     let (result, leaked) = loop.runToCompletion {
-      let result = await Result.of { try await node.runUntilStopped() }
+      let result = await Result.of { try await node.runUntilStopped(isOutputCut: isOutputCut) }
       await node.audit?.close()
       await node.output?.flush()
       return result
@@ -140,12 +141,13 @@ package actor Node {
     jobRoute = PendingNodeRoute(access: Promise(on: loop))
   }
 
-  private func runUntilStopped() async throws -> Sequel {
+  private func runUntilStopped(isOutputCut: Bool) async throws -> Sequel {
     let executors = try configuration.makeExecutors(logger)
     let createdKeys = KeyDirectory()
     let auth = try configuration.makeAuthenticator(executors, createdKeys: createdKeys, on: loop, logger: logger)
     audit = try AuditLog.open(configuration, on: loop)
     output = try OutputFile(configuration, on: loop)
+    if isOutputCut { output?.file.endForeignLine() }
     loop.listeners.inherit(handover?.listeners.map { ($0.address, $0.socket.take()) } ?? [])
     if handover == nil { try await StartupWait.forAddress(configuration, on: loop, logger: logger) }
     let store = try await NodeStore.open(

@@ -7,6 +7,9 @@ import Terminal
 
 /// Writes the output of jobs and services to `log.output_file`, one JSON object for each line.
 struct OutputFile: OutputSink {
+  /// Tells the next program that a stalled reader may have a part of a line.
+  static let cutVariable = "_HERO_OUTPUT_CUT"
+
   let file: LineFile
   private let node: NodeName
 
@@ -48,5 +51,6 @@ struct OutputFile: OutputSink {
   }
 
   /// Call it before the program ends or is replaced.
-  func flush() { file.flush(within: .seconds(2)) }
+  /// - Returns: the variables for the next program.
+  @discardableResult func flush() -> [String] { file.flush(within: .seconds(2)) ? [] : ["\(Self.cutVariable)=1"] }
 }

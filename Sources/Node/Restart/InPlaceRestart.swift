@@ -98,8 +98,8 @@ actor InPlaceRestart: NodeRestarter {
       listeners: sockets.map { Handover.Listener(address: $0.address, socket: KeptDescriptor($0.descriptor)) },
       workerCertificates: certificates, mustStop: mustStop, work: registry.workKeeper.assumeIsolated { $0.keep() })
     (handover.report.jobs, handover.report.copies) = (handover.work.allAttempts.count, handover.work.replicas.count)
-    output?.flush()
-    let variables = store.shared?.options.preferredServer.map { ["\(NodeStore.serverVariable)=\($0)"] } ?? []
+    var variables = store.shared?.options.preferredServer.map { ["\(NodeStore.serverVariable)=\($0)"] } ?? []
+    variables += output?.flush() ?? []
     // The report stays pending, because the peers hold their calls only for that long.
     handover.report.error = handover.execute(program, adding: variables).message
     Self.abandon(handover.execute(.running, adding: variables), logger)
