@@ -222,6 +222,32 @@ def test_attempts_repeated_uploads_and_output_beyond_the_stores_limit(scene):
     check_lines(texts(shipped, job="large"), [f"{number:0999}" for number in range(1, 1501)])
 
 
+def test_a_worker_s_short_output_is_shipped_and_every_job_knows_its_attempt(scene):
+    """Such a worker reports a short standard output only as the job's result."""
+    n1, n2 = scene.n1, scene.n2
+    scene.cluster.runner("outside", n2, workers="remote")
+    retries = {"max_attempts": 2, "retry_on": ["failed"]}
+    command = [BINARY, "worker", "--runner", "outside"]
+    scene.sandbox.spawn("shell-worker", command, HERO_ENDPOINTS=n1.address, HERO_SECRET=KEY)
+    for runner, rsyslog in ("outside", scene.second), ("peer", scene.first), ("n2", scene.second):
+        name = f"attempt-{runner}"
+        complete(n1, name, runner, 'printf "attempt $HERO_ATTEMPT"; [ "$HERO_ATTEMPT" = 2 ]', **retries)
+        shipped = select(rsyslog.wait_for("attempt 2", job=name), job=name)
+        assert [(entry["attempt"], entry["text"]) for entry in shipped] == [(1, "attempt 1"), (2, "attempt 2")]
+    own = job("own-attempt", "n2", "printf $HERO_ATTEMPT", env_vars={"HERO_ATTEMPT": "mine"})
+    assert n2.call("job.run", job=own) == {"success": "mine"}
+
+
+def test_lines_have_a_priority_only_in_the_journal(sandbox):
+    """systemd names the journal's device and inode in `JOURNAL_STREAM`."""
+    node = single_node(sandbox, {})
+    node.start(["sh", "-c", 'JOURNAL_STREAM=$(stat -Lc %d:%i /proc/$$/fd/2) exec "$@"', "sh"]).stop()
+    lines = (sandbox.path / "n1.log").read_text().splitlines()
+    assert all(re.match(r"<6>\S+ info |<5>\S+ notice |<4>\S+ warning ", line) for line in lines) and lines
+    node.start(["env", "JOURNAL_STREAM=1:1"]).stop()
+    assert not (sandbox.path / "n1.log").read_text().splitlines()[-1].startswith("<")
+
+
 def test_sighup_reopens_the_file(scene):
     scene.flush(scene.n2, "before-sighup")
     moved = scene.files[1].rename(scene.sandbox.path / "moved")
