@@ -6,7 +6,7 @@ import time
 
 import pytest
 from harness import wait_until_linked
-from live_nodes import BINARY, ENVIRONMENT, PATIENCE, Node, Sandbox, wait_for
+from live_nodes import BINARY, ENVIRONMENT, PATIENCE, ROOT, Node, Sandbox, wait_for
 from manual import blocks
 from test_confinement import ABI
 from test_join import Machine
@@ -92,3 +92,15 @@ def test_the_nightly_restart_replaces_the_copy(nodes, sandbox):
         replace_key(n1, "restart-key", "restarts", "--scope", scope, "--runner", "default")
         assert "-32001" in fire(n1, "restart-web", status=1)
     assert starts.read_text().count("started") == 3
+
+
+def test_python_in_a_job_reaches_its_node_only_with_a_key(nodes):
+    n1, _ = nodes
+    n1.run("runner", "register", "scripts")
+    replace_key(n1, "read-key", "scripts", "--scope", "read")
+    run = ["run", "--runner", "scripts", "--env", f"PYTHONPATH={ROOT}/clients/python"]
+    assert "HERO_NODE_" not in n1.run(*run, "env")
+    script = "from hero_supervisor import Client; print(Client().call('list_runners'))"
+    run += ["--secret-env", "HERO_SECRET=read-key"]
+    assert "scripts" in n1.run(*run, "--", "python3", "-B", "-c", script)
+    assert "PRIVATE KEY" not in n1.run(*run, "env")

@@ -8,7 +8,7 @@ import os
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from .endpoints import Endpoint, named_endpoints
+from .endpoints import Endpoint, local_socket, named_endpoints
 
 log = logging.getLogger("hero_supervisor")
 
@@ -32,13 +32,21 @@ def apply(name: str | None, endpoint: str | Sequence[str] | None) -> tuple[dict[
     if name is not None and endpoint is None and named_endpoints(None, environment):
         for variable in _DISPLACED:
             environment.pop(variable, None)
-    profile = _select(name, named_endpoints(endpoint, environment), environment)
+    named = named_endpoints(endpoint, environment)
+    profile = _select(name, named, environment) or (None if named else _own_node(environment))
     if profile and profile.key:
         environment.setdefault("HERO_SECRET", profile.key)
     if profile and profile.tls_certificate and profile.tls_key:
         environment.setdefault("HERO_TLS_CERTIFICATE", profile.tls_certificate)
         environment.setdefault("HERO_TLS_KEY", profile.tls_key)
     return environment, profile
+
+
+def _own_node(environment: Mapping[str, str]) -> Profile | None:
+    """The node of the job or service that runs this program, unless its data directory is within reach."""
+    if "HERO_NODE_ENDPOINT" not in environment or local_socket(environment):
+        return None
+    return Profile([environment["HERO_NODE_ENDPOINT"]], None, environment.get("HERO_NODE_CA"), None, None)
 
 
 def _select(name: str | None, named: list[str], environment: Mapping[str, str]) -> Profile | None:

@@ -96,9 +96,8 @@ def find(
     elif key is None and environment.get("HERO_SECRET"):
         key = _keys.from_value(environment["HERO_SECRET"], "HERO_SECRET")
     if not texts:
-        socket = os.path.join(directory, "api.sock")
-        if os.path.exists(socket) or os.path.exists(key_file):
-            texts = [f"unix:{socket}"]
+        if socket := local_socket(environment):
+            texts = [socket]
         elif key:
             raise ValueError(
                 f"the key is not sent to {DEFAULT_ENDPOINT}, where any local user could listen, "
@@ -111,6 +110,12 @@ def find(
         key = _keys.from_file(key_file)
     # A header cannot carry control characters.
     return endpoints, "".join(character for character in key or "" if character >= " " and character != "\x7f") or None
+
+
+def local_socket(environment: Mapping[str, str]) -> Optional[str]:
+    """The local node's socket as an endpoint, or `None` if the data directory shows no sign of a node."""
+    socket, key_file = (os.path.join(_data_directory(environment), name) for name in ("api.sock", "admin.secret"))
+    return f"unix:{socket}" if os.path.exists(socket) or os.path.exists(key_file) else None
 
 
 def _data_directory(environment: Mapping[str, str]) -> str:
