@@ -173,7 +173,9 @@ extension FileTables {
 
   package func chunks(_ names: [String], ofSet id: String) async throws(JobStoreError) -> [[UInt8]]? {
     func query(_ column: String) -> FileStatement {
-      let source = "@file_uses JOIN @file_chunks USING (hash) WHERE hash IN (\(sql.list)) AND file_set = $2"
+      // PostgreSQL's statistics lack a new set, so a join would read all of the set's rows for each batch.
+      let isInSet = "(SELECT count(*) FROM @file_uses WHERE file_set = $2 AND hash = c.hash) > 0"
+      let source = "@file_chunks AS c WHERE hash IN (\(sql.list)) AND \(isInSet)"
       return FileStatement("SELECT hash, \(column) FROM \(source)", .texts(names), .text(id))
     }
     guard names.allSatisfy(Chunk.isName) else { return nil }

@@ -299,3 +299,21 @@ def test_a_new_runner_does_not_inherit_the_code_of_a_removed_one(project):
     settled(node, "register_runner", name=project.name, queue=project.name)
     assert project.run('echo "$A$HERO_CODE"') == "\n"
     assert error_code(node, "runner.rollback", name=project.name) == -32003
+
+
+def test_a_set_that_the_statistics_lack_is_not_scanned_for_each_batch(sandbox, new_store):
+    store = new_store("postgres")
+    url, [node] = store["postgres"]["url"], Cluster(sandbox, store, 1).nodes
+    project, count = Project(node, "large"), 1000
+    project.write({f"{number}.txt": f"{number:016000}" for number in range(count)})
+    sql(url, "ALTER TABLE hero_file_uses SET (autovacuum_enabled = off)")
+    project.define().apply()
+    sql(url, "ANALYZE hero_file_uses, hero_file_chunks")
+    project.write(version="2")
+    project.apply()
+    node.stop()
+    # A session reports its statistics when it ends, at the latest.
+    sessions = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database()"
+    wait_for("the sessions to end", lambda: sql(url, sessions) == "1")
+    read = int(sql(url, "SELECT sum(idx_tup_read) FROM pg_stat_user_indexes WHERE relname = 'hero_file_uses'"))
+    assert 2 * count < read < 15 * count
