@@ -22,7 +22,7 @@ extension NodeConnection {
   }
 
   static func isTemporary(_ failure: CommandFailure) -> Bool {
-    failure.status == .unreachable || failure.code == ErrorCode.unavailable
+    failure.status == .unreachable || failure.isTransient
   }
 
   /// Calls a method that is safe to repeat, retrying for long enough to outlast a node's restart.

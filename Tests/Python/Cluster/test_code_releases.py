@@ -1,13 +1,16 @@
 """A runner's variables and code reach its jobs and services, on every node."""
 
 import contextlib
+import http.server
+import json
 import re
 import sqlite3
+import threading
 
 import pytest
 from code_project import IDLE, Project, trees
 from harness import SHORTEST_DELAYS, Cluster, error_code, problems, settled, sql, submit
-from live_nodes import STORES, Sandbox, job, wait_for
+from live_nodes import KEY, STORES, Sandbox, job, wait_for
 from service_probes import wait_for_state
 
 on_sqlite = pytest.mark.parametrize("cluster", ["sqlite"], indirect=True)
@@ -234,6 +237,36 @@ def test_a_refused_update_changes_no_variable(project):
     large = {"require": [f"b{n}{'x' * 61}" for n in range(8)], "env_vars": {"A": "2"}}
     assert "1 KiB" in str(project.node.respond("runner.update", {"name": project.name} | large)["error"])
     assert project.settings()["release"] == before["release"]
+
+
+@on_sqlite
+def test_apply_outlasts_an_owner_that_is_not_yet_known_to_have_failed(project):
+    """A proxy refuses the first call of each step, as a node does between its peer's death and the takeover."""
+    node, refused = project.node, set()
+
+    class Proxy(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            call = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+            step = call["method"] == "runner.deploy" and re.search("prepare|migrate", str(call["params"]))[0]
+            if step and step not in refused:
+                refused.add(step)
+                error = {"code": -32005, "message": "Cannot reach n2"}
+                body = json.dumps({"jsonrpc": "2.0", "id": call["id"], "error": error}).encode()
+            else:
+                body = node.http("POST", "/", json.dumps(call), KEY)[1].encode()
+            self.send_response(200)
+            self.send_header("Content-Length", str(len(body)))
+            self.send_header("Connection", "close")
+            self.end_headers()
+            self.wfile.write(body)
+
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Proxy) as server:
+        threading.Thread(target=server.serve_forever, args=[0.05]).start()
+        try:
+            project.define({"before_update": "true"}).apply(f"--endpoint=127.0.0.1:{server.server_port}")
+        finally:
+            server.shutdown()
+    assert refused == {"prepare", "migrate"} and project.run("cat version") == "1"
 
 
 @on_sqlite
