@@ -53,6 +53,19 @@ extension ClientError {
     }
   }
 
+  /// Whether the connection ended during the TLS handshake, as when a load balancer has no node, or gives up on one.
+  var isDroppedHandshake: Bool {
+    switch self {
+    case .notSecured(_, .truncated), .notSecured(_, .transport): true
+    default: false
+    }
+  }
+
+  /// Whether the same request may succeed later at the same endpoints.
+  func mayPass(isSafe: Bool) -> Bool {
+    if case .notSecured = self { isDroppedHandshake } else { allowsFailover(isSafe: isSafe) }
+  }
+
   /// Whether the request was sent but no node responded. A proxy reports this as 502 or 504.
   var isLoss: Bool {
     switch self {

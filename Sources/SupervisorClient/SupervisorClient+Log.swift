@@ -86,8 +86,7 @@ extension SupervisorClient {
       } catch {
         let limit = deadline ?? .now + Self.logPatience
         deadline = limit
-        if case .notSecured = error { throw error }
-        guard error.allowsFailover(isSafe: true), ContinuousClock.now < limit else { throw error }
+        guard error.mayPass(isSafe: true), ContinuousClock.now < limit else { throw error }
         guard (try? await loop.sleep(for: .milliseconds(500))) != nil else { throw .cancelled }
       }
     }

@@ -43,8 +43,7 @@ extension SupervisorClient {
 
   private static func outage(in outcome: Result<Answer, ClientError>, of method: String, isSafe: Bool) -> ClientError? {
     switch outcome {
-    case .failure(.notSecured): return nil
-    case .failure(let error): return error.allowsFailover(isSafe: isSafe) ? error : nil
+    case .failure(let error): return error.mayPass(isSafe: isSafe) ? error : nil
     case .success(let answer):
       // These succeed as calls, with an error for each job that was not accepted.
       return method == "jobs.submit" || method == "jobs.start" ? outage(among: answer.result) : nil

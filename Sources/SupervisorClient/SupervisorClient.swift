@@ -91,7 +91,8 @@ public actor SupervisorClient {
   /// If connecting or the TLS handshake fails, the client tries the next endpoint at once. Only idempotent methods
   /// (`MethodSets`) also fail over when the connection is lost in flight, the node cannot reach the owner or is
   /// unavailable (JSON-RPC -32005, -32009, HTTP 503), or a proxy fails (502, 504). They also go to the next endpoint
-  /// after `Limits.hedgeDelay` of silence; the first response wins. Each endpoint is tried once.
+  /// after `Limits.hedgeDelay` of silence; the first response wins. Each endpoint is tried once, or up to three times
+  /// if a connection ends during the TLS handshake.
   ///
   /// `job.run` and `job.result` wait as long as their job takes, even if nodes are lost (`JobWait`), and have no idle
   /// timeout. In a long poll such as `events.list`, the `wait_seconds` parameter extends the idle timeout by that much.
@@ -137,11 +138,10 @@ public actor SupervisorClient {
     let isSingleJob =
       limits.failsOverSingleJobs && method == "jobs.submit" && params["atomic"]?.boolValue == nil
       && params["jobs"]?.arrayValue?.count == 1
-    for _ in 0..<5 {
+    for tries in 1...5 {
       do throws(ClientError) { return try await send(request, id: id, isSingleJob: isSingleJob) } catch {
-        guard let pause = limits.pauseAfterRefusal(error), (try? await loop.sleep(for: pause)) != nil else {
-          throw error
-        }
+        let pause = error.isDroppedHandshake && tries < 3 ? .milliseconds(100) : limits.pauseAfterRefusal(error)
+        guard let pause, (try? await loop.sleep(for: pause)) != nil else { throw error }
       }
     }
     return try await send(request, id: id, isSingleJob: isSingleJob)

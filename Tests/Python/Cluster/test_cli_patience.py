@@ -1,5 +1,8 @@
 """Client commands while the database or the node is down."""
 
+import socketserver
+import threading
+
 from database import outage
 from harness import ENDLESS_LEASE, Cluster, settled, sql, with_lease
 from live_nodes import BINARY, KEY, PATIENCE, job, wait_for
@@ -72,3 +75,22 @@ def test_patience_outlasts_the_database_and_the_node(sandbox, new_store):
     Command(node, "down", *status, "--patience", "2s").expect(UNREACHABLE)
     cluster.start(node)
     waiting.expect(0, "completed")
+
+
+def test_a_dropped_tls_handshake_counts_as_an_outage(sandbox):
+    """A load balancer that passes TLS through does this while it has no node."""
+    dropped = []
+
+    class Balancer(socketserver.BaseRequestHandler):
+        def handle(self):
+            dropped.append(self.request.recv(65536))
+
+    with socketserver.TCPServer(("127.0.0.1", 0), Balancer) as server:
+        threading.Thread(target=server.serve_forever, args=[0.05], daemon=True).start()
+        command = [BINARY, "rpc", "list_runners", f"--endpoint=https://127.0.0.1:{server.server_address[1]}"]
+        impatient = sandbox.spawn("impatient", command, HERO_SECRET=KEY)
+        assert (impatient.wait(PATIENCE), len(dropped)) == (UNREACHABLE, 3)
+        patient = sandbox.spawn("patient", [*command, "--patience=10m"], HERO_SECRET=KEY)
+        wait_for("further tries", lambda: len(dropped) > 12 or patient.poll() is not None)
+        assert patient.poll() is None
+        server.shutdown()
