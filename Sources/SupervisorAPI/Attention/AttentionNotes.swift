@@ -55,6 +55,26 @@ extension SupervisorAPI {
     return notes
   }
 
+  /// The services that run another release than their runner's jobs, as after `service rollback`.
+  func notesOnReleases(_ grant: Grant) -> [AttentionItem] {
+    let found = registry.overrides.services.all.filter { service in
+      guard service.shouldRun, grant.allows(service.runner),
+        let deployment = registry.overrides.deployments[service.runner]
+      else { return false }
+      let program = service.current.program
+      return deployment.next == nil && program.release?.id != deployment.current.share(of: program)?.id
+    }
+    guard let first = found.first else { return [] }
+    let subject = found.count == 1 ? "Service \(first.name) has" : "\(found.count) services have"
+    return [
+      AttentionItem(
+        kind: "release_differs", subject: found.count == 1 ? first.name.rawValue : "",
+        text: "\(subject) another release than the runner's jobs",
+        detail: (found.count == 1 ? "" : "\(AttentionItem.some(of: found.map(\.name))). ")
+          + "Apply the file again, or run `runner rollback \(first.runner)`.", see: .service(first.name.rawValue))
+    ]
+  }
+
   /// Revoked keys without an expiry keep their names for ever, so as a problem this could never end.
   func noteOnKeyNames() async -> AttentionItem? {
     guard let count = await records?.map.count(of: CreatedKey.kind),
