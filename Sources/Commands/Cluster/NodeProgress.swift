@@ -85,8 +85,7 @@ final class NodeProgress {
         show(status)
         try? await connection.loop.sleep(for: pause)
       } catch {
-        let isTransient = error.code == ErrorCode.unreachable || error.code == ErrorCode.unavailable
-        guard isTransient, lastResponse.duration(to: .now) < Self.patience else { throw error }
+        guard error.isTransient, lastResponse.duration(to: .now) < Self.patience else { throw error }
         try? await connection.loop.sleep(for: .milliseconds(500))
       }
     }

@@ -49,10 +49,8 @@ struct CodeSource {
         ignoredPaths: GitIgnores.paths)
       let (files, withheld) = try CodeScan.run(filter, limits: limits)
       if !withheld.isEmpty {
-        let names =
-          withheld.prefix(10).joined(separator: ", ") + (withheld.count > 10 ? " and \(withheld.count - 10) more" : "")
         StandardStreams.error(
-          "note: the code of runner \(runner) leaves out what may hold keys: \(names); "
+          "note: the code of runner \(runner) leaves out what may hold keys: \(listing(withheld, atMost: 10)); "
             + "name such a file in code.include to send it, or in code.exclude to silence this\n")
       }
       return files

@@ -97,8 +97,7 @@ struct DeploymentProgress {
       ("ready", "ready on"), ("preparing", "preparing on"), ("waiting", "waiting for"), ("absent", "left for later:"),
     ].compactMap { state, words -> String? in
       let names = nodes.filter { $0[cell: "state"] == state }.map { $0[cell: "node"] }
-      let rest = names.count > 10 ? " and \(names.count - 10) more" : ""
-      return names.isEmpty ? nil : "\(words) \(names.prefix(10).joined(separator: ", "))\(rest)"
+      return names.isEmpty ? nil : "\(words) \(listing(names, atMost: 10))"
     }
     return "release \(status[cell: "release"]) is \(groups.joined(separator: "; "))"
   }

@@ -36,6 +36,9 @@ extension CommandFailure {
     }
   }
 
+  /// Whether a node responded that a failover or an overload is in the way.
+  var isTransient: Bool { code == ErrorCode.unreachable || code == ErrorCode.unavailable }
+
   /// Says what a local node waits for before it listens at one of these endpoints; `nil` if none is starting.
   static func startupStatus(at endpoints: [String]) -> String? {
     let directories = endpoints.filter { $0.hasPrefix("unix:") && $0.hasSuffix("/api.sock") }.map {

@@ -199,7 +199,6 @@ struct AppliedChanges {
   }
 
   private static func names(_ changes: [JSON], atMost limit: Int = 10) -> String {
-    let rest = changes.count > limit ? " and \(changes.count - limit) more" : ""
-    return changes.prefix(limit).map { name($0).rawValue }.joined(separator: ", ") + rest
+    listing(changes.map { name($0).rawValue }, atMost: limit)
   }
 }

@@ -5,8 +5,6 @@ import Terminal
 
 /// Tells the author of a file which jobs a timeout will kill that the file does not mention.
 enum DefaultTimeouts {
-  private static let maximumNames = 5
-
   /// - Parameters:
   ///   - changes: those of `config.apply`.
   ///   - runners: the entries of the file.
@@ -22,9 +20,8 @@ enum DefaultTimeouts {
       guard let seconds = await limit(of: runner.rawValue, written: written[runner], on: node), seconds > 0 else {
         continue
       }
-      let rest = names.count > maximumNames ? " and \(names.count - maximumNames) more" : ""
       let text =
-        "\(names.prefix(maximumNames).joined(separator: ", "))\(rest): a job without a timeout is killed after "
+        "\(listing(names, atMost: 5)): a job without a timeout is killed after "
         + "\(TimeoutText.text(seconds)), the default of runner \(runner.rawValue); change it with timeout"
       StandardStreams.error("note: \(text.printable())\n")
     }

@@ -58,7 +58,5 @@ enum FileCheck {
       ]
   }
 
-  private static func list(_ names: [String]) -> String {
-    names.prefix(10).joined(separator: ", ") + (names.count > 10 ? " and \(names.count - 10) more" : "")
-  }
+  private static func list(_ names: [String]) -> String { listing(names, atMost: 10) }
 }

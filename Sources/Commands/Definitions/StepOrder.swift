@@ -4,8 +4,6 @@ import Terminal
 
 /// Turns `sequential`, and the order of a list, into the dependencies of steps, so a node sees only ordinary steps.
 enum StepOrder {
-  private static let maximumNames = 20
-
   /// Returns a pipeline or template without `sequential`, and warns if a list will not run as it is written.
   /// - Parameters:
   ///   - subject: how a warning begins, after the file's name.
@@ -49,8 +47,5 @@ enum StepOrder {
       + "; add sequential: true to run the steps in order, or sequential: false to keep this"
   }
 
-  static func names(_ steps: [String]) -> String {
-    steps.prefix(maximumNames).map { quoted($0) }.joined(separator: ", ")
-      + (steps.count > maximumNames ? " and \(steps.count - maximumNames) more" : "")
-  }
+  static func names(_ steps: [String]) -> String { listing(steps.map { quoted($0) }, atMost: 20) }
 }

@@ -143,11 +143,6 @@ struct JobGroup: Sendable {
   }
 }
 
-extension CommandFailure {
-  /// Whether a node responded that a failover or an overload is in the way.
-  var isTransient: Bool { code == ErrorCode.unreachable || code == ErrorCode.unavailable }
-}
-
 extension NodeConnection {
   /// Runs a command that takes one job, and explains its failure if `id` is the context of an array or a pipeline.
   /// - Parameter namesGaps: whether the explanation also says how many members are missing.

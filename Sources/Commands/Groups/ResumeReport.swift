@@ -69,7 +69,6 @@ struct ResumeReport {
 extension JobGraph.Run {
   /// Lists the first of some steps by their names.
   func names(_ ids: [JobID]) -> String {
-    let shown = ids.prefix(20).map { String($0.rawValue.trimmingPrefix("\(prefix).")) }
-    return shown.joined(separator: ", ") + (ids.count > shown.count ? " and \(ids.count - shown.count) more" : "")
+    listing(ids.map { String($0.rawValue.trimmingPrefix("\(prefix).")) }, atMost: 20)
   }
 }

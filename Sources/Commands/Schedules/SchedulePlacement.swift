@@ -38,8 +38,7 @@ enum SchedulePlacement {
       let labels = NodeLabels(member["labels"]?.elements.map(\.cell) ?? [])
       return terms.allSatisfy { $0.isMet(by: labels) }
     }
-    var names = fitting.prefix(namedNodes).map { $0[cell: "name"] }.joined(separator: ", ")
-    if fitting.count > namedNodes { names += " and \(fitting.count - namedNodes) more" }
+    let names = listing(fitting.map { $0[cell: "name"] }, atMost: namedNodes)
     if terms.isEmpty { return "may run on any node (\(names)); to pin them, have the runner require node=NAME" }
     let required = terms.map(\.text).joined(separator: ", ")
     return fitting.isEmpty ? "cannot run: no node matches \(required)" : "run only on \(names) (require \(required))"

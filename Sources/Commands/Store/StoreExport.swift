@@ -124,6 +124,3 @@ struct StoreExport: AsyncParsableCommand {
       wasComplete ? "\(output) is already complete, with \(count)\n" : "exported \(count) to \(output)\n")
   }
 }
-
-/// Formats a number with its noun in singular or plural: `1 job`, `2 jobs`.
-func counted(_ number: Int, _ noun: String) -> String { "\(number) \(noun)\(number == 1 ? "" : "s")" }
