@@ -10,6 +10,9 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 SWIFT_TABLE = ROOT / "Tests/swift-tests.toml"
 SWIFT = tomllib.loads(SWIFT_TABLE.read_text())
+# `swift test` locks the build directory, so only one could run at a time.
+BUNDLE = ROOT / ".build/debug/hero-supervisorPackageTests.xctest"
+BUNDLE_COMMAND = [BUNDLE, "--testing-library", "swift-testing"]
 CLIENT = "Tests/Python/Client"
 CORE = "Tests/Python/Cluster/test_core_methods.py"
 

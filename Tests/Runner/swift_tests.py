@@ -11,11 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 import pytest
-from parts import ROOT, SWIFT, is_listed, part_of
-
-# `swift test` locks the build directory, so only one could run at a time.
-BUNDLE = ROOT / ".build/debug/hero-supervisorPackageTests.xctest"
-COMMAND = [BUNDLE, "--testing-library", "swift-testing"]
+from parts import BUNDLE, BUNDLE_COMMAND, ROOT, SWIFT, is_listed, part_of
 
 
 @dataclass
@@ -93,7 +89,7 @@ class Suite:
             # A pipe would stay open as long as any process that a test has left behind.
             with log.open("wb") as output:
                 process = subprocess.Popen(
-                    [*COMMAND, *options],
+                    [*BUNDLE_COMMAND, *options],
                     cwd=ROOT,
                     env=environment,
                     stdin=subprocess.DEVNULL,
@@ -149,7 +145,7 @@ class SwiftTests(pytest.File):
     def collect(self):
         if not BUNDLE.exists():
             raise self.CollectError("the Swift tests are not built; run scripts/compile --build-tests")
-        listed = subprocess.check_output([*COMMAND, "--list-tests"], text=True).splitlines()
+        listed = subprocess.check_output([*BUNDLE_COMMAND, "--list-tests"], text=True).splitlines()
         functions = [without_location(line) for line in listed]
         lines = (ROOT / "Tests/seeds.txt").read_text().splitlines()
         seeds = [line.split(maxsplit=1) for line in lines if line and not line.startswith("#")]
