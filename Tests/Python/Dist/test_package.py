@@ -39,7 +39,7 @@ def test_the_manual_names_the_libraries_that_the_tarball_lacks(binary):
     bundled = {path.name for path in (binary.parents[1] / "lib/hero-supervisor").iterdir()}
     lacking = set(run("patchelf", "--print-needed", binary).split()) - bundled
     owners = run("dpkg-query", "--search", *(f"*-linux-gnu/{name}" for name in lacking))
-    row = re.search(r"\| Every node .*", (ROOT / "docs/operations/install.md").read_text())[0]
+    row = re.search(r"\| Every node .*", (ROOT / "docs/reference/systems.md").read_text())[0]
     assert {line.split(":")[0] for line in owners.splitlines()} == {"libc6", "libgcc-s1", *re.findall("`(.*?)`", row)}
 
 
