@@ -491,7 +491,8 @@ def validate(text):
 def examples():
     """Yields the path and text of each file for `apply` and each pipeline in the manual and the examples."""
     for path in sorted(ROOT.glob("examples/**/*.yaml")):
-        yield path, path.read_text()
+        if path != ROOT / "examples/snakemake/hero/config.yaml":  # Snakemake reads this profile.
+            yield path, path.read_text()
     for path in sorted([ROOT / "README.md", *ROOT.glob("docs/**/*.md"), *ROOT.glob("examples/**/*.md")]):
         for text in re.findall(r"^```yaml.*?\n(.*?)^```", path.read_text(), re.M | re.S):
             if re.search("^(steps|schedules|services|templates|runners|webhooks|runner_defaults):", text, re.M):
