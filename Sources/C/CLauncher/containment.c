@@ -80,27 +80,38 @@ enum step restrict_process(const struct order *order) {
   return 0;
 }
 
-/* Returns whether `child` is still a child of `parent`; its PID may have been reused. */
-static int is_child(pid_t child, pid_t parent) {
+/* A process's relations, and the clock tick of its start, which tells it from a later process with the same PID. */
+struct lineage {
+  pid_t parent, group;
+  unsigned long long start;
+};
+
+/* Parses proc_pid_stat(5). The parent is 0 if the process is gone. */
+static struct lineage read_lineage(pid_t process) {
+  struct lineage found, gone = {0};
   char path[64], text[512];
-  snprintf(path, sizeof path, "/proc/%d/stat", child);
+  snprintf(path, sizeof path, "/proc/%d/stat", process);
   int file = open(path, O_RDONLY | O_CLOEXEC);
-  if (file < 0) return 0;
+  if (file < 0) return gone;
   ssize_t size = read(file, text, sizeof text - 1);
   close(file);
-  if (size <= 0) return 0;
+  if (size <= 0) return gone;
   text[size] = 0;
   /* The command name in parentheses may contain any character. The state and the parent's PID follow it. */
   char *name_end = strrchr(text, ')');
-  int found = 0;
-  return name_end && sscanf(name_end + 1, " %*c %d", &found) == 1 && found == parent;
+  const char *format = " %*c %d %d %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %llu";
+  return name_end && sscanf(name_end + 1, format, &found.parent, &found.group, &found.start) == 3 ? found : gone;
 }
 
-/* Signals a process through a pidfd, because its parent may reap it and free its PID at any time. */
-static void signal_descendant(pid_t child, pid_t parent, int number) {
+/* Signals a process that still has this parent or start. It uses a pidfd, because the parent may reap the process and
+   free its PID at any time. */
+static void signal_descendant(pid_t child, struct lineage known, int number) {
   int process = syscall(SYS_pidfd_open, child, 0);
   if (process < 0) return;
-  if (is_child(child, parent)) syscall(SYS_pidfd_send_signal, process, number, 0, 0);
+  struct lineage now = read_lineage(child);
+  if (now.parent && (now.parent == known.parent || (known.start && now.start == known.start))) {
+    syscall(SYS_pidfd_send_signal, process, number, 0, 0);
+  }
   close(process);
 }
 
@@ -123,7 +134,7 @@ static void kill_children(pid_t process, int generations) {
     if (generations > 1) kill_children(child, generations - 1);
     /* Only this process reaps its children, so their PIDs cannot have been reused. */
     if (process == getpid()) kill(child, SIGKILL);
-    else signal_descendant(child, process, SIGKILL);
+    else signal_descendant(child, (struct lineage){.parent = process}, SIGKILL);
   }
 }
 
@@ -151,8 +162,12 @@ void terminate_other_groups(pid_t group, int number) {
   static struct descendant list[MOST_DESCENDANTS];
   int count = list_children(getpid(), list, 0);
   for (int i = 0; i < count; i++) count = list_children(list[i].process, list, count);
-  /* Children come first, because a parent that exits leaves them to this process. */
-  while (count-- > 0) {
-    if (getpgid(list[count].process) != group) signal_descendant(list[count].process, list[count].parent, number);
+  /* A parent that exits leaves its children to another process, so all are identified before the first signal. */
+  static struct lineage lineages[MOST_DESCENDANTS];
+  for (int i = 0; i < count; i++) lineages[i] = read_lineage(list[i].process);
+  /* Parents come first. Otherwise a shell could see its command end, and run the next one before it gets the signal. */
+  for (int i = 0; i < count; i++) {
+    if (lineages[i].parent != list[i].parent || lineages[i].group == group) continue;
+    signal_descendant(list[i].process, lineages[i], number);
   }
 }

@@ -39,6 +39,16 @@ def test_every_process_gets_the_grace_period(node):
     assert node.cli("job", "logs", "--follow", "j", check=False).stdout.count("saved") == 3
 
 
+def test_a_script_in_its_own_session_does_not_continue_after_a_stop(node):
+    # The idle children lengthen the time between the signals to the script's command and to the script.
+    inner = "trap 'echo stopped; exit' TERM; for i in $(seq 200); do sleep 600 & done; sh -c \"$WORK\"; echo continued"
+    variables = {"INNER": inner, "WORK": "echo ready; exec sleep 600"}
+    node.call("jobs.submit", jobs=[job("session", "r", 'setsid sh -c "$INNER" & wait', env_vars=variables)])
+    wait_for("the command", lambda: "ready" in node.cli("job", "logs", "session").stdout)
+    node.call("job.stop", job_id="session")
+    assert node.cli("job", "logs", "--follow", "session", check=False).stdout == "ready\nstopped\n"
+
+
 @pytest.mark.parametrize("line", ["/missing/sh -e", "/usr/bin/env missing", "/bin/bash -eu", "/usr/bin/env -S sh -e"])
 def test_a_script_gets_its_arguments(node, line):
     script = job(line, "r", f'#!{line}\nprintf "<%s>" "$@"', args=["a b", "-c", ""])
