@@ -25,6 +25,18 @@ func readDeployment(_ bytes: [UInt8]) -> Bool {
   return true
 }
 
+/// What nodes note beside a service or a schedule.
+func readNote(_ bytes: [UInt8]) -> Bool {
+  let (site, run) = (try? ServiceSite(wireBytes: bytes), try? LeftoverRun(wireBytes: bytes))
+  let placement = PlacementOverride(body: bytes)
+  if let site { precondition((try? ServiceSite(wireBytes: site.wireBytes)) == site, "\(site)") }
+  if let run {
+    precondition((try? LeftoverRun(wireBytes: run.wireBytes))?.leftovers.note == run.leftovers.note, "\(run)")
+  }
+  if let placement { precondition(PlacementOverride(body: placement.body) == placement, "\(placement)") }
+  return site != nil || run != nil || placement != nil
+}
+
 func readTemplate(_ bytes: [UInt8]) -> Bool {
   guard let template = Template(record(.template, bytes)) else { return false }
   precondition(Template(record(.template, template.body))?.outline == template.outline, "\(template)")
