@@ -2,9 +2,9 @@
 
 import Gossip
 import JSONRPC
-import JobModel
 
 @testable import Catalog
+@testable import JobModel
 @testable import Webhooks
 
 private func record(_ kind: RecordKind, _ body: [UInt8]) -> Record {
