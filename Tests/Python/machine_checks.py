@@ -209,6 +209,7 @@ started = []
 try:
     while len(started) < 100: started.append(subprocess.Popen(["sleep", "100"]))
 except OSError as error: print(len(started) + 1, error.strerror)
+for child in started: child.kill(); child.wait()
 """
     text = output(script, "processes")
     expect(text == "20 Resource temporarily unavailable", text)
