@@ -141,19 +141,40 @@ enum step restrict_process(const struct order *order);
 /* Sets the limit of processes; `restrict_process` does so where there is no sandbox. Returns -1 with errno set. */
 int limit_processes(const struct order *order);
 
-/* Kills this process's children and, from the third round on, deeper descendants too. */
-void kill_descendants(int round);
-/* Sends a signal to this process's descendants outside the process group `group`, or to all of them if that is 0. */
-void terminate_other_groups(pid_t group, int number);
+/* descendants.c */
+
+/* A part of proc_pid_stat(5). The clock tick of its start tells a process from a later one with the same PID. */
+struct process {
+  char name[NAME_SIZE], state;
+  pid_t parent, group;
+  unsigned long cpu_ticks;
+  long threads;
+  unsigned long long start;
+  int blocks_all; /* every signal that can be blocked */
+};
 
 struct descendant {
   pid_t process, parent;
+  /* As in `struct process`. Only `list_other_groups` sets them. */
+  unsigned long long start;
+  int blocks_all;
 };
 /* Bounds the search in a job that keeps forking. Processes beyond it are killed after the grace period. */
 enum { MOST_DESCENDANTS = 8192 };
 
+/* Reads the start of a file in /proc/PID and terminates it. Returns its size, which is 0 on failure. */
+size_t read_entry(pid_t process, const char *name, char *text, size_t capacity);
+/* Returns 0 if the process is gone. */
+int read_process(pid_t id, struct process *process);
 /* Appends the children of all threads of `parent`, and returns the new count. */
 int list_children(pid_t parent, struct descendant *list, int count);
+/* Lists this process's descendants outside the process group `group`, or all of them if that is 0.
+   Parents precede their children. Returns the count. */
+int list_other_groups(pid_t group, struct descendant *list);
+/* Signals a process that still has this parent or start. */
+void signal_descendant(struct descendant known, int number);
+/* Kills this process's children and, from the third round on, deeper descendants too. */
+void kill_descendants(int round);
 
 /* leftovers.c */
 

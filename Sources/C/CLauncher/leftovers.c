@@ -5,8 +5,6 @@
 #define _GNU_SOURCE
 #include "launcher.h"
 
-#include <fcntl.h>
-#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -17,45 +15,12 @@ enum { GRACE = 100, GRACE_LIMIT = 3000 };
 /* The name of a process has at most 15 bytes (proc_pid_comm(5)). */
 static const char *const key_agents[] = {"ssh-agent", "gpg-agent", "dirmngr", "keyboxd"};
 
-struct process {
-  char name[NAME_SIZE], state;
-  unsigned long cpu_ticks;
-  long threads;
-};
-
 struct survey {
   struct leftovers found;
   uint64_t cpu_ticks;
   /* Whether a process would continue if the machine were idle, and whether one has exited during the survey. */
   int is_held_up, has_changed, has_helpers;
 };
-
-/* Reads the start of a file in /proc/PID and terminates it. Returns its size, which is 0 on failure. */
-static size_t read_entry(pid_t process, const char *name, char *text, size_t capacity) {
-  char path[64];
-  snprintf(path, sizeof path, "/proc/%d/%s", process, name);
-  int file = open(path, O_RDONLY | O_CLOEXEC);
-  ssize_t size = file < 0 ? 0 : read(file, text, capacity - 1);
-  if (file >= 0) close(file);
-  if (size < 0) size = 0;
-  text[size] = 0;
-  return size;
-}
-
-/* Parses proc_pid_stat(5). Returns 0 if the process is gone. */
-static int read_process(pid_t id, struct process *process) {
-  char text[512];
-  read_entry(id, "stat", text, sizeof text);
-  /* The name in parentheses may contain any character. */
-  char *start = strchr(text, '('), *end = strrchr(text, ')');
-  unsigned long user, system;
-  const char *format = " %c %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %lu %lu %*s %*s %*s %*s %ld";
-  if (!start || !end || sscanf(end + 1, format, &process->state, &user, &system, &process->threads) != 4) return 0;
-  process->cpu_ticks = user + system;
-  *end = 0;
-  strncpy(process->name, start + 1, NAME_SIZE - 1);
-  return 1;
-}
 
 /* Whether ssh only holds a connection open: as a master, or with -N or -W, which run no remote command. */
 static int is_idle_ssh(pid_t id) {
@@ -100,7 +65,7 @@ static void survey_descendants(struct survey *survey) {
   pid_t self = getpid();
   for (int i = 0, count = list_children(self, list, 0); i < count; i++) {
     pid_t id = list[i].process;
-    struct process process = {0};
+    struct process process;
     /* A main thread that has exited before the others is shown as a zombie too. */
     if (!read_process(id, &process) || (process.state == 'Z' && process.threads <= 1)) {
       /* Its children have moved to this process, possibly after that was listed. */

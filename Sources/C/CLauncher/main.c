@@ -305,8 +305,18 @@ static int forward_stop(const struct order *order, const struct main_process *jo
     kill(job->id, number);
     return 0;
   }
-  if (!(order->flags & (FLAG_SANDBOX | FLAG_STOP_GROUP))) terminate_other_groups(holds_group(job) ? job->id : 0, number);
+  /* A parent that exits leaves its children to another process, so all are identified before the first signal. */
+  static struct descendant others[MOST_DESCENDANTS];
+  int count = order->flags & (FLAG_SANDBOX | FLAG_STOP_GROUP) ? 0 : list_other_groups(holds_group(job) ? job->id : 0, others);
+  /* deploy/hero-container learns from such a child's pending signals that it need not forward this one. */
+  for (int i = 0; i < count; i++) {
+    if (others[i].blocks_all) signal_descendant(others[i], number);
+  }
+  /* Parents come first. Otherwise a shell could see its command end, and run the next one before it gets the signal. */
   signal_job(job, number);
+  for (int i = 0; i < count; i++) {
+    if (!others[i].blocks_all) signal_descendant(others[i], number);
+  }
   return 1;
 }
 

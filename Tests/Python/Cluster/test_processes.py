@@ -39,14 +39,36 @@ def test_every_process_gets_the_grace_period(node):
     assert node.cli("job", "logs", "--follow", "j", check=False).stdout.count("saved") == 3
 
 
-def test_a_script_in_its_own_session_does_not_continue_after_a_stop(node):
-    # The idle children lengthen the time between the signals to the script's command and to the script.
-    inner = "trap 'echo stopped; exit' TERM; for i in $(seq 200); do sleep 600 & done; sh -c \"$WORK\"; echo continued"
-    variables = {"INNER": inner, "WORK": "echo ready; exec sleep 600"}
-    node.call("jobs.submit", jobs=[job("session", "r", 'setsid sh -c "$INNER" & wait', env_vars=variables)])
-    wait_for("the command", lambda: "ready" in node.cli("job", "logs", "session").stdout)
-    node.call("job.stop", job_id="session")
-    assert node.cli("job", "logs", "--follow", "session", check=False).stdout == "ready\nstopped\n"
+@pytest.mark.parametrize(
+    "name, payload, others",
+    [("session", 'setsid sh -c "$INNER" & wait', ""), ("groups", 'exec sh -c "$INNER"', "setsid")],
+)
+def test_a_script_does_not_continue_after_a_stop(node, name, payload, others):
+    # The idle processes lengthen the time between the signals to the script's command and to the script.
+    idle = f"for i in $(seq 200); do {others} sleep 600 & done"
+    in_script, in_command = (idle, "true") if name == "session" else ("true", idle)
+    inner = f"trap 'echo stopped; exit' TERM; {in_script}; {others} sh -c \"$WORK\"; echo continued"
+    variables = {"INNER": inner, "WORK": f"{in_command}; echo ready; exec sleep 600"}
+    node.call("jobs.submit", jobs=[job(name, "r", payload, env_vars=variables)])
+    wait_for("the command", lambda: "ready" in node.cli("job", "logs", name).stdout)
+    node.call("job.stop", job_id=name)
+    assert node.cli("job", "logs", "--follow", name, check=False).stdout == "ready\nstopped\n"
+
+
+@pytest.mark.parametrize("node", ["plain"], indirect=True)
+def test_a_child_that_blocks_all_signals_gets_the_stop_before_the_script(node):
+    """deploy/hero-container relies on it. The idle children would delay that child's signal."""
+    script = """
+        for i in $(seq 200); do setsid sleep 600 & done
+        setsid env --block-signal sleep 600 &
+        trap 'while read -r key value; do [ $key != ShdPnd: ] || echo $value; done </proc/$!/status; kill -9 $!' TERM
+        until grep -q sleep /proc/$!/comm; do sleep 0.05; done
+        echo ready
+        wait"""
+    node.call("jobs.submit", jobs=[job("witness", "r", script)])
+    wait_for("the child", lambda: "ready" in node.cli("job", "logs", "witness").stdout)
+    node.call("job.stop", job_id="witness")
+    assert node.cli("job", "logs", "--follow", "witness", check=False).stdout == "ready\n0000000000004000\n"
 
 
 @pytest.mark.parametrize("line", ["/missing/sh -e", "/usr/bin/env missing", "/bin/bash -eu", "/usr/bin/env -S sh -e"])
