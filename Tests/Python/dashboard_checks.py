@@ -355,6 +355,8 @@ def shows_truncation(page):
         # Only the first attempt exceeds the cap. The page does not draw these escape sequences, which keeps it quick.
         creates(page, "verbose", f"mkdir {folder}/ran && yes \"$(printf '\\033[%061dm' 0)\" | tr -d '\\n' | head -c 1048581")
         assert notice().startswith("Truncated: 5 bytes dropped")
+        # A page that has kept up with the running job has received those bytes too, and so shows no gap.
+        page.go(page.browser.execute_script("return location.hash"))
         page.sees("[output truncated: 5 bytes dropped]")
         page.click("Retry")
         page.sees("Attempt 2.", "exit status 1")
