@@ -82,7 +82,7 @@ public struct PathFaults: Sendable {
     /// The new faults, or all current ones if the periodic reminder is due.
     var toLog: [PathFault] = []
     var ended: [PathFault] = []
-    /// Whether to publish the current faults, because one has begun or ended or the periodic reminder is due.
+    /// Whether to publish the current faults, because one has begun or has recently ended, or the reminder is due.
     var isDue = false
   }
 
@@ -94,7 +94,12 @@ public struct PathFaults: Sendable {
   /// within this time.
   public static let validity = interval * 2.5
 
+  /// How often the end of a fault is reported again while that time lasts. A peer may have been out of reach.
+  static let endInterval = Duration.seconds(10)
+
   private(set) var current: [PathFault] = []
+  /// When the next report of the latest end is due, and until when they continue.
+  private var endReports: (next: Duration, last: Duration)?
   private var unlinkedSince: [MemberName: Duration] = [:]
   /// When the current reminder interval began; `nil` while there are no faults.
   private var loggedAt: Duration?
@@ -128,6 +133,9 @@ public struct PathFaults: Sendable {
     let isDue = !faults.isEmpty && now - (loggedAt ?? now) >= Self.interval
     if isDue || !begun.isEmpty && loggedAt == nil { loggedAt = now }
     if faults.isEmpty { loggedAt = nil }
-    return Report(toLog: isDue ? faults : begun, ended: ended, isDue: isDue || !begun.isEmpty || !ended.isEmpty)
+    if !ended.isEmpty { endReports = (next: now, last: now + Self.validity) }
+    let reportsEnd = endReports.map { $0.next <= min(now, $0.last) } ?? false
+    if reportsEnd { endReports?.next = now + Self.endInterval }
+    return Report(toLog: isDue ? faults : begun, ended: ended, isDue: isDue || !begun.isEmpty || reportsEnd)
   }
 }

@@ -184,6 +184,9 @@ struct PathFaultTests {
     let end = faults.update([view("a"), view("b")], at: .seconds(600))
     #expect(end.ended == [fault("a", .noUDPFrom)] && end.toLog.isEmpty && end.isDue)
     #expect(faults.update([], at: .seconds(601)) == PathFaults.Report())
+    // A peer that has missed the end would show the fault for as long as its last report is valid.
+    let repeats = (602..<1000).filter { faults.update([view("a"), view("b")], at: .seconds($0)).isDue }
+    #expect(repeats == Array(stride(from: 610, through: 750, by: 10)))
   }
 
   @Test func `a member that has no link with anybody is isolated, but not one that is alone`() {
