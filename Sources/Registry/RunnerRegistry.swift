@@ -206,7 +206,7 @@ public actor RunnerRegistry {
   public func shutDown(within time: Duration) async {
     let deadline = ContinuousClock.now + time
     let wasOpen = context.lifecycle.phase == .open
-    context.lifecycle.enter(.leaving)
+    await local.leave()
     view.changed()
     // A store outage may last long, so pending writes get only a little longer than the jobs.
     context.tasks.start { [context, ownership] in

@@ -413,6 +413,17 @@ package actor LocalNode {
     return entry
   }
 
+  /// Makes the queues follow a change of the lifecycle that pauses or resumes all runners.
+  package func reviewPauses() async {
+    for runner in runners.values { await runner.queue.adjust(runner) }
+  }
+
+  /// Begins the shutdown. A job that started while the runners move would get only the rest of the time to finish.
+  package func leave() async {
+    lifecycle.enter(.leaving)
+    await reviewPauses()
+  }
+
   /// Stops starting jobs for the node's shutdown, gives the running ones `time` to finish, and then kills the rest.
   package func shutDown(within time: Duration) async {
     lifecycle.enter(.stopping)

@@ -7,7 +7,7 @@ package final class NodeLifecycle: Sendable {
     /// The node does not know yet which runners it owns.
     case joining
     case open
-    /// The node is shutting down and moves its runners to peers. It still accepts what peers forward to it.
+    /// The node is shutting down and moves its runners to peers. It still queues what peers forward to it.
     case leaving
     /// The node starts no more jobs, and waits for those that run.
     case stopping

@@ -78,7 +78,7 @@ package actor ClusterMove: NodeActor {
   package func setPaused(_ isPaused: Bool) async {
     guard isPaused != self.isPaused else { return }
     services.lifecycle.isPausedForMove = isPaused
-    for runner in await local.runners.values { await runner.queue.adjust(runner) }
+    await local.reviewPauses()
   }
 
   /// Reports the work that has to end before this node can stop without interrupting any.

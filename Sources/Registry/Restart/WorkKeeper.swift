@@ -62,7 +62,7 @@ package actor WorkKeeper: NodeActor {
 
   private func setPaused(_ isPaused: Bool) async {
     guard exchange(&services.lifecycle.isPausedForRestart, with: isPaused) != isPaused else { return }
-    for runner in await local.runners.values { await runner.queue.adjust(runner) }
+    await local.reviewPauses()
     await worker.reviewOffers()
     view.changed()
   }

@@ -21,7 +21,7 @@ public actor Runner: QueueConsumer {
   /// Grows with each change of owner.
   package nonisolated let epoch: UInt64
   package nonisolated var isPaused: Bool {
-    overrides[name].isPaused || lifecycle.isPausedForMove || lifecycle.isPausedForRestart
+    overrides[name].isPaused || lifecycle.isPausedForMove || lifecycle.isPausedForRestart || lifecycle.phase == .leaving
   }
 
   nonisolated let store: any JobStore

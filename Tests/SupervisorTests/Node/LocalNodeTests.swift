@@ -81,6 +81,21 @@ import Testing
     }
   }
 
+  @Test func `a node that moves its runners away starts none of their jobs`() async throws {
+    try await withContext { context, store in
+      let (local, job) = (LocalNode(context, configured: []), sampleJob("a"))
+      var settings = RunnerSettings(name: job.runner, queue: QueueName(trusted: "q"))
+      settings.workers = .remote
+      let runner = await local.add(settings, isStopped: false, epoch: 1)
+      await local.leave()
+      try await runner.submit(job)
+      let leased = try await runner.fetch(WorkRequest(runner: runner.name, worker: WorkerName(trusted: "w")))
+      #expect(leased.isEmpty)
+      #expect(await store.status("a") == .queued)
+      await local.shutDown(within: .zero)
+    }
+  }
+
   @Test func `a runner that is acquired after the shutdown starts no job and resumes no lease`() async throws {
     try await withContext { context, _ in
       let (local, job) = (LocalNode(context, configured: []), sampleJob())
