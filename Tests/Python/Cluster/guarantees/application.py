@@ -169,7 +169,8 @@ class Application(Case):
         scene, history = self.scene, self.work.history
         empty = [node for node in scene.machines if time.time() < self.usable_from.get(node, math.inf)]
         serving = [node for node in scene.healthy if not scene.is_drained(node)]
-        has_only_empty = bool(serving) and all(node in empty for node in serving)
+        # A machine serves before the event that starts it has released it.
+        has_only_empty = bool(empty) and all(node in empty for node in serving)
         states = [
             (bool(empty), history.allowed_problems, Problem("service_failing", "workers")),
             (has_only_empty, history.allowed_problems, Problem("service_failing", "web")),

@@ -92,6 +92,10 @@ class Event:
         """The unpinned services may leave the target."""
         self.scene.excuse(UNPINNED, place=self.target.name, moves=True)
 
+    def services_follow_takeover(self):
+        """When all nodes start anew, a service may start just before its runner is taken over, and then follows it."""
+        self.scene.excuse(UNPINNED, moves=True)
+
     def wait_for(self, description, condition):
         return wait_for(description, condition, self.scene.patience)
 

@@ -121,6 +121,9 @@ class SilentHost(NodeFault):
     def excuse_its_work(self):
         """Its work survives within the leases, and its services then follow their runners."""
         scene, scope = self.scene, {"place": self.target.name, "start": self.since}
+        if self.other:
+            # A service that the other event has stopped waits for this node, which might be running it.
+            scene.pause(UNPINNED, min(time.time() - self.since, scene.node_lease + TAKEOVER), start=self.since)
         if scene.outlasts_node_lease(self.since):
             scene.allow("lease_too_short", since=self.since)
             scene.pause(UNPINNED, scene.node_lease + TAKEOVER, start=self.since)
@@ -175,6 +178,10 @@ class DatabaseOutage(Event):
         self.repair()
         self.pause.close()
         scene.note("the database is back")
+        if isinstance(self.other, SilentHost):
+            # Nobody could renew a lease meanwhile, so its silence counts from now.
+            scene.pause(JOBS, QUEUE_TAKEOVER)
+            scene.pause(UNPINNED, scene.node_lease + TAKEOVER)
         # Without the database, only the owner can renew a job's lease.
         stops_node = self.other and (self.other.is_outage or isinstance(self.other, RestartInPlace))
         is_too_long = scene.outlasts_node_lease(self.since)
@@ -420,7 +427,14 @@ class Upgrade(RestartInPlace):
     def prepare(self):
         super().prepare()
         # A cluster with code cannot go back to 0.5.0.
-        self.target.install(not self.scene.has_code and os.environ.get("HERO_OLD_BINARY") or BINARY)
+        previous = not self.scene.has_code and os.environ.get("HERO_OLD_BINARY")
+        if previous:
+            # 0.5.0 places a service that has left its runner's owner anew, and this release then takes it back.
+            roaming = "|".join(self.scene.work.observer.roaming.values())
+            for _ in "back", "forth":
+                self.scene.excuse(roaming)
+            self.scene.pause(roaming)
+        self.target.install(previous or BINARY)
         self.scene.restart_in_place(self.target)
         self.target.install(BINARY)
 
@@ -447,6 +461,7 @@ class LostDisk(Event):
             # A firing that the kill interrupted cannot create its job until then.
             scene.pause(ALL, scene.node_lease + TAKEOVER)
             scene.allow("node_down", "runner_unavailable", ("schedule_failing", "pipeline"))
+            self.services_follow_takeover()
         else:
             scene.loses_jobs = True
             scene.history.losses.append(Span(start=0, end=time.time()))

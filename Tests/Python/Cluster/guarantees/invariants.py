@@ -146,19 +146,20 @@ def is_forgotten(history, rollback, entries, earlier, later):
     return has_ended or rollback.has(earlier.time, LAUNCH_SECONDS)
 
 
-def launches(history, release, names):
-    """The first entry of each copy and version that was launched during a release."""
+def launches(history, release, names, each=False):
+    """The first entry, or each one, of each copy and version that was launched during a release."""
     found = {}
     for entry in history.entries:
         if entry.word in ("start", "fail") and release.has(entry.time, LAUNCH_SECONDS):
-            found.setdefault(entry.job, entry)
-    return [entry for name, entry in found.items() if re.fullmatch(names, name)]
+            found.setdefault((entry.job, each and entry.time), entry)
+    return [entry for entry in found.values() if re.fullmatch(names, entry.job)]
 
 
 def interruptions(history):
     """A task may start again each time that a release replaces the worker which runs it."""
     for release in history.releases:
-        for entry in launches(history, release, WORKERS):
+        # A node that restarts during a release returns to the former version, and so replaces its worker twice.
+        for entry in launches(history, release, WORKERS, each=release.is_disturbed):
             yield Excuse(TASKS, place=entry.node, start=release.start, end=entry.time)
 
 

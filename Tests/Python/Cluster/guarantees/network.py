@@ -13,14 +13,16 @@ CLONE_NEWNET = 0x40000000
 FIRST_GROUP = 61000
 OWN_NAMESPACE = "/proc/thread-self/ns/net"
 # Packets are dropped on arrival, because their sender would otherwise get an error.
+# The connection's mark covers replies. The packet's covers a connection whose tracking an earlier cut has left stale.
 RULES = """table ip cut {{
   chain sent {{
     type filter hook output priority 0
-    meta skgid {groups[0]} th dport {ports[1]} ct mark set {mark}
-    meta skgid {groups[1]} th dport {ports[0]} ct mark set {mark}
+    meta skgid {groups[0]} th dport {ports[1]} meta mark set {mark} ct mark set {mark}
+    meta skgid {groups[1]} th dport {ports[0]} meta mark set {mark} ct mark set {mark}
   }}
   chain received {{
     type filter hook input priority 0
+    meta mark {mark} drop
     ct mark {mark} drop
   }}
 }}

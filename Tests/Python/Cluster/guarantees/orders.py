@@ -166,6 +166,7 @@ class StoreMove(Event):
         self.scene.work.end_running_jobs()
         self.pause = self.scene.pause(ALL, is_ordered=True)
         self.scene.excuse(SERVICES)
+        self.services_follow_takeover()
         self.owners = self.scene.owners()
         self.process = self.scene.command(*self.arguments)
 

@@ -1,6 +1,7 @@
 """The events in which a node stays up, but a link, its disk or its loop stalls."""
 
 import itertools
+import os
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -123,7 +124,7 @@ class SlowStarts(Event):
         self.names = {f"{self.runner}-{number}" for number in range(self.services)}
         self.marks = scene.sandbox.path / self.runner
         self.marks.mkdir()
-        payload = f": >{self.marks}/$HERO_SERVICE; exec sleep 9999"
+        payload = f"echo $$ >{self.marks}/$HERO_SERVICE; exec sleep 9999"
         self.call_for_each("service.create", runner=self.runner, payload=payload)
 
     def call_for_each(self, method, **params):
@@ -134,11 +135,15 @@ class SlowStarts(Event):
         self.scene.note(f"{self.services} services start")
         # The services that the other event restarts take their turn among these.
         self.pause = self.other and self.scene.pause(SERVICES)
+        # A node that is short of CPU spreads the burst over more than a minute, and says so.
+        self.scene.allow(("service_unplaced", f"{self.runner}-.*"))
         self.scene.call("start_runner", actor_id=self.runner)
 
     def waiting(self):
         """`service.list` would add to the owner's load, and omits the copies of a node that responds late."""
-        return self.names - {mark.name for mark in self.marks.iterdir()}
+        # The other event may have ended the first copies, so that the burst begins again.
+        pids = {mark.name: mark.read_text().strip() for mark in self.marks.iterdir()}
+        return self.names - {name for name, pid in pids.items() if pid and os.path.exists(f"/proc/{pid}")}
 
     def recover(self):
         if self.other and self.other.is_outage:

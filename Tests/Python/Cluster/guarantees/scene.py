@@ -216,6 +216,11 @@ class Scene:
             (self.first not in serving, history.allowed_problems, Problem("service_unplaced", "pinned")),
         ]
         self.keep_spans(self, states)
+        if self.is_shared and not self.available:
+            # With PostgreSQL, nodes that all start anew do not remember a member that stays away.
+            for problem in history.required_problems:
+                if problem.kind == "node_down":
+                    problem.close()
 
     def keep_spans(self, caller, states):
         """Each state is whether it holds, a list of the history, and the span that lasts for as long as it holds."""
