@@ -20,6 +20,8 @@ public actor Scheduler {
   private var tasks: [Task<Void, Never>] = []
   /// The schedules with a firing in progress.
   private var firingTasks: [ScheduleName: Task<Void, Never>] = [:]
+  /// The firings whose last try has failed here. Another node may complete them, which ends that error.
+  private var failedFirings: [ScheduleName: Int64] = [:]
   /// Caches each schedule's next due time, which is valid while its entry is unchanged. The scheduler wakes on every
   /// change of the cluster view, and most of those do not concern schedules.
   private var nextDue: [ScheduleName: (entry: ScheduleDirectory.Entry, until: Int64)] = [:]
@@ -88,6 +90,7 @@ public actor Scheduler {
   /// - Returns: how long to sleep before the next check.
   private func fireDue() -> Duration {
     if registry.overrides.isHeld { return Self.longestSleep }
+    forgetCompletedFailures()
     let now = registry.store.time.now
     let second = now.milliseconds / 1000
     let taken = changes.take(from: registry)
@@ -132,6 +135,15 @@ public actor Scheduler {
     }
     quiet = second..<max(second, next)
     return min(.milliseconds(max(next * 1000 - now.milliseconds, 1)), Self.longestSleep)
+  }
+
+  private func forgetCompletedFailures() {
+    for (name, time) in failedFirings {
+      if let entry = directory[name], entry.last.map({ $0.isDone && $0.time >= time }) != true { continue }
+      failedFirings[name] = nil
+      directory.setFiringError(nil, of: name)
+      registry.view.changed(schedule: name)
+    }
   }
 
   /// Starts a task that fires a schedule for each of these times in order, and stops at the first failure.
@@ -215,6 +227,8 @@ public actor Scheduler {
         let replaced = overlap == .replace ? formerTime : nil
         outcome = try await submit(at: time, schedule, isRepeat: isAnnounced, replacing: replaced)
       }
+      // The error of a refusal outlasts its firing.
+      if outcome == .refused { failedFirings[schedule.name] = nil }
       let done = Firing(time: time, isDone: true, formerJobTime: outcome == .fired ? nil : formerTime)
       // Another node may have completed and counted the firing.
       if makesJob, try await !publish(.complete(done), schedule.name) { return outcome }
@@ -227,6 +241,7 @@ public actor Scheduler {
       logger.warning(
         "cannot create a scheduled job yet", metadata: ["schedule": "\(schedule.name)", "reason": "\(reason)"])
       directory.setFiringError(reason, of: schedule.name)
+      failedFirings[schedule.name] = time
       try? await registry.loop.sleep(for: .seconds(1))
       return nil
     }
