@@ -69,6 +69,7 @@ extension ServiceKeeper {
 
   private func obstacle(toAdmitting name: ServiceName, id: Int) async -> String? {
     guard lifecycle.phase == .open, !lifecycle.isSuspended else { return "it is not ready" }
+    guard !lifecycle.hasHungDisk else { return "its disk does not respond" }
     guard directory[name]?.id == id, let copies = kept[name] else { return "it does not know the service yet" }
     return await copies.obstacleToStart(ifUnknown: "its file system does not respond")
   }

@@ -14,7 +14,7 @@ ONLY_IN_LONG_RUN = {
     "postgres": "broken-link drain failover hung-disk join long-absence restart restart-in-place".split(),
 }
 # These meet the workload of the pairs instead, which also checks their reports and pauses.
-ALONE = ["failover", "lossy-failover", "broken-link", "hung-disk"]
+ALONE = ["failover", "lossy-failover", "broken-link"]
 # Add a pair that has found a fault, unless a cheaper test shows that fault. Each order occurs here.
 PAIRS = [
     "postgres/patient-distant/move,restart-in-place",
@@ -26,6 +26,7 @@ PAIRS = [
     "sqlite/patient/remove-runner+kill",
     "postgres/patient/pause-runner+full-restart",
     "postgres/patient/2/join,kill",
+    "postgres/patient/2/join,hung-disk",
     "sqlite/patient/2/failing-jobs+move",
     "sqlite/patient/2/bad-deployment,deployment,bad-code-deployment,code-deployment",
 ]
