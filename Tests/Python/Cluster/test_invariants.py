@@ -301,6 +301,7 @@ GOOD = {
     "nothing happens": [],
     "a disk is lost": [gone("job"), gone(RUN), add("losses", Span(start=0, end=105))],
     "a submission and a firing are lost": [gone("job"), put("submissions", "job", 95), gone(RUN), ROLLBACK],
+    "the end of a log is lost": [ran("job", "start n1 2, end n1 95"), logged("1\n"), ROLLBACK],
     "a part of a log is lost": [logged("1\n4\nend 4\n"), ROLLBACK],
     "the lost period is named": lost_between(90, 100),
     "a job's lease ends": [TWICE, killed("n1", 100, names=LEASED)],

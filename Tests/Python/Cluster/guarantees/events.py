@@ -65,6 +65,7 @@ class LongAbsence(Kill):
 
 class SilentHost(NodeFault):
     title, may_fail_restarts, ends_job, isolates_node = "Silent host", True, True, True
+    counts_anew = False
 
     def begin(self):
         scene = self.scene
@@ -90,9 +91,14 @@ class SilentHost(NodeFault):
 
     def limit_pause(self):
         """Peers count the silence only while they run and reach the database."""
-        other = self.other
-        if not other or other.is_over.is_set() or not (other.is_outage or isinstance(other, RestartInPlace)):
+        scene, other = self.scene, self.other
+        if not other or not (other.is_outage or isinstance(other, RestartInPlace)):
             self.pause.end = min(self.pause.end, time.time() + QUEUE_TAKEOVER)
+        elif not self.counts_anew:
+            self.pause.end = time.time() + QUEUE_TAKEOVER
+            if other.is_over.is_set():
+                self.counts_anew = True
+                scene.pause(UNPINNED, scene.node_lease + TAKEOVER)
 
     @property
     def shortest_freeze(self):
@@ -178,10 +184,6 @@ class DatabaseOutage(Event):
         self.repair()
         self.pause.close()
         scene.note("the database is back")
-        if isinstance(self.other, SilentHost):
-            # Nobody could renew a lease meanwhile, so its silence counts from now.
-            scene.pause(JOBS, QUEUE_TAKEOVER)
-            scene.pause(UNPINNED, scene.node_lease + TAKEOVER)
         # Without the database, only the owner can renew a job's lease.
         stops_node = self.other and (self.other.is_outage or isinstance(self.other, RestartInPlace))
         is_too_long = scene.outlasts_node_lease(self.since)
@@ -194,6 +196,7 @@ class DatabaseOutage(Event):
         # A service that has stopped cannot start without the database.
         if is_too_long or self.other:
             self.pause.names = ALL_BUT_PINNED
+            scene.allow("service_unplaced", since=self.since)
 
 
 class BrokenMachine(Event):
@@ -402,9 +405,17 @@ class RestartInPlace(Event):
     def recover(self):
         self.finish(self.process, "cluster", "restart", "--all", unless=self.replace_the_dead)
         self.pause.close()
+        if self.other and self.other.may_fail_restarts:
+            # The command skips a node that is down, whose process cannot even exit while its disk hangs.
+            self.wait_for("the end of the other event", self.other.is_over.is_set)
+            self.wait_for("all nodes to respond", lambda: self.replace_the_dead() or self.do_all_respond())
         if self.copies is not None:
             self.scene.settle()
             self.wait_for(lambda: f"the copies {self.lost()} among {self.running()}", lambda: not self.lost())
+
+    def do_all_respond(self):
+        nodes = [node for node in self.scene.cluster.nodes if node not in self.scene.taken]
+        return all(node.process.poll() is None and node.try_call("cluster.members") for node in nodes)
 
     def replace_the_dead(self):
         """Does what systemd would. A restart that meets an outage may miss its limit, and then ends like a crash."""
@@ -467,6 +478,8 @@ class LostDisk(Event):
             scene.history.losses.append(Span(start=0, end=time.time()))
             # Only the lost disk knew of the latest firings.
             scene.excuse(FIRINGS, start=0, splits=True)
+            # Its unfinished runs are lost, and stay listed if the node is forgotten soon afterwards.
+            scene.allow_until_closed("run_lost", None)
 
     def recover(self):
         self.scene.start(*self.lost)

@@ -26,16 +26,20 @@ def jobs_end_as_they_ran(history):
     for name in sorted(history.submissions.keys() & history.outcomes.keys()):
         outcome, words = history.outcomes[name], [entry.word for entry in entries.get(name, [])]
         if outcome.status == "completed":
-            if "end" not in words:
+            ends = [entry.time for entry in entries.get(name, []) if entry.word == "end"]
+            lost_end = any(span.has(end) for span in history.rollbacks for end in ends)
+            if not ends:
                 yield f"{name} is completed, but never ran to its end"
-            elif holes(outcome.log) > sum(ran_during(outcome, span) for span in history.rollbacks):
+            elif holes(outcome.log, lost_end) > sum(ran_during(outcome, span) for span in history.rollbacks):
                 yield f"{name} has the log {outcome.log!r}"
         elif outcome.status != "failed" or not (words[-1:] == ["fail"] or was_made_to_fail(history, name, words)):
             yield f"{name} has not completed: {outcome}"
 
 
-def holes(log):
+def holes(log, may_lack_end=False):
     """Counts the missing stretches of a log that has the lines 1 to N, and then `end N`."""
+    if may_lack_end and re.fullmatch(r"(\d+\n)*", log):
+        return 1 + holes(f"{log}end {(log.split() or [0])[-1]}\n")
     if not re.fullmatch(r"(\d+\n)*end \d+\n", log):
         return math.inf
     *numbers, last = map(int, re.findall(r"\d+", log))

@@ -6,12 +6,15 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from .event import Event
-from .events import OF_ABSENCE, BrokenMachine, RestartInPlace
-from .history import FIRINGS, JOBS, LEASED, SERVICES, UNPINNED
+from .events import OF_ABSENCE, TAKEOVER, BrokenMachine, DatabaseOutage, RestartInPlace
+from .history import ALL_BUT_PINNED, FIRINGS, JOBS, LEASED, SERVICES, UNPINNED
 from .reports import HUNG_DISK_DELAY, LINK_DELAY
+from .scene import RESTART_LIMIT
 
 # With SQLite, a disk counts as hung within 40 s, and the new owners then wait 30 s for the former one.
 SQLITE_HUNG_DISK_PAUSE = 70
+# The seconds until a link that owes a response is closed, and that a new SQLite owner waits for the former one.
+LINK_TIMEOUT, FORMER_OWNER_TIMEOUT = 10, 30
 
 
 def removes_nodes(event):
@@ -44,8 +47,10 @@ class BrokenLink(Event):
         self.report = self.require("link_down", "|".join(names), LINK_DELAY)
         if removes_nodes(self.other):
             self.report.close()
-        # With SQLite, only its owner can renew a job's lease.
-        self.needs_link, self.is_partition = not scene.is_shared, False
+        # A worker's fetch or a runner's move that crosses the link waits until that is found broken.
+        scene.pause(JOBS, LINK_TIMEOUT + (FORMER_OWNER_TIMEOUT if self.other and not scene.is_shared else 0))
+        # With SQLite, or while the database is down, only its owner can renew a job's lease.
+        self.needs_link, self.is_partition = not scene.is_shared or isinstance(self.other, DatabaseOutage), False
         self.stop_watching = scene.repeat(0.1, self.note_partition)
 
     def note_partition(self):
@@ -88,8 +93,15 @@ class HungDisk(BrokenMachine):
         scene = self.scene
         scene.note(f"the disk of {self.target.name} hangs")
         self.breaks("node_unhealthy", HUNG_DISK_DELAY)
-        self.pause = scene.pause(JOBS, HUNG_DISK_DELAY if scene.is_shared else SQLITE_HUNG_DISK_PAUSE)
+        # A service that the other event has stopped may be about to start on this disk.
+        waiting = ALL_BUT_PINNED if self.other else JOBS
+        self.pause = scene.pause(waiting, HUNG_DISK_DELAY if scene.is_shared else SQLITE_HUNG_DISK_PAUSE)
         self.repair = scene.inject(scene.volumes[self.target.name].frozen())
+        if isinstance(self.other, RestartInPlace):
+            # A restart that waits for the disk makes the node a silent host.
+            scene.allow(("node_down", self.target.name), "lease_too_short", *OF_ABSENCE)
+            scene.excuse(place=self.target.name)
+            scene.pause(UNPINNED, RESTART_LIMIT + scene.node_lease + TAKEOVER)
         if removes_nodes(self.other):
             self.report.close()
 

@@ -9,6 +9,8 @@ from .history import SERVICE, clock
 # The delays of docs/guarantees.md, in seconds.
 FAULT_DELAY, STANDSTILL_DELAY, STATUS_RECOVERY, WEBHOOK_RECOVERY = 15, 60, 15, 45
 LINK_DELAY, HUNG_DISK_DELAY = 45, 60
+# What a node that has lost all its peers, and at least two, adds to them.
+LONE_NODE_DELAY = 30
 # The items of `status` that describe members and runners. A stalled node makes some of them true, but sends no alert.
 STATES = {"node_unresponsive", "node_stopped", "node_drained", "node_not_ready", "link_down", "jobs_in_transfer"}
 STATES |= {"runners_unavailable", "runners_paused", "runners_moved", "last_run_failed"}

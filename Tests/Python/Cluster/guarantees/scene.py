@@ -1,6 +1,7 @@
 """The cluster under test, and what the events have done to it so far. Two events may use it at a time."""
 
 import contextlib
+import math
 import signal
 import threading
 import time
@@ -14,6 +15,7 @@ from .cluster import JoinedCluster
 from .history import ALL, ALL_BUT_PINNED, JOBS, PINNED, SERVICES, Excuse, History, Pause, Problem, Span, clock
 from .machines import Machines
 from .replication import ReplicatedStores
+from .reports import FAULT_DELAY, LONE_NODE_DELAY
 
 # The defaults, in seconds.
 JOB_LEASE, NODE_LEASE, RESTART_LIMIT = 60, 15, 30
@@ -216,11 +218,17 @@ class Scene:
             (self.first not in serving, history.allowed_problems, Problem("service_unplaced", "pinned")),
         ]
         self.keep_spans(self, states)
+        for problem in history.required_problems:
+            if problem.kind == "node_down" and problem.end == math.inf:
+                self.review_absence(problem)
+
+    def review_absence(self, problem):
         if self.is_shared and not self.available:
-            # With PostgreSQL, nodes that all start anew do not remember a member that stays away.
-            for problem in history.required_problems:
-                if problem.kind == "node_down":
-                    problem.close()
+            # Nodes that all start anew do not remember a member that stays away, and wait for its lease.
+            problem.close()
+            self.pause(ALL_BUT_PINNED)
+        elif len(self.available) == 1 and len(self.cluster.nodes) > 2:
+            problem.delay = max(problem.delay, self.detection + FAULT_DELAY + LONE_NODE_DELAY)
 
     def keep_spans(self, caller, states):
         """Each state is whether it holds, a list of the history, and the span that lasts for as long as it holds."""
