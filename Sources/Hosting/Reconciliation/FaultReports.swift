@@ -14,8 +14,8 @@ public struct ReportedFault: Sendable {
 /// operator can see all faults on any node.
 package actor FaultReports: NodeActor {
   package nonisolated let services: NodeServices
-  /// The latest report of each member.
-  private(set) var reports: [NodeName: (faults: [PathFault], at: ContinuousClock.Instant)] = [:]
+  /// The latest report of each member, and which of its processes made it. A later one would never withdraw it.
+  private(set) var reports: [NodeName: (faults: [PathFault], at: ContinuousClock.Instant, process: UInt64?)] = [:]
 
   package init(_ services: NodeServices) {
     self.services = services
@@ -23,7 +23,7 @@ package actor FaultReports: NodeActor {
 
   /// Reports this node's faults to its peers. Called when they change, and periodically while they last.
   package func publish(_ faults: [PathFault]) {
-    reports[node] = (faults, .now)
+    reports[node] = (faults, .now, nil)
     services.tasks.start { [peers, view, node] in
       await peers.notify(view.ownership.peers) { try await $0.call(Calls.noteFaults, (faults, of: node)) }
     }
@@ -32,15 +32,18 @@ package actor FaultReports: NodeActor {
   /// Records a peer's report, and drops those of members that the cluster has forgotten.
   func record(_ faults: [PathFault], of observer: NodeName) {
     let members = view.ownership.members
-    reports[observer] = faults.isEmpty ? nil : (faults, .now)
+    reports[observer] = faults.isEmpty ? nil : (faults, .now, process(of: observer))
     reports = reports.filter { $0.key == node || members[$0.key.member] != nil }
   }
+
+  private func process(of member: NodeName) -> UInt64? { view.ownership.members[member.member]?.profile.startedAt }
 
   /// The current faults between live members, sorted by observer.
   package var current: [ReportedFault] {
     reports.sorted { $0.key < $1.key }.flatMap { observer, report -> [ReportedFault] in
       guard view.isPresent(observer.member),
-        observer == node || report.at.duration(to: .now) < PathFaults.validity
+        observer == node
+          || report.at.duration(to: .now) < PathFaults.validity && report.process == process(of: observer)
       else { return [] }
       return report.faults.filter { view.isPresent($0.peer) }.map { ReportedFault(observer: observer, fault: $0) }
     }
