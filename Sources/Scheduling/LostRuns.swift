@@ -128,13 +128,18 @@ struct LostRuns: Sendable {
   /// Handles a run that no member has.
   private func giveUp(_ note: RunNote, _ schedule: Schedule) async throws(SupervisorError) {
     guard let (_, time) = Schedule.firing(of: note.run) else { return }
-    guard isForgotten(note) else {
-      // The node that has returned is about to create the job. Otherwise it was deleted.
+    if !isForgotten(note) {
+      // The node that has returned is about to create the job.
       let last = registry.schedules[schedule.name]?.last
       if last?.owed.contains(where: { $0.time == time }) == true || last?.time == time && last?.isDone == false {
         return
       }
-      return try await notes.replace(note, with: nil)
+      // A run without an outcome has not been skipped or deleted. Its node has returned with another disk.
+      let hasOutcome = registry.schedules.notes(of: schedule.name).runs.contains { $0.time == time }
+      let isReported = registry.scheduleTime - note.since < RunNote.reportedSeconds
+      guard note.state == .lost ? isBack(note) && !hasOutcome : isReported else {
+        return try await notes.replace(note, with: nil)
+      }
     }
     guard note.state == .lost, await history.record([.lost(at: time)], of: schedule.name) else { return }
     // The note would withhold an `always` step for weeks.

@@ -10,7 +10,7 @@ package struct RunNote: Hashable, Sendable {
     case stopped
     /// The node that has it is down.
     case lost
-    /// That node was forgotten.
+    /// That node was forgotten, or has returned without it.
     case forgotten
     /// It has returned, and was let through after a later run.
     case outOfOrder

@@ -27,7 +27,7 @@ extension RunNote {
         "start that node, or give the run up with `job stop` or `cluster forget`")
     case .forgotten where isRecent:
       return problem(
-        .runLost, "this run of schedule \(schedule) was on node \(names), which was forgotten",
+        .runLost, "this run of schedule \(schedule) was on node \(names), which was forgotten or has lost it",
         "check what the run has done, and repeat it with `schedule trigger`")
     case .waiting where isOvertaken, .outOfOrder where isRecent:
       return problem(

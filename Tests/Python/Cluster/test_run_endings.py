@@ -181,6 +181,18 @@ def test_forgetting_a_node_ends_or_names_its_runs(sandbox, new_store, inbox):
     assert s.outcomes("single") == ["lost"]
 
 
+def test_a_run_stays_lost_if_its_node_returns_with_an_empty_disk(sandbox, new_store):
+    s = Scene(sandbox, new_store("sqlite"))
+    s.call("schedule.create", name="single", cron="@yearly", job=s.step("there"))
+    lost = s.begin("single")
+    s.lose_other()
+    s.problem("run_lost", lost)
+    s.cluster.wipe(s.other)
+    s.cluster.start(s.other)
+    wait_for("the new cause", lambda: "has lost it" in s.problem("run_lost", lost)["cause"])
+    assert s.outcomes("single") == ["lost"]
+
+
 def test_a_run_that_returns_after_a_later_one_obeys_the_overlap_policy(sandbox, new_store):
     s = Scene(sandbox, new_store("sqlite"))
     step = {}
