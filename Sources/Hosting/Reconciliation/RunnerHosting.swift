@@ -325,7 +325,11 @@ package actor RunnerHosting: NodeActor {
   private func moveAway(_ runners: [RunnerName], of queue: QueueName) async throws(SupervisorError) {
     var candidates = Set(view.ownership.peers)
     var refusals: [String] = []
-    while let target = view.ownership.place(queue, among: candidates) {
+    // A peer behind a broken link comes last. The queue starts nothing while the call to it waits.
+    let unlinked = await view.cluster?.pathFaults.filter { $0.kind == .noLink }.map(\.peer.nodeName) ?? []
+    while let target = view.ownership.place(queue, among: candidates.subtracting(unlinked))
+      ?? view.ownership.place(queue, among: candidates)
+    {
       do throws(SupervisorError) { return try await move(runners, of: queue, to: target) } catch {
         guard case .store(.unavailable(let reason, _)) = error else { throw error }
         candidates.remove(target)
