@@ -291,9 +291,11 @@ public actor ClusterNode {
     case .down(let peer, let end):
       guard !isClosed else { return }
       // A member that has left may be in the middle of another handshake when it exits.
-      if case .lost(let reason) = end, gossip?.assumeIsolated({ $0.member(peer)?.state }) != .left {
+      let state = gossip?.assumeIsolated { $0.member(peer)?.state }
+      if case .lost(let reason, let timedOut) = end, state != .left {
         logger.info("a peer link broke", metadata: ["peer": "\(peer)", "reason": "\(reason)"])
-        perform { $0.linkLost(peer, at: $1) }
+        // A timeout alone may be a fault of this path, and a short stall of the peer would then look like its crash.
+        if !timedOut || state == .suspect { perform { $0.linkLost(peer, at: $1) } }
         monitor?.assumeIsolated { $0.connect(peer) }
       } else {
         // The link was closed deliberately. Wait before redialling: the peer may have closed it because it is linked to

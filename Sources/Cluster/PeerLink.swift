@@ -21,7 +21,7 @@ actor PeerLink {
     /// Either end closed it deliberately.
     case closed
     /// The connection broke, timed out or is no longer trusted.
-    case lost(String)
+    case lost(String, timedOut: Bool = false)
   }
 
   /// A request that waits for its answer.
@@ -325,7 +325,7 @@ actor PeerLink {
     switch liveness.check(at: now, isAwaited: isAwaited) {
     case .fine: break
     case .ping: sendControl(.ping, call: nextCallNumber())
-    case .lost(let reason): return end(.lost(reason))
+    case .lost(let reason): return end(.lost(reason, timedOut: true))
     }
     var next: Duration?
     for (number, call) in calls {

@@ -56,6 +56,20 @@ import Testing
     }
   }
 
+  @Test func `a link that times out does not make a stalled member fail`() async throws {
+    var settings = GossipSettings.lan
+    settings.probeInterval = .seconds(3600)
+    let limits = LinkLimits.with(\.keepaliveInterval, .milliseconds(200)).with(\.pingTimeout, .seconds(1))
+    try await withCluster(["a", "b"], limits: limits, settings: settings) { nodes, _ in
+      let mayGoOn = DispatchSemaphore(value: 0)
+      nodes[1].loop.execute { mayGoOn.wait() }
+      defer { mayGoOn.signal() }
+      try await eventually { await nodes[0].cluster.linked.isEmpty }
+      try await Task.sleep(for: settings.crashPingInterval * 12)
+      #expect(await nodes[0].cluster.member(nodes[1].name)?.state == .alive)
+    }
+  }
+
   @Test func `who leaves is not looked for`() async throws {
     try await withCluster(["a", "b", "c"]) { nodes, _ in
       await nodes[1].cluster.leave()
