@@ -12,6 +12,16 @@ from harness import ENDLESS_LEASE, Cluster, is_locked, problems, settled, sql, s
 from live_nodes import ENVIRONMENT, ROOT, job, wait_for
 from test_cluster_workers import result
 
+# After a check of its running jobs, a node waits twenty times as long as that has taken.
+DELAY_A_CHECK = """DO $$ BEGIN
+  LOCK hero_jobs;
+  WHILE NOT EXISTS (SELECT FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query LIKE '%n.is_over))')
+  LOOP
+    PERFORM pg_sleep(0.05), pg_stat_clear_snapshot();
+  END LOOP;
+  PERFORM pg_sleep(1.5);
+END $$"""
+
 
 class Server:
     def __init__(self, sandbox, name):
@@ -108,6 +118,24 @@ def test_a_cluster_repairs_itself_and_reports_the_lost_period(sandbox, database,
         return times and min(times) <= submitted and submitting - 1 <= max(times)
 
     wait_for(lambda: f"the period in {problems(steady, 'commits_lost')}", names_the_period)
+
+
+@pytest.mark.timing
+def test_a_slow_database_before_the_failover_does_not_delay_the_repair(sandbox, database, gates):
+    cluster = Cluster(sandbox, database.store, 1)
+    [node] = cluster.nodes
+    cluster.runner("r", node, concurrency=2)
+    submit(node, locking_job(gates, "kept", "r"))
+    gates.wait_for_start("kept")
+    sql(database.primary.url, DELAY_A_CHECK)
+    database.wait_for_standby()
+    database.standby.run("stop")
+    submit(node, locking_job(gates, "vanished", "r"))
+    gates.wait_for_start("vanished")
+    database.primary.run("kill")
+    database.standby.run("start")
+    database.standby.run("promote")
+    wait_for("the unknown job to be killed", lambda: not is_locked(gates.path / "vanished.1"), 15)
 
 
 def test_restarts_and_a_lossless_promotion_raise_no_alarm(sandbox, database, gates):

@@ -131,7 +131,10 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
       services.lifecycle.resume()
       reconciliation.request()
     case .queued(let names): services.tasks.start { await self.backlogs.reloadPaced(names) }
-    case .recovered: services.tasks.start { await self.backlogs.reload(nil) }
+    case .recovered:
+      services.tasks.start { await self.backlogs.reload(nil) }
+      // A failover may have lost attempts, and a slow check before it may have put off the next by a minute.
+      services.tasks.start { await self.checkHolders() }
     // Handle these two without a task: the store's next response may enqueue a job of this node behind the announced
     // jobs, and the queue must know by then that it has to wait for them.
     case .arriving(let name, let position): backlogs.expectJobs(of: name, after: position)
