@@ -27,11 +27,14 @@ package struct CopyReport: Hashable, Sendable {
   var healthySeconds = 0.0
   /// Whether it starts again after a healthy process has exited with status 0.
   var isRecycling = false
+  /// Whether a healthy process has failed. Only this node knows it.
+  var hasCrashed = false
 
   var isUp: Bool { state == .healthy || isRecycling }
 
-  /// Whether it has failed lately, but is too new for its own count to show a crash loop.
-  var mayContinueCrashLoop: Bool { (1..<3).contains(failures) && healthySeconds < 300 }
+  /// Whether it has failed lately, but is too new for its own count to show a crash loop. A loop of failed starts ends
+  /// with the first healthy process.
+  var mayContinueCrashLoop: Bool { (1..<3).contains(failures) && (hasCrashed ? healthySeconds < 300 : !isUp) }
 
   /// After this many runs that are shorter than `healthy_after`, a copy that must last is failing.
   private static let mostShortRuns = 3
@@ -41,6 +44,7 @@ package struct CopyReport: Hashable, Sendable {
     let hasLasted = status.longestRun >= healthyAfter
     (restarts, failures, lastError) = (status.restarts, status.totalFailures, status.lastError)
     healthySeconds = (status.healthySince?.duration(to: .now) ?? .zero) / Duration.seconds(1)
+    hasCrashed = status.hasCrashed
     isRecycling = status.state == .starting && status.healthySince != nil
     isFailing = status.isCrashLooping || (status.failures > 0 && !(status.wasHealthy && hasLasted))
     guard mustLast, !hasLasted else { return }

@@ -33,6 +33,8 @@ package struct CopyStatus: Hashable, Sendable {
   package var failures = 0
   /// All failures since the copy was made.
   package var totalFailures = 0
+  /// Whether one of them was that of a healthy process.
+  package var hasCrashed = false
   /// Since when it has been healthy without a failure or a failed check. An exit with status 0 is neither.
   package var healthySince: ContinuousClock.Instant?
   /// The files that were replaced since its confined process started, and which that can no longer open.

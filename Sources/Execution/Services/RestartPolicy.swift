@@ -23,6 +23,8 @@ struct RestartPolicy {
     return failedStarts + (last.duration(to: now) < max(Self.shortestRecovery, longestGap * 2) ? crashes.count : 0)
   }
 
+  var hasCrashed: Bool { !crashes.isEmpty }
+
   mutating func noteHealthy() {
     (isHealthy, failedStarts) = (true, 0)
   }

@@ -50,7 +50,7 @@ package actor ServiceCopy {
 
   package var status: CopyStatus {
     var current = facts
-    current.failures = policy.failures(at: .now)
+    (current.failures, current.hasCrashed) = (policy.failures(at: .now), policy.hasCrashed)
     if awaitsExec { current.started = .now }
     if worker?.activity.lastCall != nil { current.firstCall = .made }
     return current

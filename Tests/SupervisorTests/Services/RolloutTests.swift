@@ -120,4 +120,13 @@ import Testing
       #expect(history.mostDown == 1, "seed \(seed)")
     }
   }
+
+  @Test(arguments: [(false, false, true), (false, true, false), (true, true, true)])
+  func `a failed start continues a known crash loop only until the copy is healthy`(
+    hasCrashed: Bool, isUp: Bool, continues: Bool
+  ) {
+    var copy = CopyReport(service: ServiceName(trusted: "s"), node: NodeName(trusted: "a"), replica: 0, revisionID: 1)
+    (copy.failures, copy.hasCrashed, copy.state) = (1, hasCrashed, isUp ? .healthy : .backoff)
+    #expect(copy.mayContinueCrashLoop == continues)
+  }
 }
