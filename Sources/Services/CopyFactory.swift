@@ -17,8 +17,8 @@ package struct CopyFactory: Sendable {
   }
 
   func copy(
-    _ replica: Int, of service: Service, _ definition: ServiceProgram, isExclusive: Bool, mustCall: Bool = false,
-    isMustCallAssumed: Bool = false, logger: Logger
+    _ replica: Int, of service: Service, _ definition: ServiceProgram, isExclusive: Bool,
+    firstCall: CopyStatus.FirstCall = .optional, isMustCallAssumed: Bool = false, logger: Logger
   )
     -> ServiceCopy
   {
@@ -41,7 +41,9 @@ package struct CopyFactory: Sendable {
     program.isExclusive = isExclusive
     program.healthyAfter = service.healthyAfter
     if definition.isWorker { program.workerAccess = workerAccess }
-    program.mustCall = mustCall
+    // A check decides by itself, and services without code keep the readiness that they had in earlier releases.
+    let waitsForLikelyCall = definition.release?.code != nil && definition.check == nil
+    if firstCall != .likely || waitsForLikelyCall { program.firstCall = firstCall }
     program.workerRunners = definition.workerRunners
     return ServiceCopy(program, execution: execution, logs: logs, logName: service.logName, logger: logger)
   }

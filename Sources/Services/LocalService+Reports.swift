@@ -46,7 +46,7 @@ extension LocalService {
 
   /// Why a copy has not started, is not ready, or has not been replaced.
   func delay() async -> NodeCopies.Delay? {
-    let awaitsWorker = await statuses().contains { $0.firstCall == .awaited && $0.state == .starting }
+    let awaitsWorker = await statuses().contains { $0.firstCall.delaysHealth && $0.state == .starting }
     var reason = waitingReason ?? (awaitsWorker ? "waiting for the worker on \(node) to ask for jobs" : nil)
     for replica in replicas.values where await replica.copy.awaitsCode { reason = "\(node) is preparing its code" }
     return permitDelay ?? reason.map { NodeCopies.Delay(service: service.name, reason: $0, isLasting: false) }

@@ -94,7 +94,7 @@ extension LocalService {
     if replacement?.extra?.isWaiting == true { return }
     let successor = Successor(
       revision: revision, mustLast: old.mustLast || status?.longestRun ?? .zero >= service.healthyAfter,
-      mustCall: status?.firstCall == .made || status?.firstCall == .awaited, extra: replacement?.extra)
+      firstCall: status?.firstCall.ofSuccessor ?? .optional, extra: replacement?.extra)
     stop(number, kills: false, successor: successor)
     replacement = nil
   }

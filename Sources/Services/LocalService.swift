@@ -22,8 +22,7 @@ actor LocalService {
   struct Successor {
     let revision: ServiceRevision
     var mustLast = false
-    /// See `CopyProgram.mustCall`.
-    var mustCall = false
+    var firstCall = CopyStatus.FirstCall.likely
     /// Whether that is a guess after a restart in place, which must not halt a change.
     var isMustCallAssumed = false
     /// What it needs beyond the resources of the copy that it replaces.
@@ -187,7 +186,7 @@ actor LocalService {
     guard number < count, replicas[number] == nil, !needsPermit else { return }
     let (revision, size) = (next.revision, next.revision.program.resources)
     let copy = factory.copy(
-      number, of: service, revision.program, isExclusive: isExclusive, mustCall: next.mustCall,
+      number, of: service, revision.program, isExclusive: isExclusive, firstCall: next.firstCall,
       isMustCallAssumed: next.isMustCallAssumed, logger: logger)
     let resources =
       CopyResources.combining([inherited, next.extra].compactMap(\.self), into: size) ?? request(size, like: inherited)
@@ -258,8 +257,8 @@ actor LocalService {
     // The handover does not say whether a worker's predecessor has fetched jobs. Assuming it costs only time.
     let mustCall = latest.map { !records.directory.isSettled($0) && $0.current.id == revision.id } == true
     let copy = factory.copy(
-      kept.number, of: service, revision.program, isExclusive: kept.isExclusive, mustCall: mustCall,
-      isMustCallAssumed: true, logger: logger)
+      kept.number, of: service, revision.program, isExclusive: kept.isExclusive,
+      firstCall: mustCall ? .awaited : .optional, isMustCallAssumed: true, logger: logger)
     // The handover does not say whether the copy must last. One that has halted a change must not resume it too early.
     var halt: RolloutHalt?
     if let latest { halt = await records.rollout(of: latest).halt }
@@ -275,7 +274,7 @@ actor LocalService {
     stop(
       kept.number, kills: false,
       successor: kept.hasSuccessor
-        ? latest.map { Successor(revision: $0.current, mustCall: true, isMustCallAssumed: true) } : nil)
+        ? latest.map { Successor(revision: $0.current, firstCall: .awaited, isMustCallAssumed: true) } : nil)
   }
 
   // MARK: Resources

@@ -40,8 +40,8 @@ package struct CopyProgram: Sendable {
   package var workerAccess: (any WorkerAccess)?
   /// The further runners for which those are valid.
   package var workerRunners: [RunnerName] = []
-  /// For a worker: whether it is healthy only once it has called a `work` method, as its predecessor did.
-  package var mustCall = false
+  /// For a worker: how its health depends on its first call of a `work` method.
+  package var firstCall = CopyStatus.FirstCall.optional
   /// Whether a process that never makes that call counts as failed, instead of causing a warning.
   package var failsWithoutCall = false
   /// For a worker: the variables of its release that it does not set itself. The jobs that it takes get them too.

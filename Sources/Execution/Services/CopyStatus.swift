@@ -14,11 +14,24 @@ package struct CopyStatus: Hashable, Sendable {
   package enum FirstCall: Sendable {
     /// It has not, and may be a program that only submits jobs.
     case optional
+    /// It is not healthy until it does, or has run for so long that it seems only to submit jobs.
+    case likely
     /// It is not healthy until it does.
     case awaited
     case made
     /// It was awaited in vain.
     case missed
+
+    package var delaysHealth: Bool { self == .likely || self == .awaited }
+
+    /// What is expected of the copy that replaces this one.
+    package var ofSuccessor: FirstCall {
+      switch self {
+      case .made, .awaited: .awaited
+      case .likely: .likely
+      case .optional, .missed: .optional
+      }
+    }
   }
 
   package var state = State.starting

@@ -45,7 +45,7 @@ package actor ServiceCopy {
     self.logs = logs
     self.logName = logName
     changes = Waiters(on: execution.loop)
-    if program.mustCall, program.workerAccess != nil { facts.firstCall = .awaited }
+    if program.workerAccess != nil { facts.firstCall = program.firstCall }
   }
 
   package var status: CopyStatus {
@@ -248,7 +248,7 @@ package actor ServiceCopy {
     await process.forwardOutput { bytes, isStderr in self.assumeIsolated { $0.receive(bytes, isStderr: isStderr) } }
     hasPassed = false
     let watching = Task(executorPreference: loop) { await self.watchHealth(setup) }
-    let calls = facts.firstCall == .awaited ? Task(executorPreference: loop) { await self.awaitFirstCall() } : nil
+    let calls = facts.firstCall.delaysHealth ? Task(executorPreference: loop) { await self.awaitFirstCall() } : nil
     let access = setup.executor.confinement.map { rules in
       Task(executorPreference: loop) { await self.watchAccess(under: rules) }
     }
@@ -351,23 +351,24 @@ package actor ServiceCopy {
   }
 
   private func awaitFirstCall() async {
-    let limit = max(.seconds(TestDelays.capped(120)), program.check?.startPeriod ?? .zero)
-    while status.firstCall == .awaited, facts.uptime ?? .zero < limit {
+    let mustCall = facts.firstCall == .awaited
+    let limit = max(.seconds(TestDelays.capped(mustCall ? 120 : 20)), program.check?.startPeriod ?? .zero)
+    while status.firstCall.delaysHealth, facts.uptime ?? .zero < limit {
       guard await survives(.milliseconds(100)) else { return }
     }
     let silence = "it has not asked for jobs, unlike the copy that it replaced"
-    if program.failsWithoutCall, status.firstCall != .made {
+    if mustCall, program.failsWithoutCall, status.firstCall != .made {
       enter(.stopping)
       return await terminate(silence)
     }
-    facts.firstCall = status.firstCall == .made ? .made : .missed
+    facts.firstCall = status.firstCall == .made ? .made : mustCall ? .missed : .optional
     if facts.firstCall == .missed { note(silence) }
     if hasPassed, facts.state == .starting { becomeHealthy() }
   }
 
   private func becomeHealthy() {
     hasPassed = true
-    if facts.firstCall == .awaited { return }
+    if facts.firstCall.delaysHealth { return }
     policy.noteHealthy()
     facts.wasHealthy = true
     enter(.healthy)

@@ -20,7 +20,8 @@ extension SupervisorAPI {
         let wanted = try params.workRequest()
         try grant.require(wanted.runner)
         let request = try admitted(wanted, from: grant.worker)
-        grant.worker?.noteCall()
+        // A fetch that the runner will refuse does not make a worker service ready.
+        if let worker = grant.worker, acceptsWorkers(request.runner) { worker.noteCall() }
         let jobs = try await mapErrors { () async throws(SupervisorError) in
           try await registry.leases.fetch(request, until: call.hangUp)
         }

@@ -4,6 +4,12 @@ import Supervisor
 // What a runner's release means for remote workers. They get its variables, but never its code.
 
 extension SupervisorAPI {
+  func acceptsWorkers(_ runner: RunnerName) -> Bool {
+    guard let queue = registry.queue(of: runner) else { return false }
+    let workers = registry.overrides[runner].workers ?? registry.local.settings(for: runner, queue: queue).workers
+    return workers == .remote || workers == .both
+  }
+
   /// Narrows a request to the jobs that a worker can run properly, or refuses it.
   func admitted(_ request: WorkRequest, from worker: WorkerActivity?) throws(JSONRPCError) -> WorkRequest {
     let runner = request.runner

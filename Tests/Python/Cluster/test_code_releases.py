@@ -95,6 +95,39 @@ def test_a_job_gets_the_release_of_its_start(project):
 
 
 @on_sqlite
+def test_a_new_migration_runs_although_the_files_are_the_same(project):
+    migrations = project.path.parent / "changed-migrations"
+    project.define().apply()
+    for word in "added", "added", "corrected":
+        project.define({"before_update": f"echo {word} >>{migrations}"}).apply()
+    assert read(migrations) == ["added", "corrected"]
+
+
+@on_sqlite
+def test_a_worker_service_that_only_submits_is_deployed(project):
+    project.define(rest={"services": {"submitter": project.service(worker=True)}})
+    for version in "12":
+        project.write(version=version)
+        assert "has not asked for jobs" not in project.apply().stderr
+
+
+@on_sqlite
+def test_a_paused_restore_prepares_no_code(project, sandbox, new_store):
+    prepared = sandbox.path / "prepared"
+    project.define({"prepare": f"touch {prepared}"}).apply()
+    project.node.cli("store", "export", "--cluster", "--output", sandbox.path / "backup")
+    prepared.unlink()
+    trial = Cluster(sandbox, new_store("sqlite"), size=0)
+    trial.add().cli("store", "import", "--paused", "backup")
+    trial.start(*trial.nodes)
+    # The node looks for code to prepare every two seconds.
+    time.sleep(3)
+    assert not prepared.exists()
+    trial.nodes[0].call("store.resume")
+    wait_for("the preparation", prepared.exists)
+
+
+@on_sqlite
 def test_inputs_and_artifacts_are_in_the_workspace(project):
     project.define().apply()
     (project.node.sandbox.path / "in").write_text("a")

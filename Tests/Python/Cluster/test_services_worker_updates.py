@@ -4,6 +4,7 @@ import os
 import signal
 
 import pytest
+from code_project import Project
 from harness import WITH_CLIENT, Cluster, Gates, problems, settled, submit
 from live_nodes import BINARY, STORES, Sandbox, job, wait_for
 from service_probes import wait_for_state
@@ -90,6 +91,25 @@ def wait_for_job(node, job_id, status, attempt=None):
 def app(tmp_path):
     (tmp_path / "shop.py").write_text(APP)
     return tmp_path
+
+
+@pytest.mark.parametrize("shared", ["sqlite"], indirect=True)
+@pytest.mark.parametrize(
+    ("workers", "env", "error"),
+    [("both", {"BROKEN": "1"}, "no route to the database"), ("cluster", {}, "remote workers are not enabled")],
+    ids=["crash", "refusal"],
+)
+def test_a_first_deployment_fails_with_its_worker(node, workers, env, error):
+    project = Project(node, "r")
+    project.write({"shop.py": APP})
+
+    def define(workers, env):
+        service = project.service(f"sleep 1.5; {PYTHON}", worker=True, env=WITH_CLIENT | env)
+        return project.define(rest={"services": {"w": service}}, workers=workers)
+
+    assert error in define(workers, env).refusal()
+    define("both", {}).apply()
+    assert node.call("worker.list", runner="r")["workers"]
 
 
 def test_an_update_halts_at_a_worker_that_fails_before_it_fetches(node, app):
