@@ -47,12 +47,17 @@ package struct Deployment: Hashable, Sendable {
   package var isInUse: Bool { !current.isEmpty || next != nil }
 
   /// Whether `before_update` must run before the next release is used.
-  package var needsMigration: Bool {
-    next?.release.code.map { $0.beforeUpdate != nil && $0.tree != current.code?.tree } ?? false
+  package var needsMigration: Bool { next.map { needsMigration(to: $0.release) } ?? false }
+
+  private func needsMigration(to release: Release) -> Bool {
+    guard let code = release.code, code.beforeUpdate != nil else { return false }
+    return code.tree != current.code?.tree || code.beforeUpdate != current.code?.beforeUpdate
   }
 
   /// Whether a release has to go through the steps, instead of being set.
-  package func needsSteps(to release: Release) -> Bool { release.code != nil && release.id != current.id }
+  package func needsSteps(to release: Release) -> Bool {
+    release.code != nil && release.id != current.id || needsMigration(to: release)
+  }
 
   /// Returns the release for an attempt that starts now; `nil` for a migration whose deployment is over.
   package func release(for job: Job) -> Release? {
