@@ -93,7 +93,8 @@ actor CodeKeeper: NodeActor {
       let revisions = [service.current, directory.isSettled(service) ? nil : service.previous]
       releases += revisions.compactMap { $0?.program.release }
     }
-    all += releases.compactMap(\.code).map { Need(code: $0) }
+    // `prepare` is a command of the restored cluster, like the jobs that a paused restore holds back.
+    if !local.overrides.isHeld { all += releases.compactMap(\.code).map { Need(code: $0) } }
     let wanted = all.filter { local.preparesCode(of: $0.code.runner) }
     return Dictionary(wanted.map { ($0.code.tree, $0) }) { first, _ in first }
   }
