@@ -61,7 +61,9 @@ extension SupervisorAPI {
       ]
       var notes = notes(onStopped: stopped, withJobs: backlogs.names, besides: problems, grant)
       if only == nil, seesCluster, let note = await noteOnKeyNames() { notes.insert(note, at: 0) }
-      if only == nil, authenticator.allows("service.list", params, call) { notes += notesOnReleases(grant) }
+      if only == nil, authenticator.allows("service.list", params, call) {
+        notes += notesOnDeployments(besides: problems, grant) + notesOnReleases(grant)
+      }
       if seesSchedules { notes += notesOnLeftovers(of: only, grant) }
       if !notes.isEmpty { result["notes"] = .array(notes.map(\.json)) }
       return call.marking(.object(result), lacking: reported.unreachable + runs.unreachable + backlogs.unreachable)

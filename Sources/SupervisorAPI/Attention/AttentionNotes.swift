@@ -55,6 +55,23 @@ extension SupervisorAPI {
     return notes
   }
 
+  /// The deployments that are under way, or whose `apply` has ended too recently for that to be a problem.
+  func notesOnDeployments(besides problems: [OpenProblem], _ grant: Grant) -> [AttentionItem] {
+    let reported = Set(problems.filter { $0.problem.kind == .deploymentUnfinished }.compactMap(\.problem.runner))
+    let found = registry.overrides.deployments.all.filter { $0.next != nil }.map(\.runner)
+      .filter { grant.allows($0) && !reported.contains($0) }.sorted()
+    guard let first = found.first else { return [] }
+    let isSingle = found.count == 1
+    return [
+      AttentionItem(
+        kind: Problem.Kind.deploymentUnfinished.rawValue, subject: isSingle ? first.rawValue : "",
+        text: isSingle ? "A deployment of \(first) is unfinished" : "\(found.count) deployments are unfinished",
+        detail: (isSingle ? "" : "\(AttentionItem.some(of: found)). ")
+          + "If no `apply` is running, apply the file again, or run `runner rollback \(first)`.",
+        see: .runner(first.rawValue))
+    ]
+  }
+
   /// The services that run another release than their runner's jobs, as after `service rollback`.
   func notesOnReleases(_ grant: Grant) -> [AttentionItem] {
     let found = registry.overrides.services.all.filter { service in

@@ -347,8 +347,11 @@ def test_a_paused_runner_cannot_migrate(project):
 
 
 @on_sqlite
-def test_an_unfinished_deployment_is_a_problem(project):
+def test_an_unfinished_deployment_is_a_note_and_then_a_problem(project):
     project.define().apply()
+    project.define({"prepare": "false"}).refusal("--keep-on-failure")
+    assert f"A deployment of {project.name} is unfinished" in project.node.cli("status", check=False).stdout
+    assert not problems(project.node, "deployment_unfinished")
     project.define({"prepare": "false", "timeout": 1}).refusal("--keep-on-failure")
     wait_for("the problem", lambda: problems(project.node, "deployment_unfinished"))
     release = project.settings()["release"]
