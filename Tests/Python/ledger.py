@@ -17,7 +17,8 @@ def install(app):
 
 
 def entries(app):
-    lines = (app / "ledger").read_text().splitlines()
+    # A line that is being appended can be read in part.
+    *lines, _ = (app / "ledger").read_text().split("\n")
     return [Entry(word, job, node, float(time)) for word, job, node, time in map(str.split, lines)]
 
 

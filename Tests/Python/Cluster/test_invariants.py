@@ -11,6 +11,7 @@ from guarantees.history import (
     Alert,
     Excuse,
     History,
+    LostRuns,
     Outcome,
     Pause,
     Problem,
@@ -140,6 +141,8 @@ THRICE = ran("job", "start n1 2, start n1 101, start n1 202, end n1 203")
 ENDED_TWICE = ran("job", "start n1 2, end n1 98, start n2 101, end n2 102")
 OVERLAP = ran("job", "start n1 2, overlap n2 101, start n2 101, end n2 102")
 CRASH = [allowed(DOWN), add("required_problems", Problem(*DOWN, 15, must_stay=True, start=100, end=300))]
+ALONE = [allowed(DOWN), add("required_problems", Problem(*DOWN, 15, webhook_delay=45, start=100, end=300))]
+LOST_DISK = add("allowed_problems", LostRuns("run_lost", start=100))
 STANDSTILL = [still("own", 100, 300), paused(100, 300)]
 ROLLBACK = add("rollbacks", Span(start=90, end=100))
 LINK, COMMITS = ("link_down", "n3"), ("commits_lost", "database")
@@ -270,12 +273,14 @@ BAD = {
         "the wrong node": [allowed(("node_down", "n3")), listed(DOWN, 100, 102)],
         "an alert about another link": [allowed(("link_down", "n1|n2")), alerted(LINK, 100, 110)],
         "a failover has lost nothing": [allowed(("database_unavailable", None)), listed(COMMITS, 100, 102)],
+        "a run after the lost disk": [LOST_DISK, listed(("run_lost", "turns@1970-01-01T00:01:41Z"), 110, 120)],
         "long after the fault": [allowed(DOWN), listed(DOWN, 100, 400)],
     },
     "faults_are_reported": {
         "only in status": [*CRASH, listed(DOWN, 102, 300)],
         "only by the webhook": [*CRASH, alerted(DOWN, 102, 310)],
         "too late": [*CRASH, *reported(DOWN, 130)],
+        "a lone node delays its status too": [*ALONE, *reported(DOWN, 140)],
         "status drops it": [*CRASH, listed(DOWN, 102, 104), alerted(DOWN, 102, 310)],
         "it is resolved too soon": [*CRASH, listed(DOWN, 102, 300), alerted(DOWN, 102, 120)],
         "as another problem": [*CRASH, *reported(FAILING, 102)],
@@ -329,6 +334,8 @@ GOOD = {
     "an earlier one does": [released(), spent(50)],
     "jobs wait for a lease": [still("own", 100, 126), paused(100, 121)],
     "a crash is reported": [*CRASH, *reported(DOWN, 102)],
+    "a lone node delays its alert": [*ALONE, listed(DOWN, 102, 300), alerted(DOWN, 140, 310)],
+    "a run on a lost disk stays listed": [LOST_DISK, listed(("run_lost", "turns@1970-01-01T00:01:40Z"), 110, END)],
     "no node is left to report it": [*CRASH, *STANDSTILL, add("blackouts", Span(start=100, end=290))],
     "failing jobs are reported": [*STANDSTILL, *reported(FAILING, 160)],
     "the cause of a standstill is reported": [*STANDSTILL, *reported(DOWN, 102)],

@@ -88,13 +88,22 @@ class Event:
         problem = Problem(kind, subject, delay, must_stay=not self.other)
         return self.scene.add(self.scene.history.required_problems, problem)
 
+    @property
+    def roaming(self):
+        """The pattern of the services that may run away from their runner's owner."""
+        return "|".join(self.scene.work.observer.roaming.values())
+
     def moves_services(self):
         """The unpinned services may leave the target."""
         self.scene.excuse(UNPINNED, place=self.target.name, moves=True)
 
     def services_follow_takeover(self):
-        """When all nodes start anew, a service may start just before its runner is taken over, and then follows it."""
+        """When several nodes start anew, a service may start just before its runner is taken over, and follow it."""
         self.scene.excuse(UNPINNED, moves=True)
+
+    def takeover_places_anew(self):
+        """A node that takes over its dead predecessor's runners calls their services back, as any new owner does."""
+        self.scene.excuse(self.roaming)
 
     def wait_for(self, description, condition):
         return wait_for(description, condition, self.scene.patience)

@@ -10,14 +10,12 @@ from live_nodes import BINARY, job
 from volumes import disk, low_disks
 
 from .event import Event
-from .history import ALL, ALL_BUT_PINNED, EVERYWHERE, FIRINGS, JOBS, LEASED, NODES, SERVICES, UNPINNED, Span
+from .history import ALL, ALL_BUT_PINNED, EVERYWHERE, FIRINGS, JOBS, LEASED, NODES, SERVICES, UNPINNED, LostRuns, Span
 from .reports import FAULT_DELAY, STANDSTILL_DELAY
-from .scene import RESTART_LIMIT
+from .scene import RESTART_LIMIT, TAKEOVER
 
 # What SQLite nodes report about the work of a member that is down, or has returned.
 OF_ABSENCE = ("run_lost", "run_out_of_order", "results_held", "service_unplaced", "node_alone")
-# For how many seconds after a node's lease its work may stay with it, according to docs/failures.md.
-TAKEOVER = 6
 # Within how many seconds the queues of a silent node resume with PostgreSQL, however long its lease is.
 QUEUE_TAKEOVER = 25
 
@@ -47,12 +45,16 @@ class Kill(NodeFault):
         self.report = self.require("node_down", self.target.name)
         # A schedule cannot fire in the moment in which its runner has no owner.
         self.scene.allow_until_closed("schedule_failing", None).close()
+        if isinstance(self.other, Kill):
+            self.services_follow_takeover()
         self.scene.work.outage_began()
         self.expect_failure()
 
     def recover(self):
         self.report.close()
         self.scene.start(self.target)
+        if self.scene.is_shared and self.scene.lacked_nodes:
+            self.takeover_places_anew()
 
 
 class LongAbsence(Kill):
@@ -80,6 +82,9 @@ class SilentHost(NodeFault):
         else:
             self.pause = scene.pause(JOBS, scene.detection)
             scene.excuse(FIRINGS, splits=True)
+            if isinstance(self.other, RestartInPlace):
+                # A node that freezes in its restart finds no peer in time, and then runs its runners' services itself.
+                scene.excuse(self.roaming, splits=True)
             self.target.excuse = scene.excuse(UNPINNED, place=self.target.name, splits=True)
         scene.was_split |= not scene.is_shared
         self.target.process.send_signal(signal.SIGSTOP)
@@ -134,6 +139,8 @@ class SilentHost(NodeFault):
             scene.allow("lease_too_short", since=self.since)
             scene.pause(UNPINNED, scene.node_lease + TAKEOVER, start=self.since)
             self.target.excuse = scene.excuse(ALL_BUT_PINNED, **scope)
+            if scene.lacked_nodes:
+                self.services_follow_takeover()
             return
         self.target.excuse = scene.excuse(UNPINNED, moves=True, **scope)
         if scene.outlasts_job_leases(self.since):
@@ -261,6 +268,8 @@ class SickNode(BrokenMachine):
         # A node that has started meanwhile has made a new one.
         with contextlib.suppress(FileExistsError):
             self.work.mkdir(0o711)
+        # A launch that has just failed is put down to its job if the node's own trial then passes.
+        self.scene.history.lost_scripts.append(time.time())
         self.wait_for("the misplaced directory to be empty", self.move_back)
 
     def move_back(self):
@@ -441,10 +450,9 @@ class Upgrade(RestartInPlace):
         previous = not self.scene.has_code and os.environ.get("HERO_OLD_BINARY")
         if previous:
             # 0.5.0 places a service that has left its runner's owner anew, and this release then takes it back.
-            roaming = "|".join(self.scene.work.observer.roaming.values())
             for _ in "back", "forth":
-                self.scene.excuse(roaming)
-            self.scene.pause(roaming)
+                self.scene.excuse(self.roaming)
+            self.scene.pause(self.roaming)
         self.target.install(previous or BINARY)
         self.scene.restart_in_place(self.target)
         self.target.install(BINARY)
@@ -473,17 +481,23 @@ class LostDisk(Event):
             scene.pause(ALL, scene.node_lease + TAKEOVER)
             scene.allow("node_down", "runner_unavailable", ("schedule_failing", "pipeline"))
             self.services_follow_takeover()
+            self.takeover_places_anew()
         else:
             scene.loses_jobs = True
             scene.history.losses.append(Span(start=0, end=time.time()))
             # Only the lost disk knew of the latest firings.
             scene.excuse(FIRINGS, start=0, splits=True)
-            # Its unfinished runs are lost, and stay listed if the node is forgotten soon afterwards.
-            scene.allow_until_closed("run_lost", None)
+            # It returns while its runners move, so a service may be placed twice.
+            scene.excuse(UNPINNED)
+            # Its unfinished runs are lost, and stay listed for an hour.
+            scene.history.allowed_problems.append(LostRuns("run_lost"))
 
     def recover(self):
         self.scene.start(*self.lost)
         self.scene.work.disks_were_replaced(self.lost)
+        if self.scene.is_shared:
+            # The nodes take over their runners one after another.
+            time.sleep(TAKEOVER)
 
 
 class Restore(Event):

@@ -5,6 +5,7 @@ import re
 import time
 from collections import namedtuple
 from dataclasses import dataclass, field
+from datetime import datetime
 
 # Patterns for places: the nodes, and also the workers.
 NODES, EVERYWHERE = r"n\d+", ".*"
@@ -109,9 +110,19 @@ class Problem(Span):
     # Within how many seconds a required one must be reported, and whether it must then stay so until its end.
     delay: float = 0
     must_stay: bool = False
+    # The webhook's delay, if that is longer.
+    webhook_delay: float = 0
 
     def matches(self, kind, subject):
         return kind == self.kind and (self.subject is None or bool(re.fullmatch(self.subject, subject)))
+
+
+class LostRuns(Problem):
+    """Matches only the runs that were due by its start. An alert names just their schedule."""
+
+    def matches(self, kind, subject):
+        due = subject.partition("@")[2]
+        return kind == self.kind and (not due or datetime.fromisoformat(due).timestamp() <= self.start)
 
 
 @dataclass
@@ -161,7 +172,7 @@ class History:
     losses: list = field(default_factory=list)
     # From when a standby fell behind until its promotion. The database has forgotten what happened meanwhile.
     rollbacks: list = field(default_factory=list)
-    # When a work directory was taken away, with the scripts that shells had yet to open.
+    # When a work directory was taken away or put back, with the scripts that shells had yet to open.
     lost_scripts: list = field(default_factory=list)
 
     def entries_by_name(self):

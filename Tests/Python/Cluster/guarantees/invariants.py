@@ -177,16 +177,16 @@ def is_restored(history, release, earlier, later):
     replacements = launches(history, release, f"{copy}:{release.version}")
     if release.is_disturbed or any(earlier.time < entry.time < later.time for entry in replacements):
         return True
-    return is_undone_while_stopping(history, release, copy, version)
+    return is_undone_while_stopping(history, release, copy, version, later.time)
 
 
-def is_undone_while_stopping(history, release, copy, version):
+def is_undone_while_stopping(history, release, copy, version, moment):
     """The service that works is undone at any point of its update, so one of its copies may get no successor."""
     service = copy.removeprefix(SERVICE).partition(":")[0]
 
     def copies(version):
         found = launches(history, release, f"{SERVICE}{service}:(.*:)?{version}")
-        return {entry.job.rpartition(":")[0] for entry in found}
+        return {entry.job.rpartition(":")[0] for entry in found if version == release.version or entry.time <= moment}
 
     return service != release.flaw and copies(version) - copies(release.version) == {copy}
 

@@ -24,6 +24,7 @@ class Move(Event):
         scene = self.scene
         # A service may be back with the next move before it has started anywhere else.
         scene.excuse(UNPINNED)
+        scene.former_owners |= set(scene.owners().values())
         for runner in scene.work.runners:
 
             def has_moved(runner=runner):

@@ -6,10 +6,11 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from .event import Event
-from .events import OF_ABSENCE, TAKEOVER, BrokenMachine, DatabaseOutage, RestartInPlace
+from .events import OF_ABSENCE, BrokenMachine, DatabaseOutage, RestartInPlace
 from .history import ALL_BUT_PINNED, FIRINGS, JOBS, LEASED, SERVICES, UNPINNED
+from .orders import Join, Move
 from .reports import HUNG_DISK_DELAY, LINK_DELAY
-from .scene import RESTART_LIMIT
+from .scene import RESTART_LIMIT, TAKEOVER
 
 # With SQLite, a disk counts as hung within 40 s, and the new owners then wait 30 s for the former one.
 SQLITE_HUNG_DISK_PAUSE = 70
@@ -22,6 +23,10 @@ def removes_nodes(event):
     if isinstance(event, RestartInPlace):
         return True
     return event and (event.is_outage or event.takes_node or event.store_afterwards)
+
+
+def moves_runners(event):
+    return removes_nodes(event) or isinstance(event, (Move, Join, BrokenMachine))
 
 
 class BrokenLink(Event):
@@ -48,7 +53,8 @@ class BrokenLink(Event):
         if removes_nodes(self.other):
             self.report.close()
         # A worker's fetch or a runner's move that crosses the link waits until that is found broken.
-        scene.pause(JOBS, LINK_TIMEOUT + (FORMER_OWNER_TIMEOUT if self.other and not scene.is_shared else 0))
+        awaits_owner = not scene.is_shared and moves_runners(self.other)
+        scene.pause(JOBS, LINK_TIMEOUT + (FORMER_OWNER_TIMEOUT if awaits_owner else 0))
         # With SQLite, or while the database is down, only its owner can renew a job's lease.
         self.needs_link, self.is_partition = not scene.is_shared or isinstance(self.other, DatabaseOutage), False
         self.stop_watching = scene.repeat(0.1, self.note_partition)
@@ -75,7 +81,7 @@ class BrokenLink(Event):
             self.excuse_jobs_across()
 
     def excuse_jobs_across(self):
-        self.owners |= set(self.scene.owners().values())
+        self.owners |= {*self.scene.owners().values(), *self.scene.former_owners}
         for owner, holder in itertools.permutations(self.ends):
             if owner.name in self.owners:
                 self.scene.excuse(LEASED, place=holder.name, start=self.since)

@@ -59,8 +59,10 @@ def problems_are_true(history):
 def faults_are_reported(history):
     for problem in history.required_problems:
         what = f"{problem.kind} of {problem.subject or 'any node'}"
-        for channel in late_channels(history, problem.without(history.blackouts), problem.delay, problem.matches):
-            yield f"{channel} missed {what} after {clock(problem.start)}"
+        spans = problem.without(history.blackouts)
+        for channel, delay in ("status", problem.delay), ("the webhook", max(problem.delay, problem.webhook_delay)):
+            if channel in late_channels(history, spans, delay, problem.matches):
+                yield f"{channel} missed {what} after {clock(problem.start)}"
         last = max((status.time for status in history.statuses if problem.has(status.time)), default=None)
         if problem.must_stay and last:
             ever, at_last = (silent_channels(history, at, problem.end, problem.matches) for at in (problem.start, last))

@@ -12,13 +12,15 @@ from harness import TRANSIENT, Stores, merged
 from live_nodes import KEY, PATIENCE, RPCError, wait_for
 
 from .cluster import JoinedCluster
-from .history import ALL, ALL_BUT_PINNED, JOBS, PINNED, SERVICES, Excuse, History, Pause, Problem, Span, clock
+from .history import ALL, ALL_BUT_PINNED, JOBS, PINNED, SERVICE, SERVICES, Excuse, History, Pause, Problem, Span, clock
 from .machines import Machines
 from .replication import ReplicatedStores
 from .reports import FAULT_DELAY, LONE_NODE_DELAY
 
 # The defaults, in seconds.
 JOB_LEASE, NODE_LEASE, RESTART_LIMIT = 60, 15, 30
+# For how many seconds after a node's lease its work may stay with it, according to docs/failures.md.
+TAKEOVER = 6
 # By gossip profile, the seconds until a silent member counts as failed.
 DETECTION = {"lan": 5, "wan": 45}
 
@@ -55,6 +57,8 @@ class Scene:
         self.drains = {}
         # By runner, the node to which an operator has just moved it.
         self.heirs = {}
+        # The names of the nodes that have given up runners by a move, and may still hold the leases of their jobs.
+        self.former_owners = set()
         # The nodes that run, but cannot start anything. Two events may break the same one.
         self.broken = []
         self.history = History(margin=settings.get("margin", 10))
@@ -213,6 +217,8 @@ class Scene:
             (not self.available, history.blackouts, Span()),
             (not serving, history.pauses, Pause(ALL_BUT_PINNED)),
             *((not serving, history.allowed_problems, Problem(kind)) for kind in unserved),
+            # An earlier event may have left the long jobs on the last node, with all of its licenses.
+            (len(serving) == 1 and len(history.episodes) > 1, history.pauses, Pause(f"{SERVICE}licensed")),
             (self.first not in serving, history.pauses, Pause(PINNED)),
             (is_pin_ordered, history.pauses, Pause(PINNED, is_ordered=True)),
             (self.first not in serving, history.allowed_problems, Problem("service_unplaced", "pinned")),
@@ -226,9 +232,9 @@ class Scene:
         if self.is_shared and not self.available:
             # Nodes that all start anew do not remember a member that stays away, and wait for its lease.
             problem.close()
-            self.pause(ALL_BUT_PINNED)
+            self.pause(ALL_BUT_PINNED, self.node_lease + TAKEOVER)
         elif len(self.available) == 1 and len(self.cluster.nodes) > 2:
-            problem.delay = max(problem.delay, self.detection + FAULT_DELAY + LONE_NODE_DELAY)
+            problem.webhook_delay = self.detection + FAULT_DELAY + LONE_NODE_DELAY
 
     def keep_spans(self, caller, states):
         """Each state is whether it holds, a list of the history, and the span that lasts for as long as it holds."""
