@@ -83,11 +83,13 @@ def test_jobs_go_around_sick_nodes_until_they_are_repaired(sandbox, store, gates
 def test_a_sick_node_waits_a_while_for_a_peer_that_is_down(sandbox, new_store, kind, peer):
     cluster = Cluster(sandbox, new_store(kind), 0)
     n1 = cluster.add(config=tool(sandbox, "n1"))
-    n2 = cluster.add(config={} if peer == "lacks it" else tool(sandbox, "n2"))
+    n2 = cluster.add(config={"cluster": {"labels": ["second"]}} | ({} if peer == "lacks it" else tool(sandbox, "n2")))
     n1.variables |= SHORT_DELAYS if peer == "stays away" else {}
     cluster.start(n1, n2)
     cluster.runner("r", n1, workers="cluster")
     cluster.runner("local", n1)
+    # A peer that has not named its executors yet is presumed to have the tool.
+    assert sites(n1, submit(n1, "first", 1, require=["second"])) == {"n2"}
     cluster.stop(n2)
     (sandbox.path / "n1.tool").unlink()
     ids = submit(n1, "a", 2, executor="tool") + submit(n1, "b", 2, "local", executor="tool")

@@ -100,8 +100,8 @@ def app(tmp_path):
     ids=["crash", "refusal"],
 )
 def test_a_first_deployment_fails_with_its_worker(node, workers, env, error):
-    project = Project(node, "r")
-    project.write({"shop.py": APP})
+    project = Project(node, f"first-{workers}")
+    project.write({"shop.py": APP.replace('App("r")', f'App("{project.name}")')})
 
     def define(workers, env):
         service = project.service(f"sleep 1.5; {PYTHON}", worker=True, env=WITH_CLIENT | env)
@@ -109,7 +109,7 @@ def test_a_first_deployment_fails_with_its_worker(node, workers, env, error):
 
     assert error in define(workers, env).refusal()
     define("both", {}).apply()
-    assert node.call("worker.list", runner="r")["workers"]
+    assert node.call("worker.list", runner=project.name)["workers"]
 
 
 def test_an_update_halts_at_a_worker_that_fails_before_it_fetches(node, app):

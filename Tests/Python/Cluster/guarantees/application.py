@@ -69,7 +69,7 @@ class Application(Case):
             self.usable_from[node] = 0
         scene.first.cli("apply", "--no-wait", "-f", self.file(self.version))
         work.observer.services[SERVICE + "web"] = work.app / "web.up"
-        work.observer.roaming[WEB_RUNNER] = WEB
+        work.scene.roaming[WEB_RUNNER] = WEB
         if self.has_workers:
             self.await_workers()
             scene.repeat(1, work.observer.read_schedule)

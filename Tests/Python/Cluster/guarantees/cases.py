@@ -155,7 +155,7 @@ class CrowdedService(Case):
         jobs = [work.submit(f"licensed-{index}", self.runner, work.first_gate) for index in range(2)]
         wait_for("the licenses to be taken", lambda: all(map(work.starts, jobs)))
         work.add_service(self.runner, self.runner, resources={"licenses": 1})
-        work.observer.roaming[self.runner] = SERVICE + self.runner
+        self.scene.roaming[self.runner] = SERVICE + self.runner
 
     def check(self):
         """Some node has room, since the orders that take a node away also end the long jobs."""

@@ -91,7 +91,7 @@ class Event:
     @property
     def roaming(self):
         """The pattern of the services that may run away from their runner's owner."""
-        return "|".join(self.scene.work.observer.roaming.values())
+        return "|".join(self.scene.roaming.values())
 
     def moves_services(self):
         """The unpinned services may leave the target."""

@@ -28,8 +28,8 @@ class Observer:
         self.services = {}
         # By service and version of the application, the file that its copies lock.
         self.versions = {}
-        # By runner: the pattern of its services that may run away from its owner, and that owner with when it was seen.
-        self.roaming, self.owners = {}, {}
+        # By runner of `Scene.roaming`, its owner with when that was seen.
+        self.owners = {}
         self.cursor, self.seen_events, self.seen_messages = {}, set(), set()
 
     def start(self):
@@ -76,7 +76,7 @@ class Observer:
         node, since = next(reversed(self.scene.available), None), time.time()
         for status in node and node.try_call("get_all_runner_status") or []:
             runner, owner = status["name"], status.get("node")
-            if runner not in self.roaming or not owner:
+            if runner not in self.scene.roaming or not owner:
                 continue
             former, seen = self.owners.get(runner, (owner, since))
             self.owners[runner] = (owner, since)
@@ -86,7 +86,7 @@ class Observer:
             # A move has its own excuse.
             if self.scene.heirs.get(runner) != owner:
                 # The node that was asked may have been the last to know.
-                self.history.excuses.append(handover(self.roaming[runner], former, seen - INTERVAL, time.time()))
+                self.history.excuses.append(handover(self.scene.roaming[runner], former, seen - INTERVAL, time.time()))
 
     def read_schedule(self):
         node, since = next(reversed(self.scene.available), None), time.time()

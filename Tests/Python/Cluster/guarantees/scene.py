@@ -59,6 +59,8 @@ class Scene:
         self.heirs = {}
         # The names of the nodes that have given up runners by a move, and may still hold the leases of their jobs.
         self.former_owners = set()
+        # By runner, the pattern of its services that may run away from its owner.
+        self.roaming = {}
         # The nodes that run, but cannot start anything. Two events may break the same one.
         self.broken = []
         self.history = History(margin=settings.get("margin", 10))
