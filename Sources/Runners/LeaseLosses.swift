@@ -4,6 +4,8 @@ package struct LeaseLosses {
   private static var reportingTime: Duration { .seconds(300) }
 
   private var lastRenewal: ContinuousClock.Instant?
+  /// The time that it has granted.
+  private var length = Duration.zero
   private var hasKilledWork = false
   /// The longest time between two renewals that has cost work, and when the latest one ended.
   private var loss: (gap: Duration, end: ContinuousClock.Instant)?
@@ -12,9 +14,9 @@ package struct LeaseLosses {
 
   package mutating func noteKilledWork() { hasKilledWork = true }
 
-  package mutating func noteRenewal(at now: ContinuousClock.Instant) {
+  package mutating func noteRenewal(at now: ContinuousClock.Instant, until end: ContinuousClock.Instant) {
     if hasKilledWork, let lastRenewal { loss = (max(now - lastRenewal, recentGap(at: now) ?? .zero), now) }
-    (lastRenewal, hasKilledWork) = (now, false)
+    (lastRenewal, length, hasKilledWork) = (now, end - now, false)
   }
 
   private func recentGap(at now: ContinuousClock.Instant) -> Duration? {
@@ -24,6 +26,14 @@ package struct LeaseLosses {
   /// All nodes use one subject, so that an outage is one problem.
   package func problems(at now: ContinuousClock.Instant) -> [Problem] {
     guard let gap = recentGap(at: now) else { return [] }
+    guard gap >= length / 2 else {
+      return [
+        Problem(
+          .leaseTooShort, subject: "database",
+          cause: "running work was killed because a node's lease was ended before it expired",
+          remedy: "a longer lease does not help; look for lost commits, or a firewall that rejects the cluster port")
+      ]
+    }
     // The same outage may begin just before a renewal next time.
     let share = PeerLease.workingTime(of: .seconds(1))
     let needed = Int(((gap + PeerLease.longestRenewalInterval) / share).rounded(.up))

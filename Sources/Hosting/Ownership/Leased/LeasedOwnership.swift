@@ -116,7 +116,7 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
     switch event {
     case .leaseHeld(let end):
       lastRenewal = .now
-      local.leaseLosses.withLock { $0.noteRenewal(at: .now) }
+      local.leaseLosses.withLock { $0.noteRenewal(at: .now, until: end) }
       services.tasks.start { await self.local.execution.processes.setKillDeadline(to: end) }
     case .leaseLost(let reason):
       if local.execution.processes.assumeIsolated({ $0.guardsFencedWork }) {

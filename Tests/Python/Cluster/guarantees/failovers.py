@@ -3,10 +3,10 @@
 import contextlib
 import time
 
-from .events import DatabaseOutage
-from .history import JOBS, UNPINNED, Span
+from .events import DatabaseOutage, NodeFault
+from .history import ALL_BUT_PINNED, JOBS, NODES, UNPINNED, Span
 from .invariants import REPAIR_SECONDS
-from .orders import RunnerOrder
+from .orders import Join, RunnerOrder
 from .streams import RUNNERS
 
 
@@ -73,6 +73,10 @@ class LossyFailover(Failover):
         if self.other:
             # A service follows its runner back to the owner that the standby knows.
             scene.excuse(UNPINNED, moves=True)
+        if isinstance(self.other, (Join, NodeFault)) and not self.other.isolates_node:
+            # A node that has started meanwhile loses its lease with the commits, and kills its work.
+            scene.allow("lease_too_short")
+            scene.excuse(ALL_BUT_PINNED, place=NODES)
         super().recover()
         self.repairs = scene.pause(JOBS, REPAIR_SECONDS)
         self.require("commits_lost", "database", REPAIR_SECONDS)
