@@ -193,6 +193,8 @@ class DatabaseOutage(Event):
         scene.note("the database is back")
         # Without the database, only the owner can renew a job's lease.
         stops_node = self.other and (self.other.is_outage or isinstance(self.other, RestartInPlace))
+        if isinstance(self.other, NodeFault):
+            self.takeover_places_anew()
         is_too_long = scene.outlasts_node_lease(self.since)
         ends_job_leases = (is_too_long or stops_node) and scene.outlasts_job_leases(self.since)
         if is_too_long:
