@@ -19,6 +19,8 @@ struct DeferredJobs: Sendable {
 
   func contains(_ id: JobID) -> Bool { delayed[id] != nil || dependent[id] != nil || withheld[id] != nil }
 
+  func position(of id: JobID) -> Int64? { (delayed[id] ?? dependent[id] ?? withheld[id])?.position }
+
   /// Sets a job aside if it is delayed or has dependencies, and returns whether it did.
   mutating func setAside(_ ticket: Ticket) -> Bool {
     guard let timing = ticket.timing.value else { return false }

@@ -54,6 +54,7 @@ package actor JobDependencies {
     let group: ObjectIdentifier
     let handler: @Sendable (Outcome) -> Void
     let runner: RunnerName
+    let position: Int64
     let policy: DependencyPolicy
     var unmet: Set<JobID>
     /// The steps that have failed or were deleted; `nil` unless it is a closing job.
@@ -180,10 +181,12 @@ package actor JobDependencies {
   /// Watches a job's dependencies, and calls `handler` on the loop whenever one is met or has failed.
   package func add(_ ticket: Backlog.Ticket, group: ObjectIdentifier, _ handler: @escaping @Sendable (Outcome) -> Void)
   {
+    // Another queue may still have a job with this id, whose commit was lost.
+    if waiting[ticket.id]?.position ?? .max < ticket.position { forget(ticket.id) }
     guard let timing = ticket.timing.value, waiting[ticket.id] == nil else { return }
     waiting[ticket.id] = Waiting(
-      group: group, handler: handler, runner: ticket.runner, policy: timing.onFailure, unmet: Set(timing.after),
-      unsuccessful: timing.closesRun ? [] : nil)
+      group: group, handler: handler, runner: ticket.runner, position: ticket.position, policy: timing.onFailure,
+      unmet: Set(timing.after), unsuccessful: timing.closesRun ? [] : nil)
     groups[group, default: []].insert(ticket.id)
     for id in timing.after {
       watches[id, default: Watch(state: .paused(until: .now))].dependents.insert(ticket.id)

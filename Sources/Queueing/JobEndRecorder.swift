@@ -37,10 +37,14 @@ package final class JobEndRecorder: Sendable {
   }
 
   /// Ends a closing job. Its error names the first unsuccessful step, which cannot have failed because of another.
-  func closeRun(_ id: JobID, unsuccessful: Set<JobID>, isStopped: Bool) async {
+  func closeRun(_ ticket: Backlog.Ticket, unsuccessful: Set<JobID>, isStopped: Bool) async {
+    let id = ticket.id
     guard let some = unsuccessful.min() else { return await complete(id, with: "") }
-    let steps = (try? await store.jobs.record(id))?.job.steps ?? []
-    let first = steps.first { unsuccessful.contains($0) } ?? some
+    var record: JobRecord?
+    // If the run's commits were lost, its steps are missing too, and a repeated firing reuses all their ids.
+    do throws(JobStoreError) { record = try await store.jobs.record(id) } catch .notFound { return } catch {}
+    if record?.position ?? .min > ticket.position { return }
+    let first = record?.job.steps?.first { unsuccessful.contains($0) } ?? some
     let reason = MessageText.failedRun(step: first, others: unsuccessful.count - 1)
     await fail(id, isStopped ? "stopped" : reason, isStopped ? .stopped : .dependency)
   }

@@ -128,6 +128,7 @@ public actor JobQueue {
 
   /// Adds a job at the position that the store assigned.
   package func enqueue(_ ticket: Backlog.Ticket) {
+    withdrawPredecessor(of: ticket)
     backlog.insert(ticket)
     guard live.inspect({ $0.waiting.ready.hasShapes && $0.waiting.ready.laneCount > 1 }) else {
       pump()
@@ -140,6 +141,11 @@ public actor JobQueue {
         $0.isPumpDue = false
         $0.pump()
       })
+  }
+
+  /// A job whose commit was lost stays in memory. Its delay and dependencies must not apply to a new job with its id.
+  private func withdrawPredecessor(of ticket: Backlog.Ticket) {
+    if live.inspect({ $0.waiting.position(of: ticket.id) }) ?? .max < ticket.position { withdraw(ticket.id) }
   }
 
   /// Enqueues a finished job for another attempt. Its result is committed and reported, but its runner may still hold
@@ -578,6 +584,7 @@ public actor JobQueue {
   )
     -> [RunnerName: Set<JobID>]
   {
+    snapshot.waiting.forEach(withdrawPredecessor)
     backlog.apply(snapshot, of: runners, since: reading)
     backlog.countElsewhere(started, at: .now)
     pump()

@@ -195,7 +195,7 @@ actor OutcomeWriter {
     let isStopped = stopping.remove(place) != nil
     live.backlog.withdraw(ticket.id)
     guard live.backlog.has(ticket.runner) else { return }
-    await ends.closeRun(ticket.id, unsuccessful: failed, isStopped: isStopped)
+    await ends.closeRun(ticket, unsuccessful: failed, isStopped: isStopped)
   }
 
   /// Returns the job's ticket, unless it was withdrawn or retried since.

@@ -31,6 +31,8 @@ struct WaitingJobs: Sendable {
 
   func contains(_ id: JobID) -> Bool { ready.position(of: id) != nil || deferred.contains(id) }
 
+  func position(of id: JobID) -> Int64? { ready.position(of: id) ?? deferred.position(of: id) }
+
   /// Whether a job that waits in the store belongs in memory.
   func covers(_ ticket: Ticket) -> Bool { window.covers(ticket) && !isBeyondWatched(ticket) }
 

@@ -1,4 +1,5 @@
 import EventLoop
+import JobFixtures
 import Synchronization
 import TestKit
 import Testing
@@ -120,6 +121,69 @@ private final class Consumer: QueueConsumer {
       await queue.enqueue(ticket)
       #expect(await eventually { consumer.started == [1] })
       #expect(await store.steps == ["narrow j1", "narrow j1"])
+      await queue.close()
+    }
+  }
+
+  private func ticket(_ position: Int64, id: String, _ options: JobOptions) -> Backlog.Ticket {
+    Backlog.Ticket(
+      id: JobID(trusted: id), runner: RunnerName(trusted: "r"), executor: .echo, position: position,
+      timing: Rare(JobTiming(options, notBefore: nil)))
+  }
+
+  @Test(arguments: [false, true])
+  func `a new job does not inherit the delay of a lost one with its id`(isInSnapshot: Bool) async throws {
+    try await withQueue { queue, consumer in
+      await queue.enqueue(ticket(1, notBefore: .now + .seconds(3600)))
+      let new = ticket(2, id: "j1", JobOptions())
+      if isInSnapshot {
+        let snapshot = Backlog.Snapshot(waiting: [new], running: [], truncated: [], followsRecovery: false)
+        _ = await queue.apply(snapshot, of: [consumer.name], since: queue.beginReading())
+      } else {
+        await queue.enqueue(new)
+      }
+      #expect(consumer.started == [2])
+    }
+  }
+
+  @Test(arguments: ["q", "other"])
+  func `a new job does not inherit the dependencies of a lost one with its id`(former: String) async throws {
+    try await withContext { context, _ in
+      let (queue, consumer) = (context.local.makeQueue(QueueName(trusted: "q")), Consumer())
+      let formerQueue = former == "q" ? queue : context.local.makeQueue(QueueName(trusted: former))
+      await queue.add(consumer, isOpen: true)
+      await context.dependencies.use { (id, _) throws(SupervisorError) in
+        guard id.rawValue == "done" else { throw .store(.notFound(id)) }
+        return .completed
+      }
+      for (position, dependency, target) in [(Int64(1), "lost", formerQueue), (2, "done", queue)] {
+        var options = JobOptions()
+        options.after = [JobID(trusted: dependency)]
+        await target.enqueue(ticket(position, id: "j", options))
+      }
+      #expect(await eventually { consumer.started == [2] })
+      for queue in [queue, formerQueue] { await queue.close() }
+    }
+  }
+
+  @Test func `the missing steps of a lost run do not fail the run that repeats it`() async throws {
+    try await withContext { context, store in
+      let (queue, consumer) = (context.local.makeQueue(QueueName(trusted: "q")), Consumer())
+      await queue.add(consumer, isOpen: true)
+      await context.dependencies.use { (id, _) throws(SupervisorError) in throw .store(.notFound(id)) }
+      // The store gives them the positions 1 and 2. The queue has yet to hear of the second.
+      for id in ["incomplete", "repeated"] {
+        _ = try await store.create(JobRecord(job: sampleJob(id), status: .queued, createdAt: .now), output: nil)
+      }
+      for id in ["repeated", "incomplete"] {
+        var options = JobOptions()
+        (options.after, options.onFailure) = ([JobID(trusted: "\(id).step")], .run)
+        options.runMark = RunMark(template: "t", run: JobID(trusted: id), role: .closing)
+        await queue.enqueue(ticket(1, id: id, options))
+        #expect(await eventually { await !queue.knows(JobID(trusted: id)) })
+      }
+      #expect(await eventually { await store.status("incomplete") == .failed })
+      #expect(await store.steps == ["finish incomplete"])
       await queue.close()
     }
   }
