@@ -489,8 +489,8 @@ class LostDisk(Event):
             scene.history.losses.append(Span(start=0, end=time.time()))
             # Only the lost disk knew of the latest firings.
             scene.excuse(FIRINGS, start=0, splits=True)
-            # It returns while its runners move, so a service may be placed twice.
-            scene.excuse(UNPINNED)
+            # It returns while its runners move.
+            self.services_follow_takeover()
             # Its unfinished runs are lost, and stay listed for an hour.
             scene.history.allowed_problems.append(LostRuns("run_lost"))
 

@@ -50,10 +50,15 @@ class LossyFailover(Failover):
         # Such an order would be lost with its commit.
         return not issubclass(later, RunnerOrder)
 
+    @property
+    def overlaps_a_start(self):
+        return isinstance(self.other, (Join, NodeFault)) and not self.other.isolates_node
+
     def begin(self):
         scene, work = self.scene, self.scene.work
         scene.note("the standby falls behind")
         self.rollback = scene.add(scene.history.rollbacks, Span())
+        self.processes = {node: node.process for node in scene.available}
         self.servers.stop_replication()
         name = f"orphan-{len(scene.history.rollbacks)}"
         self.gate = work.gate(name)
@@ -73,10 +78,8 @@ class LossyFailover(Failover):
         if self.other:
             # A service follows its runner back to the owner that the standby knows.
             scene.excuse(UNPINNED, moves=True)
-        if isinstance(self.other, (Join, NodeFault)) and not self.other.isolates_node:
-            # A node that has started meanwhile loses its lease with the commits, and kills its work.
+        if self.overlaps_a_start:
             scene.allow("lease_too_short")
-            scene.excuse(ALL_BUT_PINNED, place=NODES)
         super().recover()
         self.repairs = scene.pause(JOBS, REPAIR_SECONDS)
         self.require("commits_lost", "database", REPAIR_SECONDS)
@@ -86,6 +89,10 @@ class LossyFailover(Failover):
 
     def promote(self):
         self.rollback.close()
+        if self.overlaps_a_start:
+            # A node that has started meanwhile loses its lease with the commits, and kills its work.
+            steady = "|".join(node.name for node, process in self.processes.items() if node.process is process)
+            self.scene.excuse(ALL_BUT_PINNED, place=f"(?!({steady})$){NODES}", start=self.rollback.start)
         super().promote()
 
     def orphans_are_dead(self):
