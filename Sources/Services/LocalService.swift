@@ -258,7 +258,7 @@ actor LocalService {
     let mustCall = latest.map { !records.directory.isSettled($0) && $0.current.id == revision.id } == true
     let copy = factory.copy(
       kept.number, of: service, revision.program, isExclusive: kept.isExclusive,
-      firstCall: mustCall ? .awaited : .optional, isMustCallAssumed: true, logger: logger)
+      firstCall: mustCall ? .awaited : .likely, isMustCallAssumed: true, logger: logger)
     // The handover does not say whether the copy must last. One that has halted a change must not resume it too early.
     var halt: RolloutHalt?
     if let latest { halt = await records.rollout(of: latest).halt }

@@ -2,6 +2,7 @@
 
 import os
 import signal
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from code_project import Project
@@ -110,6 +111,19 @@ def test_a_first_deployment_fails_with_its_worker(node, workers, env, error):
     assert error in define(workers, env).refusal()
     define("both", {}).apply()
     assert node.call("worker.list", runner=project.name)["workers"]
+
+
+@pytest.mark.parametrize("shared", ["sqlite"], indirect=True)
+def test_a_restart_in_place_does_not_end_the_wait_for_a_first_fetch(node, gates):
+    project = Project(node, "first-restarted")
+    command = f"{gates.job('copy', project.name)['payload']}; sleep 3; echo no route to the database; exit 1"
+    project.define(rest={"services": {"w": project.service(command, worker=True, node="n2")}}, workers="both")
+    with ThreadPoolExecutor() as pool:
+        refusal = pool.submit(project.refusal)
+        gates.wait_for_start("copy")
+        node.cli("cluster", "restart", "n2")
+        gates.open("copy")
+        assert "no route to the database" in refusal.result()
 
 
 def test_an_update_halts_at_a_worker_that_fails_before_it_fetches(node, app):
