@@ -1,6 +1,7 @@
 """Stores on small volumes: the reserve, retention by size, and compaction."""
 
 import contextlib
+import fcntl
 import json
 import re
 import secrets
@@ -9,6 +10,7 @@ import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+from guarantees.loop_volume import LoopVolume
 from harness import Cluster, error_code, patient, settled, sql
 from live_nodes import BINARY, Node, job, postgres_program, wait_for
 from volumes import MIB, Volume, disk, low_disks
@@ -168,6 +170,21 @@ def test_a_drain_avoids_a_node_that_refuses_work(sandbox):
     wait_for("the refusal", lambda: disk(n3)["full"])
     n1.cli("cluster", "drain", "n1")
     assert n2.call("cluster.status")["runners"]["owned"] == 6
+
+
+def test_a_queue_leaves_a_hung_disk_that_cannot_be_read_either(sandbox):
+    volume = LoopVolume(sandbox, sandbox.path / "n1", 64)
+    cluster = Cluster(sandbox, {"sqlite": {}}, 2)
+    n1, n2 = cluster.nodes
+    volume.adopt(n1.process)
+    cluster.runner("r", n1)
+    [index] = n1.data.glob("*-shm")
+    with index.open("r+b") as file:
+        # SQLite's five read locks. A frozen file system blocks only the readers that must write to this index.
+        fcntl.lockf(file, fcntl.LOCK_EX, 5, 123)
+        with volume.frozen():
+            wait_for("the move", lambda: n2.call("cluster.status")["runners"]["owned"])
+            assert settled(n2, "job.run", job=job("j", "r", "echo $HERO_NODE")) == {"success": "n2\n"}
 
 
 def test_an_idle_node_seldom_measures_postgres(sandbox, new_store):

@@ -36,9 +36,21 @@ struct FormerOwners: NodeComponent {
   /// Answers a peer's `survey`.
   func leftovers(of queues: [QueueName], after last: RatedStart.ID?) async throws(SupervisorError) -> QueueLeftovers {
     await flushRates()
-    let starts = try await mappingStoreErrors(await local.rates?.store.ratedStarts(of: queues, after: last))
-    return QueueLeftovers(
-      runners: await giver.runners(of: Set(queues)), starts: starts ?? [], now: services.store.time.now)
+    let starts = try await ratedStarts(of: queues, after: last)
+    return QueueLeftovers(runners: await giver.runners(of: Set(queues)), starts: starts, now: services.store.time.now)
+  }
+
+  /// A read of a hung disk may never return, and cannot be cancelled. The queues then leave without their rate windows.
+  private func ratedStarts(of queues: [QueueName], after last: RatedStart.ID?) async throws(SupervisorError)
+    -> [RatedStart]
+  {
+    guard let store = local.rates?.store else { return [] }
+    guard services.lifecycle.hasHungDisk else {
+      return try await mappingStoreErrors(await store.ratedStarts(of: queues, after: last))
+    }
+    let (pages, reading) = AsyncStream.makeStream(of: [RatedStart].self)
+    services.tasks.start { reading.yield((try? await store.ratedStarts(of: queues, after: last)) ?? []) }
+    return await services.loop.withTimeout(Self.patience / 2) { await pages.first { _ in true } ?? [] } ?? []
   }
 
   /// Asks all reachable peers about queues that are about to start jobs here.
