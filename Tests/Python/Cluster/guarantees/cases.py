@@ -1,5 +1,8 @@
 """Work that is left unfinished before the first event, and must be finished correctly after the last."""
 
+import math
+
+import ledger
 from live_nodes import RPCError, wait_for
 from service_probes import wait_for_state
 
@@ -77,8 +80,15 @@ class RetriedRuns(Case):
         self.retry("late")
         for run in ("early", "late"):
             assert ended(self.scene, run)["status"] == "completed", self.call("job.get", job_id=run)
-            step, clean_up = (self.work.starts(f"{run}.{name}")[-1] for name in ("work", "clean"))
+            step, clean_up = self.last_start(f"{run}.work"), self.work.starts(f"{run}.clean")[-1]
             assert step.time < clean_up.time, f"{run} was not cleaned up after its retry"
+
+    def last_start(self, name):
+        """A step whose success was among the lost commits runs again, although the clean-up may have followed it."""
+        history, starts = self.scene.history, self.work.starts(name)
+        ends = [entry.time for entry in ledger.entries(self.work.app) if (entry.word, entry.job) == ("end", name)]
+        lost = [end for end in ends if any(span.has(end) for span in history.rollbacks)]
+        return [start for start in starts if start.time < min(lost, default=math.inf)][-1]
 
 
 class WaitingRuns(Case):
