@@ -38,7 +38,14 @@ actor PushPull {
   func push(_ state: MembershipState) async {
     let message = [Mode.push] + state.encoded()
     let deadline = MonotonicClock.now + .seconds(1)
-    _ = await node.links.usable.concurrentMap { try? await $0.request(.pushPull, message, until: deadline) }
+    let acknowledging = await node.links.usable.concurrentMap { link in
+      (try? await link.request(.pushPull, message, until: deadline)).map { _ in link.name }
+    }
+    // Two members that exchange claims, but take each other for failed, would adopt the same runners in turn.
+    for case let name? in acknowledging {
+      guard let member = await node.gossip.member(name), member.state == .failed else { continue }
+      node.tasks.start(on: self) { await $0.run(with: member.profile.address) }
+    }
   }
 
   /// Runs a push-pull with the node at an address.

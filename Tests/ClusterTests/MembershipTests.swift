@@ -70,6 +70,37 @@ import Testing
     }
   }
 
+  @Test func `members that take each other for failed are reconciled by the first push`() async throws {
+    var settings = GossipSettings.lan
+    (settings.probeInterval, settings.gossipInterval) = (.seconds(36_000), .seconds(36_000))
+    settings.pushPullInterval = .seconds(36_000)
+    // Without a third member, each would be alone, and join again.
+    try await withCluster(["a", "b", "c"], settings: settings) { nodes, _ in
+      await nodes[1].cluster.pushPull!.run(with: MemberAddress(nodes[2].address))
+      let pairs = [(nodes[0], nodes[1]), (nodes[1], nodes[0])]
+      let (mayGoOn, hasStopped) = (DispatchSemaphore(value: 0), AsyncStream.makeStream(of: Void.self))
+      for (node, other) in pairs {
+        let (known, gossip) = (try #require(await node.cluster.member(other.name)), await node.cluster.gossip!)
+        let verdict = MemberUpdate(
+          name: other.name, state: .failed, incarnation: known.incarnation, profile: known.profile, source: node.name)
+        // Neither may notice the broken link before it has its own verdict.
+        node.loop.execute {
+          hasStopped.continuation.yield()
+          mayGoOn.wait()
+          gossip.assumeIsolated {
+            $0.perform { $0.receive(Packet(updates: [verdict]), from: known.profile.address, at: $1) }
+          }
+        }
+      }
+      for await _ in hasStopped.stream.prefix(2) {}
+      for _ in pairs { mayGoOn.signal() }
+      for (node, _) in pairs { try await eventually { await node.cluster.linked == [nodes[2].name] } }
+      _ = try await nodes[0].cluster.links!.dial(MemberAddress(nodes[1].address)).get()
+      await nodes[0].cluster.announce([RunnerClaim]())
+      for (node, other) in pairs { try await node.sees(other.name, .alive) }
+    }
+  }
+
   @Test func `who leaves is not looked for`() async throws {
     try await withCluster(["a", "b", "c"]) { nodes, _ in
       await nodes[1].cluster.leave()
