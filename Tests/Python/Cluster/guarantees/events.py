@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import re
 import signal
 import time
 
@@ -10,8 +11,21 @@ from live_nodes import BINARY, job
 from volumes import disk, low_disks
 
 from .event import Event
-from .history import ALL, ALL_BUT_PINNED, EVERYWHERE, FIRINGS, JOBS, LEASED, NODES, SERVICES, UNPINNED, LostRuns, Span
-from .reports import FAULT_DELAY, STANDSTILL_DELAY
+from .history import (
+    ALL,
+    ALL_BUT_PINNED,
+    EVERYWHERE,
+    FIRINGS,
+    JOBS,
+    LEASED,
+    NODES,
+    SERVICE,
+    SERVICES,
+    UNPINNED,
+    LostRuns,
+    Span,
+)
+from .reports import FAULT_DELAY, HUNG_DISK_DELAY, STANDSTILL_DELAY
 from .scene import RESTART_LIMIT, TAKEOVER
 
 # What SQLite nodes report about the work of a member that is down, or has returned.
@@ -221,6 +235,7 @@ class BrokenMachine(Event):
 
     def breaks(self, kind, delay=FAULT_DELAY):
         self.scene.broken.append(self.target)
+        self.scene.former_owners.add(self.target.name)
         self.moves_services()
         self.report = self.require(kind, self.target.name, delay)
 
@@ -248,7 +263,8 @@ class SickNode(BrokenMachine):
 
     def begin(self):
         self.work, self.misplaced = self.target.data / "work", self.target.data / "misplaced"
-        self.breaks("node_unhealthy")
+        # On a hung disk, the directory cannot be misplaced either.
+        self.breaks("node_unhealthy", HUNG_DISK_DELAY if self.other and self.other.needs_loop_devices else FAULT_DELAY)
         self.misplace()
         if self.other or self.runs_elsewhere():
             return
@@ -450,6 +466,7 @@ class Upgrade(RestartInPlace):
         super().prepare()
         # A cluster with code cannot go back to 0.5.0.
         previous = not self.scene.has_code and os.environ.get("HERO_OLD_BINARY")
+        self.taken_back = self.roaming if previous else ""
         if previous:
             # 0.5.0 places a service that has left its runner's owner anew, and this release then takes it back.
             for _ in "back", "forth":
@@ -458,6 +475,9 @@ class Upgrade(RestartInPlace):
         self.target.install(previous or BINARY)
         self.scene.restart_in_place(self.target)
         self.target.install(BINARY)
+
+    def lost(self):
+        return {copy for copy in super().lost() if not re.fullmatch(self.taken_back, SERVICE + copy[0])}
 
     @classmethod
     def may_overlap(cls, earlier):
