@@ -166,6 +166,11 @@ class CrowdedService(Case):
         wait_for("the licenses to be taken", lambda: all(map(work.starts, jobs)))
         work.add_service(self.runner, self.runner, resources={"licenses": 1})
         self.scene.roaming[self.runner] = SERVICE + self.runner
+        self.scene.lacks_licenses = lambda node: all(self.runs_on(node, name) for name in jobs)
+
+    def runs_on(self, node, name):
+        last = [entry for entry in ledger.entries(self.work.app) if entry.job == name][-1]
+        return (last.word, last.node) == ("start", node.name)
 
     def check(self):
         """Some node has room, since the orders that take a node away also end the long jobs."""

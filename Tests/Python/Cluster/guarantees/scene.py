@@ -7,7 +7,6 @@ import threading
 import time
 from http.client import HTTPException
 
-import ledger
 from delay_proxy import DelayProxy
 from harness import TRANSIENT, Stores, merged
 from live_nodes import KEY, PATIENCE, RPCError, wait_for
@@ -62,6 +61,8 @@ class Scene:
         self.former_owners = set()
         # By runner, the pattern of its services that may run away from its owner.
         self.roaming = {}
+        # Whether jobs hold all of a node's licenses. The case that submits them replaces it.
+        self.lacks_licenses = lambda node: False
         # The nodes that run, but cannot start anything. Two events may break the same one.
         self.broken = []
         self.history = History(margin=settings.get("margin", 10))
@@ -220,7 +221,6 @@ class Scene:
             (not self.available, history.blackouts, Span()),
             (not serving, history.pauses, Pause(ALL_BUT_PINNED)),
             *((not serving, history.allowed_problems, Problem(kind)) for kind in unserved),
-            # An earlier event may have left the long jobs on the last node, with all of its licenses.
             (len(serving) == 1 and self.lacks_licenses(*serving), history.pauses, Pause(f"{SERVICE}licensed")),
             (self.first not in serving, history.pauses, Pause(PINNED)),
             (is_pin_ordered, history.pauses, Pause(PINNED, is_ordered=True)),
@@ -230,12 +230,6 @@ class Scene:
         for problem in history.required_problems:
             if problem.kind == "node_down" and problem.end == math.inf:
                 self.review_absence(problem)
-
-    def lacks_licenses(self, node):
-        if len(self.history.episodes) < 2:
-            return False
-        last = {entry.job: (entry.word, entry.node) for entry in ledger.entries(self.work.app)}
-        return last.get("licensed-0") == last.get("licensed-1") == ("start", node.name)
 
     def review_absence(self, problem):
         if self.is_shared and not self.available:
