@@ -23,9 +23,11 @@ class Volume:
         return shutil.disk_usage(self.path).free
 
     def fill(self):
-        with self.filler.open("ab", buffering=0) as file, pytest.raises(OSError, match=rf"Errno {errno.ENOSPC}\b"):
-            while True:
-                file.write(bytes(MIB))
+        # ext4 may refuse a large write while a job's files would still fit.
+        for size in MIB, 1024:
+            with self.filler.open("ab", buffering=0) as file, pytest.raises(OSError, match=rf"Errno {errno.ENOSPC}\b"):
+                while True:
+                    file.write(bytes(size))
 
     def free(self):
         self.filler.unlink()
