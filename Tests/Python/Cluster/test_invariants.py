@@ -1,7 +1,6 @@
 """Gives each invariant of the combination test histories that it must reject, and similar ones to accept."""
 
 import pytest
-from guarantees import driver, known_faults
 from guarantees.history import (
     JOBS,
     LEASED,
@@ -356,11 +355,3 @@ def test_a_bad_history_is_rejected(invariant, case):
 @pytest.mark.parametrize("case", GOOD)
 def test_a_good_history_is_accepted(case):
     assert violations(history_with(GOOD[case])) == []
-
-
-def test_a_known_fault_covers_only_its_plans_and_violations(monkeypatch):
-    monkeypatch.setattr(known_faults, "KNOWN_FAULTS", [("A fault", "^sqlite/", "known")])
-    driver.judge("sqlite/defaults/kill", ["known"])
-    for plan, found in [("postgres/defaults/kill", ["known"]), ("sqlite/defaults/kill", ["known", "other"])]:
-        with pytest.raises(AssertionError):
-            driver.judge(plan, found)

@@ -5,7 +5,6 @@ import threading
 import time
 from concurrent.futures import FIRST_EXCEPTION, Future, wait
 
-from . import known_faults
 from .features import Features
 from .plans import EVENTS, EVERY_FEATURE
 from .scene import Scene
@@ -34,17 +33,8 @@ def play(plan, sandbox, new_store):
             scene.work.await_progress()
         played += events
     scene.note("== checks")
-    judge(plan, scene.work.check(played))
-
-
-def judge(plan, violations):
-    unknown = []
-    for violation in violations:
-        if explanation := known_faults.explanation(plan, violation):
-            print(f"Expected failure: {explanation} ({violation})")
-        else:
-            unknown.append(violation)
-    assert not unknown, "\n".join([f"violations: {len(unknown)}", *unknown])
+    violations = scene.work.check(played)
+    assert not violations, "\n".join([f"violations: {len(violations)}", *violations])
 
 
 def run(scene, event):
