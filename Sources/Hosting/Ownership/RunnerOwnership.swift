@@ -60,6 +60,8 @@ package protocol RunnerOwnership: Sendable {
   func endLease(ofDead name: NodeName) async throws(SupervisorError) -> Bool
   /// Throws `moving` for a job that is in transit between two stores.
   func refuseIfMoving(_ id: JobID) throws(SupervisorError)
+  /// Waits briefly for the jobs that are in transit to this node, which neither store may list meanwhile.
+  func waitForArrivals() async
   /// Requeues a finished job whose runner this node does not host.
   func retryForOwner(_ job: Job, timeout: Double?) async throws(SupervisorError)
   /// Call this before waiting for a job's end. If this node has an unstarted copy of a job that another node has

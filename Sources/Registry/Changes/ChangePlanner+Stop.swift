@@ -22,10 +22,14 @@ extension ChangePlanner {
       }
     case .filter(let filter):
       if filter.statuses == nil { try await addWaitingRuns(matching: filter, to: &selection) }
-      for status in filter.statuses ?? [.queued, .running] {
-        try await search(filter, in: status, atMost: limit, &selection) { selection, page in
-          if !force { spared += page.filter(\.outlivesStop).map(\.job.id) }
-          selection.add(page.filter { force || !$0.outlivesStop })
+      // A job can change stores between the reads of its receiver and its giver. A second search then finds it.
+      let hasOtherStores = !runs.routing.storeHasAllJobs && runs.router.isClustered
+      for round in 0..<(hasOtherStores ? 2 : 1) where round == 0 || !selection.plan.hasMore {
+        for status in filter.statuses ?? [.queued, .running] {
+          try await search(filter, in: status, atMost: limit, &selection) { selection, page in
+            if !force { spared += page.filter(\.outlivesStop).map(\.job.id) }
+            selection.add(page.filter { force || !$0.outlivesStop })
+          }
         }
       }
     }

@@ -185,6 +185,7 @@ package actor LocalJobs: NodeActor {
   }
 
   package func query(_ query: JobQuery) async throws(SupervisorError) -> JobPage {
+    await ownership.waitForArrivals()
     if query.minimumAttempts != nil, let store = services.abilities.full {
       return try await mappingStoreErrors(await PagedScan(store: store).page(query))
     }

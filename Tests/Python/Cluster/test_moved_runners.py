@@ -4,6 +4,7 @@ import contextlib
 import random
 import sqlite3
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from harness import Cluster, settled
@@ -120,3 +121,14 @@ def test_leases_of_former_owners_count_as_running(cluster):
         expect(remaining + 1)
         settled(n3, "work.finish", lease=leases.pop(), success="")
         expect(remaining)
+
+
+def test_a_stop_by_filter_covers_the_jobs_in_transit(cluster):
+    ids = set(waiting_jobs(cluster, "transit", cluster.nodes[0], "transit", 600))
+    with ThreadPoolExecutor() as pool:
+        for target in cluster.nodes[1:]:
+            moving = pool.submit(cluster.move, "transit", target)
+            while not moving.done():
+                plan = cluster.nodes[0].call("jobs.stop", filter={"runner": "transit"}, dry_run=True)
+                assert ids - set(plan["ids"]) == set()
+            moving.result()

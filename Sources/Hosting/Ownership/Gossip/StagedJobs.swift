@@ -25,6 +25,12 @@ actor StagedJobs {
     incoming.keep(jobs)
   }
 
+  /// Waits until the jobs that are staged now are admitted or discarded, if their givers can decide.
+  func waitForDecisions(atMost time: Duration, canDecide: @Sendable (NodeName) -> Bool) async {
+    let ids = incoming.givers.filter(canDecide).flatMap { incoming.unresolved(from: $0) }
+    await resolutions.waitUnlessCancelled(while: { ids.contains { incoming[$0] != nil } }, atMost: time)
+  }
+
   /// Removes a staged job once `commit` has admitted or discarded it in the store. Of concurrent calls for the same
   /// transfer only the first commits; the others wait for its outcome.
   func resolve(
