@@ -49,6 +49,15 @@ def postgres_program(name):
     return path
 
 
+def read_each(paths, read):
+    """Returns `read(path)` by path. It skips the temporary files that a running node has renamed since."""
+    found = {}
+    for path in paths:
+        with contextlib.suppress(FileNotFoundError):
+            found[path] = read(path)
+    return found
+
+
 def job(job_id, runner, payload="", **fields):
     required = dict(executor="shell", caller_id="", context_id="", timeout=0, env_vars={}, created_at="", updated_at="")
     return {"id": job_id, "runner": runner, "payload": payload, **required, **fields}

@@ -10,10 +10,11 @@ import socket
 import ssl
 import subprocess
 import time
+from pathlib import Path
 
 import pytest
 from harness import LONG_LEASE, PATIENT_PROFILE, Cluster, Member, error_code, members, settled
-from live_nodes import BINARY, ENVIRONMENT, PATIENCE, wait_for
+from live_nodes import BINARY, ENVIRONMENT, PATIENCE, read_each, wait_for
 
 DAY = 86400
 NOBODY = 65534
@@ -76,7 +77,8 @@ class Machine(Member):
         return (self.sandbox.path / f"{self.name}.log").read_text()
 
     def files(self):
-        return {path.name: path.read_bytes() for path in self.data.iterdir() if path.is_file()}
+        found = read_each(filter(Path.is_file, self.data.iterdir()), Path.read_bytes)
+        return {path.name: content for path, content in found.items()}
 
     def days_left(self, host="127.0.0.1"):
         """Verifies the API's certificate for `host`, and returns its remaining lifetime."""

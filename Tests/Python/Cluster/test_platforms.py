@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 from hero_supervisor.endpoints import _data_directory
-from live_nodes import BINARY, ENVIRONMENT, KEY, Node, wait_for
+from live_nodes import BINARY, ENVIRONMENT, KEY, Node, read_each, wait_for
 
 NOBODY = 65534
 AS_NOBODY = ["setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups"]
@@ -36,7 +36,8 @@ def test_own_directory_is_tightened(sandbox):
     node.stop()
     run("chmod", "-R", "g+rwX", node.data)
     assert node.start().call("list_runners") == ["r"]
-    assert [path for path in (node.data, *node.data.iterdir()) if path.stat().st_mode & 0o022] == []
+    found = read_each([node.data, *node.data.iterdir()], os.stat)
+    assert [path for path, status in found.items() if status.st_mode & 0o022] == []
 
 
 @needs_root

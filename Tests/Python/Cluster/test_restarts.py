@@ -5,7 +5,7 @@ import signal
 from pathlib import Path
 
 import pytest
-from harness import Cluster, settled, sql
+from harness import Cluster, paused, settled, sql
 from live_nodes import BINARY, KEY, PATIENCE, STORES, job, wait_for
 from test_cluster_workers import SQLITE, get, result, start, submit
 
@@ -107,7 +107,8 @@ def test_a_clone_is_refused_until_the_original_is_dead(sandbox, new_store, gates
     cluster.runner("r", n1)
     submit(n1, gates.job("j", "r"))
     gates.wait_for_start("j")
-    shutil.copytree(n1.data, clone.data, ignore=shutil.ignore_patterns("*.sock*", "work"))
+    with paused(n1.process):
+        shutil.copytree(n1.data, clone.data, ignore=shutil.ignore_patterns("*.sock*", "work"))
     clone.variables["HERO_NODE_NAME"] = "n1"
     clone.launch()
     assert clone.process.wait(PATIENCE) == 1

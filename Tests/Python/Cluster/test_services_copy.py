@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 from harness import SHORT_DELAYS, Cluster, problems
 from live_nodes import Sandbox, wait_for
+from service_probes import wait_for_state
 from test_confinement import ABI
 
 SHELL = {"command": ["/bin/sh", "{payload_file}"], "payload": "file"}
@@ -171,6 +172,7 @@ def test_logs_rotate(node):
     (directory,) = wait_for("its log", lambda: list(node.data.glob("services/loud-*")))
     wait_for("a fifth file", lambda: any(int(file.stem) > 30 << 20 for file in directory.glob("*.log")))
     node.call("service.stop", name="loud")
+    wait_for_state(node, "loud", "stopped")
     assert sum(file.stat().st_size for file in directory.iterdir()) <= 32 << 20
     assert node.call("service.logs", name="loud", cursor={node.name: 0})["skipped_bytes"] > 0
     node.call("service.delete", name="loud")

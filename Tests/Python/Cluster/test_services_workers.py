@@ -2,11 +2,12 @@
 
 import json
 import shutil
+from pathlib import Path
 
 import pytest
 from harness import error_code
 from hero_supervisor import Client
-from live_nodes import BINARY, ROOT, Node, job, wait_for
+from live_nodes import BINARY, ROOT, Node, job, read_each, wait_for
 from test_confinement import ABI, configure
 from test_join import Machine
 
@@ -71,7 +72,8 @@ def test_one_apply_deploys_tasks_on_a_confined_cluster(sandbox, work):
 
     key = contents(work / "n1.key")
     assert "***" in log(second, "tasks") and key not in log(second, "tasks")
-    assert not any(key.encode() in path.read_bytes() for path in first.data.rglob("*") if path.is_file())
+    stored = read_each(filter(Path.is_file, first.data.rglob("*")), Path.read_bytes)
+    assert [path for path, content in stored.items() if key.encode() in content] == []
     assert first.call("key.list") == []
     assert respond(first, key, "list_runners")["result"] == ["shop"]
     assert is_refused(second, key, "list_runners")

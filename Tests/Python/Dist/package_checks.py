@@ -43,7 +43,7 @@ def takeover():
     must("systemctl", "daemon-reload")
     must("systemctl", "start", UNIT)
     expect_kept_job()
-    owners = {path.owner() for path in [DATA, *DATA.iterdir()]}
+    owners = {path.owner() for path in [DATA, *DATA.iterdir()] if path.suffix != ".new"}
     expect(owners == {UNIT} and not DATA.is_symlink(), str(owners))
     text = output("cp /usr/bin/id . && ./id -un", runner="old")
     expect(text == UNIT, text)

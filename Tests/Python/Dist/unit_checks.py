@@ -42,7 +42,7 @@ def expect_granted(executor, names):
 
 
 def expect_confined():
-    files = [path for path in DATA.iterdir() if path.is_file()]
+    files = [path for path in DATA.iterdir() if path.is_file() and path.suffix != ".new"]
     expected = {"admin.secret", "ca.key", "cluster.keys", "secrets.keys", "node.key", "node.json", "recovery.json"}
     expect(expected <= {path.name for path in files}, str(files))
     files.append(f"/proc/{unit('MainPID')}/environ")
