@@ -185,6 +185,7 @@ def test_a_queue_leaves_a_hung_disk_that_cannot_be_read_either(sandbox):
         with volume.frozen():
             wait_for("the move", lambda: n2.call("cluster.status")["runners"]["owned"])
             assert settled(n2, "job.run", job=job("j", "r", "echo $HERO_NODE")) == {"success": "n2\n"}
+    wait_for("the warning", lambda: "the rate limits of queues restart" in (sandbox.path / "n1.log").read_text())
 
 
 def test_an_idle_node_seldom_measures_postgres(sandbox, new_store):

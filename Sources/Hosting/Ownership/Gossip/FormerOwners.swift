@@ -49,8 +49,17 @@ struct FormerOwners: NodeComponent {
       return try await mappingStoreErrors(await store.ratedStarts(of: queues, after: last))
     }
     let (pages, reading) = AsyncStream.makeStream(of: [RatedStart].self)
-    services.tasks.start { reading.yield((try? await store.ratedStarts(of: queues, after: last)) ?? []) }
-    return await services.loop.withTimeout(Self.patience / 2) { await pages.first { _ in true } ?? [] } ?? []
+    services.tasks.start {
+      if let page = try? await store.ratedStarts(of: queues, after: last) { reading.yield(page) }
+      reading.finish()
+    }
+    if let page = await services.loop.withTimeout(Self.patience / 2, { await pages.first { _ in true } }) ?? nil {
+      return page
+    }
+    services.logger.warning(
+      "the rate limits of queues restart, because their starts cannot be read from the hung disk",
+      metadata: ["queues": "\(queues.count)", "first": "\(queues.first?.rawValue ?? "")"])
+    return []
   }
 
   /// Asks all reachable peers about queues that are about to start jobs here.
