@@ -244,6 +244,16 @@ public actor JobQueue {
     return backlog.withdraw(id)
   }
 
+  /// Withdraws a waiting job that the store does not have, because its commit was lost. Returns whether it did.
+  package func withdrawIfLost(_ id: JobID) async -> Bool {
+    guard let position = live.inspect({ $0.waiting.position(of: id) }) else { return false }
+    do throws(JobStoreError) { _ = try await store.record(id) } catch .notFound {
+      // A new job may have taken its id during the read.
+      return live.inspect { $0.waiting.position(of: id) } == position && withdraw(id)
+    } catch {}
+    return false
+  }
+
   /// Notes that a client is about to stop the steps of a closing job.
   package func expectStop(of id: JobID) { outcomes.assumeIsolated { $0.expectStop(of: id) } }
 

@@ -54,14 +54,22 @@ extension LocalJobs {
   /// Finds the runners of this node with jobs that have long waited for a job which exists nowhere.
   func missingDependencies() async -> [Problem] {
     let waits = await local.dependencies.waitsForMissingJobs(longerThan: .seconds(Self.missingDependencySeconds))
-    return Dictionary(grouping: waits, by: \.dependent.runner).map { runner, waits in
-      let first = waits.min { ($0.dependent.id, $0.missing) < ($1.dependent.id, $1.missing) }!
-      let others = Set(waits.map(\.dependent.id)).count - 1
-      return Problem(
-        .dependencyMissing, subject: runner.rawValue, runner: runner,
-        cause: "job \"\(first.dependent.id)\" waits for job \"\(first.missing)\", which does not exist"
-          + (others > 0 ? "; \(others) more of the runner's jobs wait for missing jobs" : ""),
-        remedy: "submit the missing job, or stop the waiting one")
+    var problems: [Problem] = []
+    for (runner, waits) in Dictionary(grouping: waits, by: \.dependent.runner) {
+      var missing = Dictionary(waits.map { ($0.dependent.id, $0.missing) }, uniquingKeysWith: min)
+        .sorted { $0.key < $1.key }[...]
+      // A failover may have lost the waiting job too, which then could not even be stopped.
+      while let id = missing.first?.key, await local.runners[runner]?.queue.withdrawIfLost(id) == true {
+        missing.removeFirst()
+      }
+      guard let first = missing.popFirst() else { continue }
+      problems.append(
+        Problem(
+          .dependencyMissing, subject: runner.rawValue, runner: runner,
+          cause: "job \"\(first.key)\" waits for job \"\(first.value)\", which does not exist"
+            + (missing.isEmpty ? "" : "; \(missing.count) more of the runner's jobs wait for missing jobs"),
+          remedy: "submit the missing job, or stop the waiting one"))
     }
+    return problems
   }
 }

@@ -4,7 +4,7 @@ import time
 
 import pytest
 import test_alerts
-from harness import SHORT_DELAYS, Cluster, Gates, members, settled
+from harness import SHORT_DELAYS, Cluster, Gates, members, settled, sql
 from live_nodes import STORES, Sandbox, job, wait_for
 from test_problems import problems
 
@@ -118,6 +118,18 @@ def test_a_missing_dependency_is_a_problem_and_a_missing_step_ends_its_run(share
     wait_for("the problem", lambda: s.problem("dependency_missing", "there")["cause"] == cause)
     s.call("jobs.submit", jobs=[job("parts", "here", "true")])
     wait_for("its end", lambda: not problems(s.node))
+
+
+@pytest.mark.parametrize("shared", [kind for kind in STORES if kind == "postgres"], indirect=True)
+def test_a_job_whose_commit_was_lost_misses_no_dependency(shared):
+    s = shared
+    s.call("jobs.submit", jobs=[job(name, "there", "true", after=["source"]) for name in ("lost", "retained")])
+    wait_for("both waits", lambda: "1 more" in s.problem("dependency_missing", "there")["cause"])
+    sql(s.cluster.config["store"]["postgres"]["url"], "DELETE FROM hero_jobs WHERE id = 'lost'")
+    cause = 'job "retained" waits for job "source", which does not exist'
+    wait_for("the other job alone", lambda: s.problem("dependency_missing", "there")["cause"] == cause)
+    s.call("job.stop", job_id="retained")
+    wait_for("the problem's end", lambda: not problems(s.node))
 
 
 def test_a_waiting_run_outlives_its_definitions_and_a_crash(sandbox, new_store):
