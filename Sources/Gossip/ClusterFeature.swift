@@ -50,6 +50,7 @@ package struct ClusterFeature: Hashable, Sendable, CustomStringConvertible {
 
   // Release 0.6.0.
   package static let earlyTakeover = Self(9, "a takeover of runners before their owner's lease ends")
+  package static let arrivals = Self(9, "a report of jobs in transit")
   package static let leaseOfMove = Self(9, "a node lease for a move of the store")
   package static let waitFor = Self(9, "a job with wait_for")
   package static let leftovers = Self(9, "a report of leftover processes")

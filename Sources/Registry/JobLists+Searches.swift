@@ -42,6 +42,14 @@ extension JobLists {
     return Router.Answers(values: [try await router.ask(node, "jobs", body)])
   }
 
+  /// Waits for the jobs that are between two stores, and returns the nodes at which some may not have arrived.
+  func awaitArrivals(of runner: RunnerName?) async -> [NodeName] {
+    let late = await router.askAll(view.ownership.present(with: .arrivals)) {
+      try await $0.call(Calls.awaitArrivals, runner) ? nil : $0.name
+    }
+    return late.values.compactMap(\.self) + late.unreachable
+  }
+
   /// Counts the matching jobs by state. Each store may stop at `query.limit` for each state.
   package func count(_ query: JobQuery) async throws(SupervisorError) -> (jobs: JobCounts, unreachable: [NodeName]) {
     let answers = try await askStores { try await $0.call(Calls.countJobs, query) }

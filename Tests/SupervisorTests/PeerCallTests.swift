@@ -363,6 +363,7 @@ private func callClusterWork(_ node: Peer, _ peer: PeerCallTests.Recorder) async
   try await peer.returning(JobCounts(counts: [.failed: 3], capped: [.failed])) {
     try await node.call(Calls.countJobs, JobQuery())
   }
+  try await peer.returning(true) { try await node.call(Calls.awaitArrivals, surveyed) }
   let space = NodeSpace(node: usage.node, store: StoreSpace(bytes: 9, isFull: true), volume: Volume(free: 1, total: 20))
   try await peer.returning(space) { try await node.call(Calls.diskSpace) }
   try await peer.returning([JobID(trusted: "a")]) { try await node.call(Calls.neededJobs, [JobID(trusted: "a")]) }

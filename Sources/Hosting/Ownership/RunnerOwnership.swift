@@ -61,7 +61,8 @@ package protocol RunnerOwnership: Sendable {
   /// Throws `moving` for a job that is in transit between two stores.
   func refuseIfMoving(_ id: JobID) throws(SupervisorError)
   /// Waits briefly for the jobs that are in transit to this node, which neither store may list meanwhile.
-  func waitForArrivals() async
+  /// - Returns: whether they have arrived.
+  func waitForArrivals(of runner: RunnerName?) async -> Bool
   /// Requeues a finished job whose runner this node does not host.
   func retryForOwner(_ job: Job, timeout: Double?) async throws(SupervisorError)
   /// Call this before waiting for a job's end. If this node has an unstarted copy of a job that another node has

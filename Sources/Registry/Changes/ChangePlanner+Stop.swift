@@ -21,10 +21,12 @@ extension ChangePlanner {
         }
       }
     case .filter(let filter):
-      if filter.statuses == nil { try await addWaitingRuns(matching: filter, to: &selection) }
+      var unstarted: [JobID] = []
       // A job can change stores between the reads of its receiver and its giver. A second search then finds it.
       let hasOtherStores = !runs.routing.storeHasAllJobs && runs.router.isClustered
       for round in 0..<(hasOtherStores ? 2 : 1) where round == 0 || !selection.plan.hasMore {
+        if round == 1 { selection.plan.unreachable.formUnion(await runs.lists.awaitArrivals(of: filter.query.runner)) }
+        if filter.statuses == nil { unstarted = try await addWaitingRuns(matching: filter, to: &selection) }
         for status in filter.statuses ?? [.queued, .running] {
           try await search(filter, in: status, atMost: limit, &selection) { selection, page in
             if !force { spared += page.filter(\.outlivesStop).map(\.job.id) }
@@ -32,6 +34,7 @@ extension ChangePlanner {
           }
         }
       }
+      selection.note(.notStarted, unstarted)
     }
     let closing = selection.records.filter { $0.job.steps != nil }.map(\.job.id)
     let found = await snapshots(of: Set(closing))
@@ -51,8 +54,9 @@ extension ChangePlanner {
   }
 
   /// Adds the scheduled runs that await their turn. A match of any step takes the whole run, of which nothing has begun.
+  /// - Returns: the other matching jobs that were created but not started.
   private func addWaitingRuns(matching filter: Filter, to selection: inout ChangeSelection)
-    async throws(SupervisorError)
+    async throws(SupervisorError) -> [JobID]
   {
     var (waiting, others): (Set<JobID>, [JobID]) = ([], [])
     try await search(filter, in: .created, atMost: limit, &selection) { selection, page in
@@ -67,6 +71,6 @@ extension ChangePlanner {
     }
     let closing = await lookUp(waiting.filter { !selection.contains($0) }.sorted())
     selection.add(closing.compactMap { try? $0.record.get() }.filter { $0.status == .created })
-    selection.note(.notStarted, others)
+    return others
   }
 }

@@ -185,7 +185,7 @@ package actor LocalJobs: NodeActor {
   }
 
   package func query(_ query: JobQuery) async throws(SupervisorError) -> JobPage {
-    await ownership.waitForArrivals()
+    _ = await ownership.waitForArrivals(of: query.runner)
     if query.minimumAttempts != nil, let store = services.abilities.full {
       return try await mappingStoreErrors(await PagedScan(store: store).page(query))
     }

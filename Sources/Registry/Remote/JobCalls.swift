@@ -45,6 +45,8 @@ extension Calls {
   static let result = Call<(JobID, JobScope), JobResult>(
     "$s10Supervisor04NodeA0C6result_2ofAA9JobResultOAA0E2IDV_AA0E5ScopeVtYaKFTE")
   static let query = Call<JobQuery, JobPage>("$s10Supervisor04NodeA0C5queryyAA7JobPageVAA0D5QueryVYaKFTE")
+  /// Waits briefly for the jobs in transit to this node, of one runner or all, and returns whether they have arrived.
+  static let awaitArrivals = Call<RunnerName?, Bool>("jobs.awaitArrivals")
   /// Reads a job's output. Long-polls if there is nothing new and the job may still write.
   static let output = Call<(JobID, JobScope, OutputRequest), OutputPart>(
     "$s10Supervisor04NodeA0C6output_2of_AA10OutputPartVAA5JobIDV_AA0G5ScopeVAA0E7RequestVtYaKFTE")
@@ -102,6 +104,7 @@ extension LocalJobs {
     calls.serve(Calls.has) { id in try await jobs.has(id) }
     calls.serve(Calls.result) { id, scope in try await jobs.result(id, of: scope) }
     calls.serve(Calls.query) { query in try await jobs.query(query) }
+    calls.serve(Calls.awaitArrivals) { runner in await jobs.ownership.waitForArrivals(of: runner) }
     calls.serve(Calls.output) { id, scope, request in try await jobs.output(id, of: scope, request) }
     calls.serve(Calls.countJobs) { query in try await mappingStoreErrors(await jobs.survey.count(query)) }
     calls.serve(Calls.oldestWait) { runners in await jobs.survey.oldestWait(of: runners) }

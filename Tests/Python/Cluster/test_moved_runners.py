@@ -132,3 +132,22 @@ def test_a_stop_by_filter_covers_the_jobs_in_transit(cluster):
                 plan = cluster.nodes[0].call("jobs.stop", filter={"runner": "transit"}, dry_run=True)
                 assert ids - set(plan["ids"]) == set()
             moving.result()
+
+
+def test_a_stop_by_filter_names_the_node_at_which_jobs_cannot_arrive(cluster):
+    giver, receiver, _ = cluster.nodes
+    ids = waiting_jobs(cluster, "stuck", giver, "stuck", 3)
+
+    def plan(runner):
+        return giver.call("jobs.stop", filter={"runner": runner}, dry_run=True)
+
+    with database(receiver) as store, ThreadPoolExecutor() as pool:
+        store.execute("CREATE TRIGGER refusal BEFORE INSERT ON jobs BEGIN SELECT RAISE(ABORT, 'refused'); END")
+        try:
+            moving = pool.submit(cluster.move, "stuck", receiver)
+            wait_for("jobs in neither store", lambda: not plan("stuck")["ids"])
+            assert [plan(runner).get("unreachable") for runner in ("stuck", "other")] == [["n2"], None]
+        finally:
+            store.execute("DROP TRIGGER refusal")
+        moving.result()
+    wait_for("their arrival", lambda: sorted(plan("stuck")["ids"]) == ids)

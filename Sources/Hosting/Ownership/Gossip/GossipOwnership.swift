@@ -188,8 +188,8 @@ package final class GossipOwnership: NodeComponent, RunnerOwnership {
     if let receiver = giver.assumeIsolated({ $0.receiver(of: id) }) { throw .moving(id, to: receiver) }
   }
 
-  package func waitForArrivals() async {
-    await staged.waitForDecisions(atMost: .seconds(1)) { [view] in view.isPresent($0.member) }
+  package func waitForArrivals(of runner: RunnerName?) async -> Bool {
+    await staged.waitForDecisions(of: runner, atMost: .seconds(1)) { [view] in view.isPresent($0.member) }
   }
 
   package func retryForOwner(_ job: Job, timeout: Double?) async throws(SupervisorError) {

@@ -26,9 +26,13 @@ actor StagedJobs {
   }
 
   /// Waits until the jobs that are staged now are admitted or discarded, if their givers can decide.
-  func waitForDecisions(atMost time: Duration, canDecide: @Sendable (NodeName) -> Bool) async {
-    let ids = incoming.givers.filter(canDecide).flatMap { incoming.unresolved(from: $0) }
+  /// - Returns: whether all of those were.
+  func waitForDecisions(
+    of runner: RunnerName?, atMost time: Duration, canDecide: @Sendable (NodeName) -> Bool
+  ) async -> Bool {
+    let ids = incoming.givers.filter(canDecide).flatMap { incoming.unresolved(from: $0, of: runner) }
     await resolutions.waitUnlessCancelled(while: { ids.contains { incoming[$0] != nil } }, atMost: time)
+    return ids.allSatisfy { incoming[$0] == nil }
   }
 
   /// Removes a staged job once `commit` has admitted or discarded it in the store. Of concurrent calls for the same

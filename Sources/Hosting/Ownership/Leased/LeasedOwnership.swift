@@ -336,7 +336,7 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
   }
 
   package nonisolated func refuseIfMoving(_ id: JobID) {}
-  package nonisolated func waitForArrivals() {}
+  package nonisolated func waitForArrivals(of runner: RunnerName?) -> Bool { true }
   package nonisolated func retryForOwner(_ job: Job, timeout: Double?) throws(SupervisorError) {
     throw .runnerNotFound(job.runner)
   }
