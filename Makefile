@@ -93,14 +93,15 @@ BENCH = $(if $(AGAINST),--against $(AGAINST)) $(if $(ROUNDS),--rounds $(ROUNDS))
 bench: deps  ## Benchmark one node (about 12 minutes; AGAINST=binary compares two builds)
 	@Benchmarks/run $(BENCH)
 
-bench-cluster: deps  ## Benchmark forwarding, idle cost and failover (about 11 minutes)
+bench-cluster: deps  ## Benchmark forwarding, idle cost and failover (about 20 minutes)
 	@Benchmarks/cluster $(BENCH)
 
 bench-store: deps  ## Benchmark the stores and other job queues (about 25 minutes)
 	@Benchmarks/store $(BENCH)
 
-bench-all: deps  ## Run all benchmarks and save results in .build/benchmarks (about an hour)
-	@failed=; \
+# The scripts differ in their environment, for which SwiftPM would rebuild the node each time.
+bench-all: deps $(if $(BINARY),,release simulator)  ## Run all benchmarks and save results in .build/benchmarks (about 90 minutes)
+	@failed=; export BINARY="$(or $(BINARY),$(BUILD)/release/hero-supervisor)"; \
 	Benchmarks/run --record $(BENCH) calls crash lag profile || failed="$$failed run"; \
 	Benchmarks/cluster --record $(BENCH) || failed="$$failed cluster"; \
 	Benchmarks/store --record $(BENCH) || failed="$$failed store"; \
