@@ -76,6 +76,10 @@ extension ServiceKeeper {
     }
     facts.drained = Set(copies.map(\.node).filter { !ownership.takesRunners($0.member) })
     if ownership.members.count > 1 { facts.site = directory.site(of: service) }
+    // A drained or older member records no site for a running service that gains a directory.
+    if let site = facts.site, facts.drained.isEmpty, ownership.allSupport(.placementOverrides) {
+      facts.awaitsSite = service.isFloating && !service.isMovable && site.node == nil
+    }
     if service.isFloating, lifecycle.isSuspended, copies.isEmpty {
       let reason = "it waits for the database; only a pinned service or one on all nodes runs without it"
       facts.delay = NodeCopies.Delay(service: service.name, reason: reason, isLasting: true)

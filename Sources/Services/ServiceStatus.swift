@@ -43,6 +43,9 @@ package struct ServiceStatus: Sendable {
     var drained: Set<NodeName> = []
     /// `nil` for a node without peers.
     var site: ServiceSite?
+    /// Whether this node has yet to learn which one has the service's data. If that one failed now, the next launch
+    /// would count as the first, and hold the service on a node where it may not work.
+    var awaitsSite = false
   }
 
   /// How many copies are healthy and have the current revision.
@@ -77,7 +80,7 @@ package struct ServiceStatus: Sendable {
     } else if current.count < copies.count {
       (state, reason) = (.updating, facts.delay?.reason)
     } else {
-      let isComplete = copies.count == desired && copies.allSatisfy(\.isUp)
+      let isComplete = copies.count == desired && copies.allSatisfy(\.isUp) && !facts.awaitsSite
       (state, reason) = (isComplete ? .running : .starting, facts.delay?.reason)
     }
     if reason != nil, state == .starting || state == .updating { holders = facts.hints.compactMap(\.holders).first }

@@ -116,6 +116,31 @@ def test_a_displaced_service_passes_over_nodes_that_cannot_run_it(cluster, fault
 
 
 @needs_mounts
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root and strace")
+def test_a_service_is_running_only_once_the_node_of_its_data_is_known(cluster):
+    n1, n2, n3, _, n5 = cluster.nodes
+    cluster.install("new", n2)
+    cluster.install("new", n3, works=False)
+    cluster.move("r", n2)
+    delay = ["-P", n2.data / "records.new", "-etrace=/^rename", "-einject=/^rename:delay_enter=3s"]
+    command = ["strace", "-f", "-bexecve", "-o/dev/null", "-p", str(n2.process.pid), *delay]
+    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as slow_disk:
+        try:
+            assert "attached" in slow_disk.stderr.readline()
+            # Peers can fetch a record before it is written, but the write of this one delays that of the next.
+            n1.call("service.create", name="first", runner="r", payload=IDLE, directory="/usr")
+            cluster.create("new")
+            wait_for_state(n1, "new", nodes=["n2"])
+            cluster.kill(n2)
+        finally:
+            slow_disk.kill()
+    wait_for_state(n1, "new", "failing", nodes=["n3"])
+    cluster.install("new", n5)
+    # If the others did not know of n2, they would take the launch on n3 for the first, and hold the service there.
+    wait_for_state(n1, "new", nodes=["n5"])
+
+
+@needs_mounts
 def test_a_service_that_fails_elsewhere_returns_after_the_drain(cluster):
     n1, n2, *_ = cluster.nodes
     cluster.install("picky", n1)
