@@ -23,6 +23,11 @@ public enum DurableFile {
     guard fchmod(descriptor, mode) == 0, fsync(descriptor) == 0,
       (replaces ? rename(draft, path) : link(draft, path)) == 0
     else { throw UVError(errno: errno, operation: "write \(path)") }
+    try syncDirectory(of: path)
+  }
+
+  /// Makes the directory entry of `path` durable. Blocking.
+  package static func syncDirectory(of path: String) throws(UVError) {
     let directory = open(path.lastIndex(of: "/").map { String(path[...$0]) } ?? ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC)
     guard directory >= 0 else { throw UVError(errno: errno, operation: "open the directory of \(path)") }
     defer { close(directory) }

@@ -260,6 +260,7 @@ package actor Node {
         await webhooks?.deliverForOtherNodes()
         await ConfiguredSchedules(registry, records.keeper, logger: logger).apply(configuration.schedules)
         await scheduler.start()
+        await registry.leases.openSpool(at: "\(configuration.dataDirectory)/spool")
         await registry.services.startServices(
           logs: ServiceLogs(directory: "\(configuration.dataDirectory)/services", loop: loop), records: records.keeper,
           workerAccess: workers)

@@ -86,7 +86,7 @@ actor NodeWorkerAccess: WorkerAccess {
 
   nonisolated func revoke(_ key: String) { keys.revoke(key) }
 
-  func end(_ abandoned: [WorkLease], isPlanned: Bool) async { await leases.end(abandoned, isPlanned: isPlanned) }
+  func end(_ abandoned: [WorkLease], isPlanned: Bool) async { await leases.abandon(abandoned, isPlanned: isPlanned) }
 
   /// Opens the loopback listener. After a restart in place, it gets its former socket and certificates.
   func listen(with certificates: WorkerCertificates) async throws {

@@ -215,7 +215,7 @@ extension RunnerRegistry {
 
   /// Records the outcome that a worker reports, and returns once it is on disk. Idempotent.
   public func finish(_ lease: WorkLease, _ outcome: WorkOutcome) async throws(SupervisorError) {
-    try await leases.finish(lease, outcome)
+    try await leases.end(lease, with: AttemptReport(.finished(outcome)))
   }
 
   /// Returns a leased job to its position in the backlog without counting the attempt.

@@ -95,7 +95,8 @@ public actor RunnerRegistry {
     placement = PlacementLoop(services, ownership, hosting)
     healthRouting = HealthRouting(services, hosting, offers, jobs)
     faultReports = FaultReports(services)
-    maintenance = NodeMaintenance(services, hosting, transfers: transfers)
+    let spool = ResultSpool(tasks: context.tasks, on: context.loop, logger: context.logger)
+    maintenance = NodeMaintenance(services, hosting, spool, transfers: transfers)
     providers = NodeProviders(on: context.loop)
     restarts = ClusterRestarts(services)
     var calls = CallTable()
@@ -125,7 +126,8 @@ public actor RunnerRegistry {
       router: router, routing: routing, submissions: submissions, lists: lists, schedules: context.schedules)
     self.jobs = JobControl(services, router, routing, runControl, submissions)
     eventLogs = EventLogs(services, router, routing)
-    self.leases = WorkerLeases(services, router, routing, localJobs)
+    self.leases = WorkerLeases(
+      HolderCalls(services: services, router: router, routing: routing, files: files), localJobs, spool)
     exports = ClusterExport(services, router, routing, providers)
     moves = ClusterMove(services, router, ownership, maintenance, providers)
     operations = ClusterMaintenance(services, router, routing, hosting, maintenance, membership, runners)
@@ -134,7 +136,8 @@ public actor RunnerRegistry {
     clusterWorker = ClusterWorker(
       local, view: view, peers: peers, routing: routing, lifecycle: context.lifecycle, on: context.loop)
     releases = ReleaseControl(services, router, deployments, code, clusterWorker, submissions, self.jobs)
-    problemChecks = ProblemChecks(services, router, hosting, localJobs, membership, context.schedules, clusterWorker)
+    problemChecks = ProblemChecks(
+      services, router, hosting, localJobs, membership, context.schedules, clusterWorker, spool)
     workKeeper = WorkKeeper(services, clusterWork, clusterWorker)
   }
 
@@ -229,6 +232,7 @@ public actor RunnerRegistry {
     await peerJobs.value
     // Workers report their last results through this node.
     await workers.value
+    await leases.spool.flush(by: jobsEnd)
     // Jobs may have needed the other services. The unit and the chart wait 25 s longer than the jobs can take.
     let copies = Task(executorPreference: context.loop) {
       await keeper.shutDown(onlyWorkers: false, by: jobsEnd + .seconds(15))

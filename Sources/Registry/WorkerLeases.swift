@@ -1,18 +1,18 @@
 import Cluster
 import EventLoop
+import JobFiles
 
 /// Routes remote workers' calls: a fetch goes to the runner's owner, calls about a lease to the node that holds the job.
 package actor WorkerLeases: NodeActor {
   package nonisolated let services: NodeServices
   private nonisolated let router: Router
-  private nonisolated let routing: any JobRouting
   private nonisolated let localJobs: LocalJobs
+  private nonisolated let holder: HolderCalls
+  nonisolated let spool: ResultSpool
 
-  init(_ services: NodeServices, _ router: Router, _ routing: any JobRouting, _ localJobs: LocalJobs) {
-    self.services = services
-    self.router = router
-    self.routing = routing
-    self.localJobs = localJobs
+  init(_ holder: HolderCalls, _ localJobs: LocalJobs, _ spool: ResultSpool) {
+    (services, router) = (holder.services, holder.router)
+    (self.holder, self.localJobs, self.spool) = (holder, localJobs, spool)
   }
 
   /// The bytes that this node keeps of each of a job's output streams.
@@ -84,167 +84,100 @@ package actor WorkerLeases: NodeActor {
 
   /// Extends a worker's lease and returns whether the job should continue.
   /// - Throws: if the node that holds the job is unreachable. The lease may still be valid.
-  package func renew(_ lease: WorkLease) async throws(SupervisorError) -> RenewalState {
-    do throws(SupervisorError) {
-      return try await routing.renew(lease)
-    } catch .store(.notFound) {
-      return .lost
-    }
-  }
+  package func renew(_ lease: WorkLease) async throws(SupervisorError) -> RenewalState { try await holder.renew(lease) }
+
+  /// Lets the spool take the calls of worker services, and delivers what it has from an earlier run.
+  package func openSpool(at path: String) async { await spool.open(SpoolDirectory(path: path), for: holder) }
 
   /// Stores output that a worker uploads for a running job, and returns once it is on disk. Idempotent.
+  /// - Parameter isService: whether the worker is a service of this node, whose calls may go to the spool.
   /// - Returns: `false` if the piece would exceed the node's output limit.
   /// - Throws: `leaseOver` if the worker no longer holds the job.
-  package func keep(_ piece: OutputPiece, of lease: WorkLease) async throws(SupervisorError) -> Bool {
-    try await askHolder(of: lease, isRepeatable: piece.number != OutputPiece.unnumbered) {
-      try await $0.call(Calls.keep, (piece, of: lease))
+  package func keep(_ piece: OutputPiece, of lease: WorkLease, isService: Bool = false) async throws(SupervisorError)
+    -> Bool
+  {
+    guard isService else { return try await holder.keep(piece, of: lease) }
+    return try await spool.keep(piece, of: lease, at: holder)
+  }
+
+  /// Where a worker uploads a job's artifacts.
+  package nonisolated func artifacts(of lease: WorkLease, isService: Bool) -> any UploadTarget {
+    isService ? SpooledUploads(spool: spool, lease: lease, holder: holder) : holder.artifacts(of: lease)
+  }
+
+  private struct SpooledUploads: UploadTarget {
+    let spool: ResultSpool
+    let lease: WorkLease
+    let holder: HolderCalls
+
+    func put(_ chunks: [[UInt8]]) async throws { try await spool.put(chunks, of: lease, at: holder) }
+    func commit(_ tree: FileTree) async throws -> FileCommit { try await spool.commit(tree, of: lease, at: holder) }
+  }
+
+  /// Ends a lease with its worker's report, and returns once that is on disk. Idempotent for an outcome.
+  /// - Parameter request: also leases the jobs that are ready. A fetch that fails returns none.
+  /// - Throws: `leaseOver` if the worker no longer holds the job; the report is discarded.
+  @discardableResult
+  package func end(
+    _ lease: WorkLease, with report: AttemptReport, fetching request: WorkRequest? = nil, isService: Bool = false
+  ) async throws(SupervisorError) -> [LeasedJob] {
+    guard isService else { return try await endAtHolder(lease, with: report, fetching: request) }
+    return try await spool.end(lease, with: report) { () async throws(SupervisorError) in
+      try await self.endAtHolder(lease, with: report, fetching: request)
     }
   }
 
-  /// Records the outcome that a worker reports, and returns once it is on disk. Idempotent.
-  /// - Throws: `leaseOver` if the worker no longer holds the job; the outcome is discarded.
-  package func finish(_ lease: WorkLease, _ outcome: WorkOutcome) async throws(SupervisorError) {
-    try await askHolder(of: lease) { try await $0.call(Calls.finish, (lease, outcome)) }
-  }
-
-  /// Like `finish`, with what the attempt consumed.
-  /// - Parameter output: the attempt's complete output, if the worker has not uploaded it.
-  package func finish(_ lease: WorkLease, _ outcome: WorkOutcome, usage: ResourceUsage?, output: JobOutput? = nil)
-    async throws(SupervisorError)
-  {
-    guard usage != nil || output != nil else { return try await finish(lease, outcome) }
-    let report = Self.report(outcome, usage, output)
-    _ = try await askHolder(of: lease) { [view] in try await $0.report(report, of: lease, in: view) }
-  }
-
-  private static func report(_ outcome: WorkOutcome, _ usage: ResourceUsage?, _ output: JobOutput?) -> AttemptReport {
-    var report = AttemptReport(.finished(outcome), output: output, usage: usage)
-    if let output { report.unstored = [OutputPiece(number: 0, output: output)] }
-    return report
-  }
-
-  /// Like `finish`, but also leases the jobs that are ready. A fetch that fails returns none.
-  package func finish(
-    _ lease: WorkLease, _ outcome: WorkOutcome, usage: ResourceUsage? = nil, output: JobOutput? = nil,
-    fetching request: WorkRequest
-  )
+  private func endAtHolder(_ lease: WorkLease, with report: AttemptReport, fetching request: WorkRequest?)
     async throws(SupervisorError) -> [LeasedJob]
   {
-    let next: @Sendable () async -> [LeasedJob] = { (try? await self.fetch(request)) ?? [] }
-    guard await local.held.contains(lease.job) else {
-      try await finish(lease, outcome, usage: usage, output: output)
+    let next: @Sendable () async -> [LeasedJob] = {
+      if let request { (try? await self.fetch(request)) ?? [] } else { [] }
+    }
+    guard request != nil, await local.held.contains(lease.job) else {
+      try await holder.end(lease, with: report)
       return await next()
     }
-    do {
-      return try await localJobs.finish(lease, Self.report(outcome, usage, output), fetching: next)
-    } catch .store(.notFound) {
+    do { return try await localJobs.finish(lease, report, fetching: next) } catch .store(.notFound) {
       throw .leaseOver(lease.job)
     }
-  }
-
-  /// Ends the lease of a job that its worker has killed in order to shut down.
-  package func interrupt(_ lease: WorkLease) async throws(SupervisorError) {
-    let report = AttemptReport(.interrupted("the worker was stopped"))
-    _ = try await askHolder(of: lease) { try await $0.call(Calls.reportWork, (lease, report, next: nil)) }
-  }
-
-  /// Ends the leases of a worker service's process that is gone. Returns within seconds, and keeps trying for an hour
-  /// where their node or the store is unavailable.
-  /// - Parameter isPlanned: whether the node has stopped the process. Otherwise its jobs count as lost.
-  package func end(_ leases: [WorkLease], isPlanned: Bool) async {
-    let rest = await tryToEnd(leases, isPlanned: isPlanned)
-    if rest.isEmpty { return }
-    services.logger.warning("cannot yet end the leases of a worker that is gone", metadata: ["jobs": "\(rest.count)"])
-    services.tasks.start { [loop = services.loop] in
-      let deadline = ContinuousClock.now + .seconds(3600)
-      var rest = rest
-      while !rest.isEmpty, ContinuousClock.now < deadline, (try? await loop.sleep(for: .seconds(1))) != nil {
-        rest = await self.tryToEnd(rest, isPlanned: isPlanned)
-      }
-    }
-  }
-
-  /// Returns the leases that may not have ended.
-  private func tryToEnd(_ leases: [WorkLease], isPlanned: Bool) async -> [WorkLease] {
-    let ends = await leases.concurrentMap { [loop = services.loop] lease in
-      await loop.withTimeout(.seconds(5)) { await self.tryToEnd(lease, isPlanned: isPlanned) }
-    }
-    return zip(leases, ends).filter { $1 != true }.map(\.0)
-  }
-
-  private func tryToEnd(_ lease: WorkLease, isPlanned: Bool) async -> Bool {
-    do throws(SupervisorError) {
-      if isPlanned {
-        try await interrupt(lease)
-      } else {
-        try await askHolder(of: lease) { [view] holder in
-          if view.ownership.supports(.workerTracking, holder.name) { try await holder.call(Calls.reportLoss, lease) }
-        }
-      }
-    } catch .leaseOver {
-    } catch {
-      services.logger.debug("cannot end a lease", metadata: ["job": "\(lease.job)", "reason": "\(error)"])
-      return false
-    }
-    return true
-  }
-
-  /// Ends the lease of a job that its worker has killed because it could not renew the lease.
-  package func reportFence(_ lease: WorkLease) async throws(SupervisorError) {
-    _ = try await askHolder(of: lease) {
-      try await $0.call(Calls.reportWork, (lease, AttemptReport(.fenced), next: nil))
-    }
-  }
-
-  /// Fails a leased job that cannot start, without retries.
-  /// - Parameter fault: if set, other workers try first.
-  package func abort(_ lease: WorkLease, _ reason: String, fault: StartFault? = nil) async throws(SupervisorError) {
-    _ = try await askHolder(of: lease) { [view] in try await $0.report(.notStarted(reason, fault), of: lease, in: view)
-    }
-  }
-
-  /// Leaves a job that a worker could not start to the others. Once all have failed, it is like `finish` with this error.
-  package func finish(_ lease: WorkLease, unstarted error: String, _ fault: StartFault) async throws(SupervisorError) {
-    let outcome = WorkOutcome(.error(error))
-    var report = AttemptReport(.finished(outcome), summary: String(decoding: error.utf8.prefix(500), as: UTF8.self))
-    report.startFault = fault
-    _ = try await askHolder(of: lease) { [view, report] in try await $0.report(report, of: lease, in: view) }
-  }
-
-  /// Like `finish`, for a failure with advice. An owner that is too old for advice applies the job's retry policy.
-  package func finish(_ lease: WorkLease, _ outcome: WorkOutcome, usage: ResourceUsage?, advice: FailureAdvice)
-    async throws(SupervisorError)
-  {
-    var report = AttemptReport(.finished(outcome), usage: usage)
-    report.advice = advice
-    if case .decline = advice, case .error(let text) = outcome.result {
-      report.summary = String(decoding: text.utf8.prefix(200), as: UTF8.self)
-    }
-    _ = try await askHolder(of: lease) { [view, report] in try await $0.report(report, of: lease, in: view) }
   }
 
   /// Returns a leased job to its position in the backlog without counting the attempt.
   /// - Throws: `leaseOver` if the worker no longer holds the job.
   package func giveBack(_ lease: WorkLease) async throws(SupervisorError) {
-    try await askHolder(of: lease) { try await $0.call(Calls.giveBack, lease) }
+    try await holder.end(lease, with: AttemptReport(.released))
   }
 
-  /// Calls the node that holds a leased job. The lease of a job that no longer exists is over.
-  private func askHolder<Value: Sendable>(
-    of lease: WorkLease, isRepeatable: Bool = true, _ body: @Sendable (Peer) async throws -> Value
-  ) async throws(SupervisorError) -> Value {
-    // A shared store knows the holder, but asking it costs a round trip. A node that lacks the lease changes nothing.
-    if routing.storeHasAllJobs, await local.held.contains(lease.job) {
-      do throws(SupervisorError) { return try await router.ask(node, "job \(lease.job)", body) } catch {
-        guard error.awaitsHolder || error == .leaseOver(lease.job) else { throw error }
-      }
-    } else if routing.storeHasAllJobs, isRepeatable, let owner = view.claim(of: lease.runner)?.ownerName, owner != node,
-      view.isPresent(owner.member), let value = try? await router.ask(owner, "job \(lease.job)", body)
-    {
-      return value
+  /// Ends the leases of a worker service's process that is gone. Returns within seconds, and leaves the rest to the
+  /// spool.
+  /// - Parameter isPlanned: whether the node has stopped the process. Otherwise its jobs count as lost.
+  package func abandon(_ leases: [WorkLease], isPlanned: Bool) async {
+    let report = isPlanned ? .workerStopped : AttemptReport(.expired)
+    let done = Promise<Bool>(on: services.loop)
+    services.tasks.start { [spool, holder] in
+      _ = await leases.concurrentMap { await spool.abandon($0, with: report, at: holder) }
+      done.resolve(true)
     }
-    do { return try await routing.askRecipient(of: lease, body) } catch .store(.notFound) {
-      throw .leaseOver(lease.job)
-    }
+    _ = await done.valueUnlessCancelled(atMost: .seconds(5))
+  }
+}
+
+extension AttemptReport {
+  /// The report for a job that its worker has killed in order to shut down.
+  package static var workerStopped: AttemptReport { AttemptReport(.interrupted("the worker was stopped")) }
+
+  /// The report of an outcome from a remote worker.
+  /// - Parameters:
+  ///   - output: the attempt's complete output, if the worker has not uploaded it.
+  ///   - fault: set if the job could not start. Other workers then try first.
+  package init(
+    _ outcome: WorkOutcome, usage: ResourceUsage?, output: JobOutput?, advice: FailureAdvice?, fault: StartFault?
+  ) {
+    self.init(.finished(outcome), output: output, usage: fault == nil ? usage : nil)
+    (self.advice, startFault) = (advice, fault)
+    if let output { unstored = [OutputPiece(number: 0, output: output)] }
+    guard case .error(let text) = outcome.result else { return }
+    if fault != nil { summary = String(decoding: text.utf8.prefix(500), as: UTF8.self) }
+    if case .decline? = advice { summary = String(decoding: text.utf8.prefix(200), as: UTF8.self) }
   }
 }

@@ -206,7 +206,7 @@ final class RoutedAttemptFiles: AttemptFiles {
     return await SideThreads.files.run { FileSet(kept, of: own.runner) }
   }
 
-  private func running() async throws(SupervisorError) -> JobFileState {
+  func running() async throws(SupervisorError) -> JobFileState {
     do throws(SupervisorError) {
       let state = try await files.state(of: job, .all, isLocal: lease == nil)
       if state.status == .running, state.lease == lease?.number, state.attempt == attempt ?? state.attempt {

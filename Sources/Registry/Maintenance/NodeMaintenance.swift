@@ -9,6 +9,7 @@ import Logging
 actor NodeMaintenance: NodeActor {
   nonisolated let services: NodeServices
   private let hosting: RunnerHosting
+  private let spool: ResultSpool
   /// `nil` with a shared store.
   private let jobs: JobHandover?
   private var webhooks: (any WebhookHandover)?
@@ -27,8 +28,9 @@ actor NodeMaintenance: NodeActor {
   /// For how long one call keeps the decommissioning going.
   private static var stepTime: Duration { .seconds(1) }
 
-  init(_ services: NodeServices, _ hosting: RunnerHosting, transfers: GossipOwnership?) {
+  init(_ services: NodeServices, _ hosting: RunnerHosting, _ spool: ResultSpool, transfers: GossipOwnership?) {
     self.services = services
+    self.spool = spool
     self.hosting = hosting
     stepEnds = Waiters(on: services.loop)
     if let transfers, case .embedded(let store) = services.store.kind {
@@ -51,6 +53,8 @@ actor NodeMaintenance: NodeActor {
     holdings.running = await local.held.count + local.execution.peerJobs.load(ordering: .relaxed)
     // A drained node's services stop after its jobs, and it is not idle before.
     if holdings.running == 0, view.ownership.isDrained { holdings.running = await services.serviceKeeper.copyCount() }
+    // After the copies, which may leave results when they stop.
+    holdings.running += await spool.resultCount
     guard case .embedded(let store) = services.store.kind else { return holdings }
     do throws(JobStoreError) {
       let (transfers, members) = (try await store.transfers(), view.ownership.members)

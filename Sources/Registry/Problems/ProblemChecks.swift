@@ -12,6 +12,7 @@ package actor ProblemChecks: NodeActor {
   private nonisolated let membership: Membership
   private nonisolated let schedules: ScheduleDirectory
   private nonisolated let worker: ClusterWorker
+  private nonisolated let spool: ResultSpool
   private nonisolated let stuckJobs: StuckJobs
   private nonisolated let unavailableRunners: UnavailableRunners
   package nonisolated let stoppedRunners: StoppedRunners
@@ -24,9 +25,9 @@ package actor ProblemChecks: NodeActor {
 
   init(
     _ services: NodeServices, _ router: Router, _ hosting: RunnerHosting, _ localJobs: LocalJobs,
-    _ membership: Membership, _ schedules: ScheduleDirectory, _ worker: ClusterWorker
+    _ membership: Membership, _ schedules: ScheduleDirectory, _ worker: ClusterWorker, _ spool: ResultSpool
   ) {
-    self.worker = worker
+    (self.worker, self.spool) = (worker, spool)
     stuckJobs = StuckJobs(services)
     unavailableRunners = UnavailableRunners(services, router)
     stoppedRunners = StoppedRunners(services)
@@ -78,6 +79,7 @@ package actor ProblemChecks: NodeActor {
     findings += failingJobs(announced: announced) + failingTasks
     findings += await brokenLinks()
     if let held = await worker.heldResults() { findings.append(held) }
+    if database.isEmpty, let held = await spool.problem(of: node) { findings.append(held) }
     local.problemList.withLock { $0.update(findings, of: node, at: .now) }
   }
 

@@ -156,7 +156,10 @@ extension SupervisorAPI {
   private func uploadTarget(_ params: Params, _ call: APICall, fields: [String]) async throws(JSONRPCError)
     -> any UploadTarget
   {
-    if params.optional("lease") != nil { return try attempt(params, call, fields: fields) }
+    if params.optional("lease") != nil {
+      let (lease, grant) = try leaseAndGrant(params, call, fields: fields)
+      return registry.leases.artifacts(of: lease, isService: grant.worker != nil)
+    }
     let grant = try authenticator.admit(params, call, fields: ["secret", "runner"] + fields)
     let runner: RunnerName = try params.name("runner")
     try grant.require(runner)
@@ -165,9 +168,15 @@ extension SupervisorAPI {
   }
 
   private func attempt(_ params: Params, _ call: APICall, fields: [String]) throws(JSONRPCError) -> any AttemptFiles {
-    let grant = try authenticator.admit(params, call, fields: ["secret", "lease"] + fields)
-    let lease = try Self.lease(try params.required("lease", "a lease"), params.field("lease"), grant)
+    let (lease, _) = try leaseAndGrant(params, call, fields: fields)
     return registry.files.attempt(of: lease.job, by: lease)
+  }
+
+  private func leaseAndGrant(_ params: Params, _ call: APICall, fields: [String]) throws(JSONRPCError)
+    -> (WorkLease, Grant)
+  {
+    let grant = try authenticator.admit(params, call, fields: ["secret", "lease"] + fields)
+    return (try Self.lease(try params.required("lease", "a lease"), params.field("lease"), grant), grant)
   }
 }
 

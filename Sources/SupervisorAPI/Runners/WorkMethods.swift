@@ -52,7 +52,8 @@ extension SupervisorAPI {
           fields: ["secret", "lease", "number", "encoding", "stdout", "stderr", "stdout_dropped", "stderr_dropped"])
         let lease = try Self.lease(try params.required("lease", "a lease"), params.field("lease"), grant)
         let piece = try params.outputPiece()
-        let isKept = try await mapErrors { () async throws(SupervisorError) in try await registry.keep(piece, of: lease)
+        let isKept = try await mapErrors { () async throws(SupervisorError) in
+          try await registry.leases.keep(piece, of: lease, isService: grant.worker != nil)
         }
         return .bool(isKept)
       },
@@ -68,43 +69,19 @@ extension SupervisorAPI {
         let lease = try Self.lease(try params.required("lease", "a lease"), params.field("lease"), grant)
         let (outcome, usage) = (try params.workOutcome(), try params.resourceUsage())
         let output = try params.inlineOutput(atMost: registry.leases.maxInlineOutputBytes)
-        // If the worker dies now, the node's report must not overtake this one.
-        grant.worker?.release(lease)
-        if let advice = try params.failureAdvice() {
-          try await mapErrors { () async throws(SupervisorError) in
-            try await registry.leases.finish(lease, outcome, usage: usage, advice: advice)
-          }
-          return JSON.null.write(into: &bytes)
+        let advice = try params.failureAdvice()
+        let fault: StartFault? = try params.choice("not_started")
+        if fault != nil, outcome.isSuccess || params.optional("next") != nil {
+          throw params.invalid("not_started", expected: "to come with error, and without next")
         }
-        if let fault: StartFault = try params.choice("not_started") {
-          guard case .error(let text) = outcome.result, params.optional("next") == nil else {
-            throw params.invalid("not_started", expected: "to come with error, and without next")
-          }
-          try await mapErrors { () async throws(SupervisorError) in
-            try await registry.leases.finish(lease, unstarted: text, fault)
-          }
-          return JSON.null.write(into: &bytes)
-        }
-        if params.optional("next") != nil {
-          let next = try params.params("next")
-          try next.refuseOthers(than: ["runner", "worker", "executors", "features", "max"])
-          let wanted = try next.workRequest()
-          try grant.require(wanted.runner)
-          // A refusal must not cost the result. The worker learns of it from its next fetch.
-          let request = try? admitted(wanted, from: grant.worker)
-          let jobs = try await mapErrors { () async throws(SupervisorError) -> [LeasedJob] in
-            guard let request else {
-              try await registry.leases.finish(lease, outcome, usage: usage, output: output)
-              return []
-            }
-            return try await registry.leases.finish(lease, outcome, usage: usage, output: output, fetching: request)
-          }
-          return await deliver(jobs, to: grant.worker, into: &bytes)
-        }
-        try await mapErrors { () async throws(SupervisorError) in
-          try await registry.leases.finish(lease, outcome, usage: usage, output: output)
-        }
-        JSON.null.write(into: &bytes)
+        let wanted = try params.nextRequest()
+        if let wanted { try grant.require(wanted.runner) }
+        // A refusal must not cost the result. The worker learns of it from its next fetch.
+        let request = wanted.flatMap { try? admitted($0, from: grant.worker) }
+        let report = AttemptReport(outcome, usage: usage, output: output, advice: advice, fault: fault)
+        let jobs = try await end(lease, with: report, of: grant.worker, fetching: request)
+        guard wanted != nil else { return JSON.null.write(into: &bytes) }
+        await deliver(jobs, to: grant.worker, into: &bytes)
       },
       "work.release": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(params, call, fields: ["secret", "lease", "started", "fenced"])
@@ -112,14 +89,21 @@ extension SupervisorAPI {
         let isFenced = try params.bool("fenced", default: false)
         if isFenced, hasStarted { throw params.invalid("fenced", expected: "to come without started") }
         let lease = try Self.lease(try params.required("lease", "a lease"), params.field("lease"), grant)
-        grant.worker?.release(lease)
-        try await mapErrors { () async throws(SupervisorError) in
-          if isFenced { return try await registry.leases.reportFence(lease) }
-          if hasStarted { try await registry.leases.interrupt(lease) } else { try await registry.giveBack(lease) }
-        }
+        let report = hasStarted ? .workerStopped : AttemptReport(isFenced ? .fenced : .released)
+        _ = try await end(lease, with: report, of: grant.worker)
         return .null
       },
     ]
+  }
+
+  private func end(
+    _ lease: WorkLease, with report: AttemptReport, of worker: WorkerActivity?, fetching request: WorkRequest? = nil
+  ) async throws(JSONRPCError) -> [LeasedJob] {
+    // If the worker dies now, the node's report must not overtake this one.
+    worker?.release(lease)
+    return try await mapErrors { () async throws(SupervisorError) in
+      try await registry.leases.end(lease, with: report, fetching: request, isService: worker != nil)
+    }
   }
 
   /// Returns jobs to their queue in one commit. If that fails, their leases expire.
@@ -142,7 +126,7 @@ extension SupervisorAPI {
     for (index, job) in jobs.enumerated() {
       let item: JSON
       do throws(SecretUnavailable) { item = try encode(job, as: withVariables(job.record, for: worker)) } catch {
-        try? await registry.leases.abort(job.lease, error.reason, fault: error.fault)
+        _ = try? await registry.leases.end(job.lease, with: .notStarted(error.reason, error.fault))
         continue
       }
       let previousEnd = bytes.count
@@ -157,7 +141,8 @@ extension SupervisorAPI {
         break
       }
       let limit = "api.max_response_bytes (\(maximumResponseBytes))"
-      try? await registry.leases.abort(job.lease, "cannot send the job to a worker: \(size) bytes do not fit \(limit)")
+      let reason = "cannot send the job to a worker: \(size) bytes do not fit \(limit)"
+      _ = try? await registry.leases.end(job.lease, with: .notStarted(reason, nil))
     }
     bytes.append(UInt8(ascii: "]"))
   }
@@ -217,6 +202,14 @@ extension Params {
     request.limit = Int(try int("max", in: 1...100, default: 1))
     request.waitMilliseconds = 1000 * Int(try int("wait_seconds", in: 0...60, default: 0))
     return request
+  }
+
+  /// The fetch that comes with `work.finish`.
+  fileprivate func nextRequest() throws(JSONRPCError) -> WorkRequest? {
+    guard optional("next") != nil else { return nil }
+    let next = try params("next")
+    try next.refuseOthers(than: ["runner", "worker", "executors", "features", "max"])
+    return try next.workRequest()
   }
 
   fileprivate func outputPiece() throws(JSONRPCError) -> OutputPiece {
