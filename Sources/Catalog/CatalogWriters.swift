@@ -48,7 +48,6 @@ package protocol CatalogHost: Actor {
   nonisolated var schedules: ScheduleDirectory { get }
   nonisolated var scheduleTime: Int64 { get }
   nonisolated var hasPeers: Bool { get }
-  nonisolated var failedStores: [NodeName] { get }
   var unreadiness: String? { get async }
   var list: [RunnerName] { get }
   nonisolated var sizedRunners: [RunnerName] { get }

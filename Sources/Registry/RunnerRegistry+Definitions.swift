@@ -7,9 +7,6 @@ extension RunnerRegistry: CatalogHost {
   /// Whether the cluster has another member.
   package nonisolated var hasPeers: Bool { view.ownership.members.keys.contains { $0 != node.member } }
 
-  /// The failed members that have a store of their own.
-  package nonisolated var failedStores: [NodeName] { local.abilities.shared == nil ? view.ownership.failedMembers : [] }
-
   /// Whether a node is this one or a known member, which may be down.
   package nonisolated func isMember(_ name: NodeName) -> Bool { view.ownership.isMember(name) }
 

@@ -71,9 +71,6 @@ extension ServiceKeeper {
     var facts = ServiceStatus.Circumstances(
       sites: sites(of: service), isSettled: directory.isSettled(service), halt: halt, delay: delay, hints: hints)
     facts.warnings = warnings.sorted()
-    if local.abilities.shared == nil, let warning = service.restartWarning(whileDown: ownership.failedMembers) {
-      facts.warnings.append(warning)
-    }
     facts.drained = Set(copies.map(\.node).filter { !ownership.takesRunners($0.member) })
     if ownership.members.count > 1 { facts.site = directory.site(of: service) }
     // A drained or older member records no site for a running service that gains a directory.

@@ -51,8 +51,6 @@ package struct ApplyPlan: Sendable {
     if let adopted = request.adopted, !changes.contains(where: { $0.action == "adopt" }), adopted != .application {
       warnings.append("no entry of the file was applied under the name \"\(adopted)\"")
     }
-    let failed = catalog.schedules.host.failedStores
-    warnings += changes.filter(\.restarts).compactMap { ($0.value as? Service)?.restartWarning(whileDown: failed) }
     try await checkScheduledTemplates()
     let runners = outcomes[DefinitionKind.runner.noun]?.values.compactMap { $0 as? RunnerDefinition } ?? []
     try catalog.runners.requireEqualSizes(runners, in: Set(changedRunners.map(\.queue)))

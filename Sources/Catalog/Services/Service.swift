@@ -113,14 +113,6 @@ package struct Service: Hashable, Sendable {
       + "keep it on one node with `node` (--node or --pin)"
   }
 
-  /// What to tell the user while nodes are down whose jobs no other node can finish.
-  package func restartWarning(whileDown nodes: [NodeName]) -> String? {
-    guard current.program.isWorker, shouldRun, !nodes.isEmpty else { return nil }
-    let names = nodes.map(\.rawValue).joined(separator: ", ")
-    return "restarting service \(name) before the return of \(names) loses any results that its workers hold for jobs "
-      + "stored there; those jobs then run again, or fail if they have no attempt left"
-  }
-
   /// What all members must support, beyond services and resources, before it is stored.
   package var features: [ClusterFeature] {
     let programs = [current.program] + (previous.map { [$0.program] } ?? [])

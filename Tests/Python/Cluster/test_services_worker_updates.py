@@ -1,13 +1,12 @@
 """A worker service is ready when it works, and its end costs its jobs as little as possible."""
 
 import os
-import re
 import signal
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from code_project import Project
-from harness import WITH_CLIENT, Cluster, Gates, members, problems, settled, submit
+from harness import WITH_CLIENT, Cluster, Gates, problems, settled, submit
 from live_nodes import BINARY, STORES, Sandbox, job, wait_for
 from service_probes import wait_for_state
 
@@ -180,25 +179,6 @@ def test_a_job_of_a_stopped_worker_returns_to_its_queue(shared, node, how):
         shared.stop(shared.nodes[1])
         wait_for_job(node, name, "queued", 0)
     gates.open(name)
-
-
-def test_a_deployment_warns_of_results_for_a_store_that_is_down(shared, node):
-    other = shared.nodes[1]
-    project = Project(other, "while-down")
-    services = {"w": project.service(CLI, runner="r", worker=True, node="n2"), "web": project.service(node="n2")}
-    project.define(code=False, rest={"services": services}).apply()
-
-    def warnings():
-        shown = project.apply("--dry-run").stderr, other.cli("service", "show", "w").stderr
-        return [re.findall(r"restarting service (\w+) before the return of n1", text) for text in shown]
-
-    for service in services.values():
-        service["env"] = {"VERSION": "2"}
-    project.define(code=False, rest={"services": services})
-    assert warnings() == [[], []]
-    shared.kill(node)
-    wait_for("the failure", lambda: members(other)["n1"] == "failed")
-    assert warnings() == [["w"] if "sqlite" in shared.config["store"] else []] * 2
 
 
 def test_the_node_ends_the_leases_of_a_worker_that_cannot(node):
