@@ -1,7 +1,10 @@
 """The results of a worker service outlast its processes while the store of their jobs is unavailable."""
 
 import json
+import os
+import signal
 
+from database import outage
 from harness import WITH_CLIENT, Cluster, members, problems, settled, submit
 from live_nodes import BINARY, job, wait_for
 from service_probes import wait_for_state
@@ -35,7 +38,8 @@ class Scene:
             self.owner.call("service.create", name=name, payload=WORKERS[name], env_vars=WITH_CLIENT, **fields)
             wait_for_state(self.owner, name)
 
-    def start(self, worker, **fields):
+    def start(self, worker):
+        fields = {"artifacts": ["out"]}
         script = f"{self.gates.job(worker, 'r')['payload']}; {ARTIFACT}; echo stderr of a job >&2"
         if worker == "python":
             script, fields["executor"] = json.dumps({"task": "shop.run", "args": [script]}), "task"
@@ -51,12 +55,15 @@ class Scene:
         assert (found["status"], found["attempt"], self.gates.starts(worker)) == ("completed", 1, [worker]), found
         logs = self.other.cli("job", "logs", worker)
         assert ("stdout of a task" if worker == "python" else "stderr of a job") in logs.stdout + logs.stderr
+        target = self.gates.path / f"artifacts-{worker}"
+        self.other.cli("job", "artifacts", worker, "--output", target)
+        assert (target / "out").read_text().split() == [str(number + 1) for number in range(200000)]
 
 
 def test_results_for_a_node_that_is_down_survive_new_workers_and_a_killed_node(sandbox, new_store, gates):
     scene = Scene(sandbox, new_store("sqlite"), gates, WORKERS)
     for worker in WORKERS:
-        scene.start(worker, artifacts=["out"])
+        scene.start(worker)
     scene.cluster.kill(scene.owner)
     wait_for("the failure", lambda: members(scene.site)["n1"] == "failed")
     gates.open(*WORKERS)
@@ -73,9 +80,6 @@ def test_results_for_a_node_that_is_down_survive_new_workers_and_a_killed_node(s
     scene.cluster.start(scene.owner)
     for worker in WORKERS:
         scene.assert_completed(worker)
-        target = sandbox.path / f"artifacts-{worker}"
-        scene.other.cli("job", "artifacts", worker, "--output", target)
-        assert (target / "out").read_text().split() == [str(number + 1) for number in range(200000)]
     scene.other.cli("cluster", "drain", "n2", "--wait")
     wait_for("an empty spool", lambda: not list((scene.site.data / "spool").iterdir()) and not scene.held())
 
@@ -88,3 +92,18 @@ def test_forgetting_a_node_gives_up_the_results_for_it(sandbox, new_store, gates
     wait_for("the problem", scene.held)
     scene.other.cli("cluster", "forget", "n1")
     wait_for("an empty spool", lambda: not list((scene.site.data / "spool").iterdir()) and not scene.held())
+
+
+def test_results_survive_their_workers_while_the_database_is_down(sandbox, new_store, gates):
+    store = new_store("postgres")
+    scene = Scene(sandbox, store, gates, WORKERS)
+    for worker in WORKERS:
+        scene.start(worker)
+    pids = [wait_for_state(scene.other, worker)["copies"][0]["pid"] for worker in WORKERS]
+    with outage(store):
+        gates.open(*WORKERS)
+        wait_for("both results", lambda: len(list(scene.site.data.glob("spool/*.result"))) == 2)
+        for pid in pids:
+            os.kill(pid, signal.SIGKILL)
+    for worker in WORKERS:
+        scene.assert_completed(worker)
