@@ -44,7 +44,7 @@ extension AttentionItem {
     case .queueUnserved: "Nothing can run the jobs of \(name)"
     case .recordQuota: "The cluster is running out of room for \(name)"
     case .recordsSetAside: "\(name) has set outdated definitions aside"
-    case .resultsHeld: "\(name) holds results for a node that is down"
+    case .resultsHeld: "\(name) holds results that it cannot deliver"
     case .retentionFailing: "Retention is failing on \(some(of: open.reporters))"
     case .runLost: "Run \(name) is on a lost node"
     case .runOutOfOrder: "Run \(name) follows a later run"
