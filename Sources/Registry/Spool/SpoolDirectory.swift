@@ -6,6 +6,8 @@ import JobFiles
 /// The files of the spool (docs/reference/storage-layouts.md). All calls block.
 struct SpoolDirectory: Sendable {
   let path: String
+  /// The free space that it leaves to a SQLite store, which needs some even to record results and delete jobs.
+  var sparedBytes = 64 << 20
 
   private static let version: UInt8 = 1
   /// Enough for the version and the longest lease.
@@ -24,6 +26,9 @@ struct SpoolDirectory: Sendable {
   func write(_ bytes: [UInt8], to file: SpoolFile, of lease: WorkLease) throws(UVError) {
     guard mkdir(path, 0o700) == 0 || errno == EEXIST else { throw UVError(errno: errno, operation: "mkdir \(path)") }
     let target = path(of: file, lease)
+    if let volume = Volume(at: path), volume.free - file.bytes < sparedBytes {
+      throw UVError(errno: ENOSPC, operation: "write \(target)")
+    }
     do throws(UVError) {
       // The directory itself may be new.
       if file.number == 0 { try DurableFile.syncDirectory(of: path) }

@@ -29,7 +29,7 @@ class Scene:
     """n1 owns the runner. Its workers run on n2, where each job has one attempt and waits at its gate."""
 
     def __init__(self, sandbox, store, gates, workers):
-        self.cluster, self.gates, self.workers = Cluster(sandbox, store, 3, {"jobs": {"drain_seconds": 1}}), gates, workers
+        self.cluster, self.gates = Cluster(sandbox, store, 3, {"jobs": {"drain_seconds": 1}}), gates
         self.owner, self.site, self.other = self.cluster.nodes
         self.cluster.runner("r", self.owner, workers="remote", concurrency=8, lease_seconds=3600, max_attempts=1)
         (gates.path / "shop.py").write_text(APP)

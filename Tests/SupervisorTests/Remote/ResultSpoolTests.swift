@@ -277,6 +277,14 @@ private struct Worker {
     }
   }
 
+  @Test func `the spool leaves the last free space to the store`() throws {
+    let temporary = TemporaryDirectory()
+    let directory = SpoolDirectory(path: temporary.path, sparedBytes: .max)
+    let file = SpoolFile(number: 0, kind: .output, bytes: 1)
+    let error = #expect(throws: UVError.self) { try directory.write([0], to: file, of: lease(1)) }
+    #expect(error?.code == UVError.noSpace)
+  }
+
   /// Files of format 1, which every later release must read.
   private static let stored: [(name: String, hex: String)] = [
     (
