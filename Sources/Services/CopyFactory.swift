@@ -43,7 +43,7 @@ package struct CopyFactory: Sendable {
     if definition.isWorker { program.workerAccess = workerAccess }
     // A check decides by itself, and services without code keep the readiness that they had in earlier releases.
     let waitsForLikelyCall = definition.release?.code != nil && definition.check == nil
-    if firstCall != .likely || waitsForLikelyCall { program.firstCall = firstCall }
+    program.firstCall = firstCall == .unknown && waitsForLikelyCall ? .likely : firstCall
     program.workerRunners = definition.workerRunners
     return ServiceCopy(program, execution: execution, logs: logs, logName: service.logName, logger: logger)
   }

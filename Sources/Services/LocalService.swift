@@ -22,7 +22,7 @@ actor LocalService {
   struct Successor {
     let revision: ServiceRevision
     var mustLast = false
-    var firstCall = CopyStatus.FirstCall.likely
+    var firstCall = CopyStatus.FirstCall.unknown
     /// Whether that is a guess after a restart in place, which must not halt a change.
     var isMustCallAssumed = false
     /// What it needs beyond the resources of the copy that it replaces.
@@ -258,7 +258,7 @@ actor LocalService {
     let mustCall = latest.map { !records.directory.isSettled($0) && $0.current.id == revision.id } == true
     let copy = factory.copy(
       kept.number, of: service, revision.program, isExclusive: kept.isExclusive,
-      firstCall: mustCall ? .awaited : .likely, isMustCallAssumed: true, logger: logger)
+      firstCall: mustCall ? .awaited : .unknown, isMustCallAssumed: true, logger: logger)
     // The handover does not say whether the copy must last. One that has halted a change must not resume it too early.
     var halt: RolloutHalt?
     if let latest { halt = await records.rollout(of: latest).halt }

@@ -14,6 +14,8 @@ package struct CopyStatus: Hashable, Sendable {
   package enum FirstCall: Sendable {
     /// It has not, and may be a program that only submits jobs.
     case optional
+    /// Like `optional`, but the node has not watched it for long enough to tell.
+    case unknown
     /// It is not healthy until it does, or has run for so long that it seems only to submit jobs.
     case likely
     /// It is not healthy until it does.
@@ -28,7 +30,7 @@ package struct CopyStatus: Hashable, Sendable {
     package var ofSuccessor: FirstCall {
       switch self {
       case .made, .awaited: .awaited
-      case .likely: .likely
+      case .likely, .unknown: .likely
       case .optional, .missed: .optional
       }
     }

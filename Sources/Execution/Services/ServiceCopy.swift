@@ -36,6 +36,10 @@ package actor ServiceCopy {
   private var keeping: Task<Void, Never>?
   /// Removes the previous workspace while the next process starts.
   private var removal: Task<Void, Never>?
+  private let createdAt = ContinuousClock.now
+
+  /// A worker that has made no call in this time seems only to submit jobs.
+  private static var timeToCall: Duration { .seconds(TestDelays.capped(20)) }
 
   package init(_ program: CopyProgram, execution: WorkExecution, logs: ServiceLogs, logName: String, logger: Logger) {
     self.logger = logger
@@ -53,6 +57,10 @@ package actor ServiceCopy {
     (current.failures, current.hasCrashed) = (policy.failures(at: .now), policy.hasCrashed)
     if awaitsExec { current.started = .now }
     if worker?.activity.lastCall != nil { current.firstCall = .made }
+    // After a restart in place, the process is older than what the node knows of it.
+    if current.firstCall == .unknown, min(current.longestRun, createdAt.duration(to: .now)) >= Self.timeToCall {
+      current.firstCall = .optional
+    }
     return current
   }
 
@@ -352,7 +360,7 @@ package actor ServiceCopy {
 
   private func awaitFirstCall() async {
     let mustCall = facts.firstCall == .awaited
-    let limit = max(.seconds(TestDelays.capped(mustCall ? 120 : 20)), program.check?.startPeriod ?? .zero)
+    let limit = max(mustCall ? .seconds(TestDelays.capped(120)) : Self.timeToCall, program.check?.startPeriod ?? .zero)
     while status.firstCall.delaysHealth, facts.uptime ?? .zero < limit {
       guard await survives(.milliseconds(100)) else { return }
     }
@@ -361,7 +369,7 @@ package actor ServiceCopy {
       enter(.stopping)
       return await terminate(silence)
     }
-    facts.firstCall = status.firstCall == .made ? .made : mustCall ? .missed : .optional
+    facts.firstCall = status.firstCall == .made ? .made : mustCall ? .missed : .unknown
     if facts.firstCall == .missed { note(silence) }
     if hasPassed, facts.state == .starting { becomeHealthy() }
   }
@@ -416,7 +424,7 @@ package actor ServiceCopy {
     let firstCall = facts.firstCall
     (facts, policy) = (adopted.kept.status, adopted.kept.policy)
     facts.hasLaunched = facts.started != nil || facts.wasHealthy
-    if !facts.wasHealthy { facts.firstCall = firstCall }
+    facts.firstCall = facts.wasHealthy && program.workerAccess != nil ? .unknown : firstCall
     if let kept = adopted.kept.start, let parts = adopted.parts {
       (process, running) = (parts.process, launcher.setup(of: program, kept, parts))
       worker = CopyWorker.restore(kept.workerKey, for: program)

@@ -144,6 +144,22 @@ def test_an_update_halts_at_a_worker_that_fails_before_it_fetches(node, app):
     assert node.call("service.get", name="w")["copies"][1]["pid"] == old
 
 
+@pytest.mark.parametrize("shared", ["sqlite"], indirect=True)
+@pytest.mark.parametrize("restart", ["full", "in-place"])
+def test_an_update_halts_at_a_broken_worker_although_a_restart_has_hidden_the_old_fetches(shared, node, restart):
+    fetch = """import hero_supervisor; hero_supervisor.Client().call("work.fetch", {"runner": "r", "worker": "w"})"""
+    mark = shared.gates.path / f"fetched-before-{restart}"
+    create(node, f"mkdir {mark} && /usr/bin/python3 -c '{fetch}'; exec sleep 600", node="n2")
+    if restart == "full":
+        shared.stop(shared.nodes[1])
+        shared.start(shared.nodes[1])
+        wait_for_state(node, "w")
+    else:
+        node.cli("cluster", "restart", "n2")
+    done = node.cli("service", "update", "w", "sleep 4; echo no route to the database; exit 1", check=False)
+    assert done.returncode == 1 and "no route to the database" in done.stderr
+
+
 @pytest.mark.parametrize(
     ("task", "payload"),
     [("hold", f"cd .; {PYTHON}; exit"), ("linger", f"{PYTHON} --async-concurrency 4")],
