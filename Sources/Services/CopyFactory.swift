@@ -41,9 +41,13 @@ package struct CopyFactory: Sendable {
     program.isExclusive = isExclusive
     program.healthyAfter = service.healthyAfter
     if definition.isWorker { program.workerAccess = workerAccess }
-    // A check decides by itself, and services without code keep the readiness that they had in earlier releases.
-    let waitsForLikelyCall = definition.release?.code != nil && definition.check == nil
-    program.firstCall = firstCall == .unknown && waitsForLikelyCall ? .likely : firstCall
+    switch firstCall {
+    // A check decides by itself, as for a web server that only submits jobs.
+    case .likely where definition.check != nil, .unknown where definition.check != nil: program.firstCall = .unknown
+    // The first copy of a service without code keeps the readiness that it had in earlier releases.
+    case .unknown where definition.release?.code != nil: program.firstCall = .likely
+    default: program.firstCall = firstCall
+    }
     program.workerRunners = definition.workerRunners
     return ServiceCopy(program, execution: execution, logs: logs, logName: service.logName, logger: logger)
   }
