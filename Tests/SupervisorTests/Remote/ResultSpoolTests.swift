@@ -22,6 +22,7 @@ private actor Holder: LeaseRecipient {
   private var chunks: Set<String> = []
   private(set) var attempts: [WorkLease: Attempt] = [:]
   private(set) var renewals = 0
+  private(set) var confirmations = 0
 
   func become(_ condition: Condition) { self.condition = condition }
   func refuseArtifacts() { refusesArtifacts = true }
@@ -51,7 +52,11 @@ private actor Holder: LeaseRecipient {
     return .active
   }
 
-  func confirm(_ lease: WorkLease) throws(SupervisorError) { try call(lease, writes: false) }
+  func confirm(_ lease: WorkLease) throws(SupervisorError) {
+    try call(lease, writes: false)
+    confirmations += 1
+  }
+
   nonisolated func artifacts(of lease: WorkLease) -> any UploadTarget { Uploads(holder: self, lease: lease) }
 
   private struct Uploads: UploadTarget {
@@ -241,7 +246,8 @@ private struct Worker {
       var worker = Worker(1, pieces: 0, files: 1)
       while worker.acknowledged.artifacts.isEmpty { try await worker.step(at: site) }
       await site.holder.become(.up)
-      try await loop.sleep(for: .milliseconds(50))
+      // The spool confirms a lease only when it has nothing to deliver, so it knows of the refusal by then.
+      #expect(await eventually { await site.holder.confirmations > 0 })
       if restarts { await site.restart() }
       try await worker.step(at: site)
       await site.drain()
