@@ -43,6 +43,8 @@ actor ResultSpool {
 
   /// A stopping node no longer waits for a result whose delivery has failed for this long.
   private static var shutdownPatience: Duration { .seconds(TestDelays.capped(30)) }
+  /// How long the end of a dead worker's lease is retried from memory, if the spool has no room for it.
+  private static let abandonPatience = Duration.seconds(3600)
 
   init(_ limits: Limits = Limits(), tasks: BackgroundTasks, on loop: EventLoop, logger: Logger) {
     (self.limits, self.tasks, self.loop, self.logger) = (limits, tasks, loop, logger)
@@ -121,16 +123,22 @@ actor ResultSpool {
   /// Ends the lease of a worker that is gone, unless a report that it has sent does so.
   func abandon(_ lease: WorkLease, with report: AttemptReport, at holder: any LeaseRecipient) async {
     guard await changes.waitUnlessCancelled(while: { reports[lease] != nil }) else { return }
-    do throws(SupervisorError) {
-      _ = try await end(lease, with: report) { () async throws(SupervisorError) in
-        try await holder.end(lease, with: report)
-        return []
+    let deadline = ContinuousClock.now + Self.abandonPatience
+    repeat {
+      do throws(SupervisorError) {
+        _ = try await end(lease, with: report) { () async throws(SupervisorError) in
+          try await holder.end(lease, with: report)
+          return []
+        }
+        return
+      } catch .leaseOver(lease.job) {
+        return
+      } catch {
+        if error.awaitsRecipient, .now < deadline { continue }
+        return logger.warning(
+          "cannot end the lease of a worker that is gone", metadata: ["job": "\(lease.job)", "reason": "\(error)"])
       }
-    } catch .leaseOver {
-    } catch {
-      logger.warning(
-        "cannot end the lease of a worker that is gone", metadata: ["job": "\(lease.job)", "reason": "\(error)"])
-    }
+    } while (try? await loop.sleep(for: limits.retryDelay * 3)) != nil
   }
 
   /// - Parameter toSpool: returns `nil` if it has stored nothing.

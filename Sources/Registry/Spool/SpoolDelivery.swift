@@ -20,6 +20,10 @@ struct SpoolDelivery: Sendable {
 
   /// Chunks are missing again if the job moves during an upload.
   private static let uploadRounds = 3
+  /// Takes the place of a piece that cannot be read.
+  private static let lossNotice = OutputPiece(
+    number: OutputPiece.unnumbered,
+    output: JobOutput(stderr: Array("\n[output lost: a file in the spool of the worker's node is damaged]\n".utf8)))
 
   /// - Throws: if the same step should be tried again later.
   func deliverNext(of lease: WorkLease, _ state: SpooledLease) async throws -> Step {
@@ -40,6 +44,7 @@ struct SpoolDelivery: Sendable {
     case .chunks?, nil:
       let reason = "a file in \(directory.path) is damaged or gone"
       if file.kind == .artifacts { return .refused(artifacts: file, reason) }
+      if file.kind == .output { _ = try await refusal { _ = try await recipient.keep(Self.lossNotice, of: lease) } }
       noteLoss(file.kind == .output ? "output" : "the report", of: lease, reason)
       return file.kind == .output ? .delivered(file) : .leaseOver
     }

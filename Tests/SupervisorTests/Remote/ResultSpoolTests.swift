@@ -23,6 +23,8 @@ private actor Holder: LeaseRecipient {
   private(set) var attempts: [WorkLease: Attempt] = [:]
   private(set) var renewals = 0
   private(set) var confirmations = 0
+  private(set) var missedCalls = 0
+  private(set) var stderr = ""
 
   func become(_ condition: Condition) { self.condition = condition }
   func refuseArtifacts() { refusesArtifacts = true }
@@ -30,7 +32,10 @@ private actor Holder: LeaseRecipient {
   private func call(_ lease: WorkLease, writes: Bool = true, _ change: (inout Attempt) -> Void = { _ in })
     throws(SupervisorError)
   {
-    if condition == .down { throw .ownerUnreachable([NodeName(trusted: "n1")], "down") }
+    if condition == .down {
+      missedCalls += 1
+      throw .ownerUnreachable([NodeName(trusted: "n1")], "down")
+    }
     guard attempts[lease]?.end == nil else { throw .leaseOver(lease.job) }
     if condition == .diskFull, writes { throw .store(.unavailable("the disk is full")) }
     change(&attempts[lease, default: Attempt()])
@@ -39,6 +44,7 @@ private actor Holder: LeaseRecipient {
 
   func keep(_ piece: OutputPiece, of lease: WorkLease) throws(SupervisorError) -> Bool {
     try call(lease) { if !$0.output.contains(piece.number) { $0.output.append(piece.number) } }
+    stderr += String(decoding: piece.output.stderr, as: UTF8.self)
     return true
   }
 
@@ -222,6 +228,19 @@ private struct Worker {
     }
   }
 
+  @Test func `the end of a dead worker's lease reaches the holder although the spool has no room`() async throws {
+    try await withLoop { loop in
+      let site = await Site(on: loop, bytes: 0)
+      let (spool, holder) = (site.spool!, site.holder)
+      await holder.become(.down)
+      async let abandoned: Void = spool.abandon(lease(1), with: .workerStopped, at: holder)
+      #expect(await eventually { await holder.missedCalls > 0 })
+      await site.drain()
+      await abandoned
+      #expect(await holder.attempts[lease(1)]?.end == AttemptReport.workerStopped.end)
+    }
+  }
+
   @Test func `a result that cannot be stored keeps its lease, and is a problem`() async throws {
     try await withLoop { loop in
       let site = await Site(on: loop)
@@ -256,7 +275,7 @@ private struct Worker {
     }
   }
 
-  @Test func `a damaged file costs only its own entry, and a later format stays`() async throws {
+  @Test func `damaged output leaves a notice in the log, and a later format stays`() async throws {
     try await withLoop { loop in
       let site = await Site(on: loop)
       await site.holder.become(.down)
@@ -268,7 +287,8 @@ private struct Worker {
       site.directory.write("half", to: "spool/\(later).new")
       await site.restart()
       await site.drain(leaving: [later])
-      #expect(await site.holder.attempts[lease(1)] == .init(output: [1], end: success))
+      #expect(await site.holder.attempts[lease(1)] == .init(output: [OutputPiece.unnumbered, 1], end: success))
+      #expect(await site.holder.stderr == "\n[output lost: a file in the spool of the worker's node is damaged]\n")
     }
   }
 
