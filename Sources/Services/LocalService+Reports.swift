@@ -48,6 +48,9 @@ extension LocalService {
   func delay() async -> NodeCopies.Delay? {
     let awaitsWorker = await statuses().contains { $0.firstCall.delaysHealth && $0.state == .starting }
     var reason = waitingReason ?? (awaitsWorker ? "waiting for the worker on \(node) to ask for jobs" : nil)
+    if reason == nil, pendingReplacement?.watchesOldCopy == true {
+      reason = "the old copy on \(node) has just started, and first runs for healthy_after"
+    }
     for replica in replicas.values where await replica.copy.awaitsCode { reason = "\(node) is preparing its code" }
     return permitDelay ?? reason.map { NodeCopies.Delay(service: service.name, reason: $0, isLasting: false) }
   }

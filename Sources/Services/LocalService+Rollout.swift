@@ -6,6 +6,8 @@ struct Replacement {
   let revisionID: Int
   /// Why the new copy cannot start, and since when.
   var obstacle: (reason: String, since: ContinuousClock.Instant)?
+  /// Whether it waits to learn if the old copy is long-running.
+  var watchesOldCopy = false
   /// What it needs beyond the resources of the old copy.
   var extra: CopyResources?
 }
@@ -77,6 +79,7 @@ extension LocalService {
     }
     let since = awaitsCode ? .now : replacement?.obstacle?.since ?? .now
     replacement?.obstacle = obstacle.map { ($0, since) }
+    replacement?.watchesOldCopy = canHalt && status.map { isAboutToProve(old, $0, for: service) } == true
     if let obstacle {
       replacement?.extra.take()?.release()
       guard canHalt, !awaitsCode, since.duration(to: .now) > Self.obstaclePatience else { return }
@@ -84,6 +87,7 @@ extension LocalService {
       let error = obstacle + (status?.hasLaunched == true ? "; the old copy keeps running" : "")
       return await halt(RolloutHalt(revisionID: revision.id, node: node, replica: number, error: error), of: service)
     }
+    if replacement?.watchesOldCopy == true { return }
     // A copy that still waits for its own resources is not worth keeping.
     if replacement?.extra == nil, old.resources?.isWaiting != true {
       let size = revision.program.resources.subtracting(old.resources?.held ?? ResourceAmounts())
@@ -97,6 +101,14 @@ extension LocalService {
       firstCall: status?.firstCall.ofSuccessor ?? .optional, extra: replacement?.extra)
     stop(number, kills: false, successor: successor)
     replacement = nil
+  }
+
+  /// Whether a short wait will show if the copy's successor must last, as just after a restart of the node.
+  private func isAboutToProve(_ replica: Replica, _ status: CopyStatus, for service: Service) -> Bool {
+    guard status.restarts == 0, let uptime = status.uptime, service.healthyAfter <= replica.timeToProve else {
+      return false
+    }
+    return uptime < service.healthyAfter && service.healthyAfter - uptime <= .seconds(ServiceStatus.longestWatchSeconds)
   }
 
   private func abandonReplacement() { replacement.take()?.extra?.release() }

@@ -13,6 +13,8 @@ actor LocalService {
     var resources: CopyResources?
     /// Whether it replaces a long-running program, and so works only once one process has lasted for `healthy_after`.
     var mustLast = false
+    /// How long its first process must run to show that the program is long-running, if it has replaced no copy.
+    var timeToProve = Duration.zero
     var isStopping = false
     var isKilled = false
     /// What a rolling change starts once the copy has stopped.
@@ -21,7 +23,8 @@ actor LocalService {
 
   struct Successor {
     let revision: ServiceRevision
-    var mustLast = false
+    /// `nil` if it replaces no copy.
+    var mustLast: Bool?
     var firstCall = CopyStatus.FirstCall.unknown
     /// Whether that is a guess after a restart in place, which must not halt a change.
     var isMustCallAssumed = false
@@ -191,7 +194,8 @@ actor LocalService {
     let resources =
       CopyResources.combining([inherited, next.extra].compactMap(\.self), into: size) ?? request(size, like: inherited)
     replicas[number] = Replica(
-      copy: copy, revision: revision, isExclusive: isExclusive, resources: resources, mustLast: next.mustLast)
+      copy: copy, revision: revision, isExclusive: isExclusive, resources: resources, mustLast: next.mustLast == true,
+      timeToProve: next.mustLast == nil ? service.healthyAfter : .zero)
     if let text = notice.take() { await copy.note(text) }
     logger.info(
       "service copy starting",
@@ -273,8 +277,9 @@ actor LocalService {
     guard kept.isStopping else { return }
     stop(
       kept.number, kills: false,
-      successor: kept.hasSuccessor
-        ? latest.map { Successor(revision: $0.current, firstCall: .awaited, isMustCallAssumed: true) } : nil)
+      successor: (kept.hasSuccessor ? latest : nil).map {
+        Successor(revision: $0.current, mustLast: false, firstCall: .awaited, isMustCallAssumed: true)
+      })
   }
 
   // MARK: Resources

@@ -28,8 +28,8 @@ package struct ServiceStatus: Sendable {
   /// The jobs and services, of any runner, that hold the resources which `reason` says it waits for.
   package private(set) var holders: String?
 
-  /// How long a client watches a new copy at most.
-  private static let longestWatchSeconds = 30.0
+  /// How long a client or a rolling change watches a new copy at most.
+  static let longestWatchSeconds = 30.0
 
   /// What a status depends on besides the service and its copies.
   struct Circumstances {

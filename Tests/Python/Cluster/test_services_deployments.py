@@ -132,6 +132,15 @@ def test_a_program_that_now_exits_early_with_status_0_halts_each_restart(shared,
         assert sorted(copy["revision"] for copy in node.call("service.get", name="piped")["copies"])[0] == 1
 
 
+def test_an_early_exit_with_status_0_halts_an_update_just_after_the_node_has_restarted(shared, node):
+    node.cli("service", "create", "piped", "-r", "r", "--node", "n2", "--healthy-after", "8s", "--no-wait", IDLE)
+    wait_for_state(node, "piped")
+    shared.stop(shared.nodes[1])
+    shared.start(shared.nodes[1])
+    wait_for_state(node, "piped")
+    assert "before healthy_after" in fails(node, "service", "update", "piped", "(sleep 1.2; exit 1) | cat")
+
+
 def test_a_worker_that_has_always_recycled_itself_is_restarted(node):
     node.cli("service", "create", "batch", "-r", "r", "--healthy-after", "20s", "--no-wait", "sleep 1.5")
     wait_for("the warning", lambda: "status 0" in str(node.call("service.get", name="batch").get("warnings")))
