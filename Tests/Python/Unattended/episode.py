@@ -3,6 +3,8 @@
 import math
 import time
 
+# The seconds of the default job lease that are left, at least, when a job ends.
+LEASE_LEFT = 30
 # What any node may report while another is away, or shortly after.
 OF_ABSENCE = {"sqlite": {"run_lost", "run_out_of_order"}, "postgres": set()}
 # What a node may report that has no database.
@@ -34,9 +36,11 @@ class Episode:
             return kind == "queue_unserved" or not self.isolated.isdisjoint([subject, event["reported_by"]])
         return bool(absent) and kind in OF_ABSENCE[self.store]
 
-    def explains_repeat(self, end):
+    def explains_repeat(self, end, start):
         """A result is lost with the process that holds it, or if the owner has given up on its holder."""
         is_fired_on_both_sides = self.isolated and self.store == "sqlite" and "@" in end.job
-        if is_fired_on_both_sides or end.node in self.isolated:
+        # With SQLite, an owner that is cut off runs the job on its own side once the lease has expired.
+        is_expired = self.store == "sqlite" and start.node in self.isolated and start.time > end.time + LEASE_LEFT
+        if is_fired_on_both_sides or is_expired or end.node in self.isolated:
             return True
         return abs(self.kills.get(end.node, math.inf) - end.time) < 2

@@ -56,7 +56,7 @@ def test_only_a_step_that_wrote_to_a_full_disk_failed_its_run(scene):
 
 def test_finished_work_did_not_run_again(scene):
     def is_explained(end, start):
-        return any(scene.episode_at(entry.time).explains_repeat(end) for entry in (end, start))
+        return any(scene.episode_at(entry.time).explains_repeat(end, start) for entry in (end, start))
 
     repeats = ledger.repeats(scene.site.app)
     scene.note(f"{len(repeats)} finished jobs started again")
