@@ -18,6 +18,15 @@ time.sleep(600)
 """
 
 
+def idle_children(wrapper):
+    """Returns a script that starts 200 processes, and waits until all of them run `sleep`.
+
+    An earlier signal could be lost: a new child still has its shell's handlers, and may be leaving the job's group.
+    """
+    start = f'for i in $(seq 200); do {wrapper} sleep 600 & idle="$idle $!"; done'
+    return start + "; for i in $idle; do until read name </proc/$i/comm && [ $name = sleep ]; do sleep 0.01; done; done"
+
+
 @pytest.fixture(scope="module", params=["plain", "sandbox"])
 def node(request):
     if request.param == "sandbox" and os.geteuid() != 0:
@@ -25,7 +34,9 @@ def node(request):
     executor = {"sandbox": True, "limits": {"cpu_seconds": 60}}
     executors = {"shell": executor, "python": executor} if request.param == "sandbox" else {}
     with Sandbox() as sandbox:
-        config = {"runners": [{"name": "r"}], "jobs": {"kill_grace_seconds": 3600}, "executors": executors}
+        # A job that a failed test leaves behind must not block those of the other tests.
+        jobs, runner = {"kill_grace_seconds": 3600, "slots": 16}, {"name": "r", "concurrency": 16}
+        config = {"runners": [runner], "jobs": jobs, "executors": executors}
         node = Node(sandbox, BINARY, "n1", config)
         node.variables["PATH"] = "/usr/bin:/bin"
         yield node.start()
@@ -45,7 +56,7 @@ def test_every_process_gets_the_grace_period(node):
 )
 def test_a_script_does_not_continue_after_a_stop(node, name, payload, others):
     # The idle processes lengthen the time between the signals to the script's command and to the script.
-    idle = f"for i in $(seq 200); do {others} sleep 600 & done"
+    idle = idle_children(others)
     in_script, in_command = (idle, "true") if name == "session" else ("true", idle)
     inner = f"trap 'echo stopped; exit' TERM; {in_script}; {others} sh -c \"$WORK\"; echo continued"
     variables = {"INNER": inner, "WORK": f"{in_command}; echo ready; exec sleep 600"}
@@ -58,8 +69,8 @@ def test_a_script_does_not_continue_after_a_stop(node, name, payload, others):
 @pytest.mark.parametrize("node", ["plain"], indirect=True)
 def test_a_child_that_blocks_all_signals_gets_the_stop_before_the_script(node):
     """deploy/hero-container relies on it. The idle children would delay that child's signal."""
-    script = """
-        for i in $(seq 200); do setsid sleep 600 & done
+    script = f"""
+        {idle_children("setsid")}
         setsid env --block-signal sleep 600 &
         trap 'while read -r key value; do [ $key != ShdPnd: ] || echo $value; done </proc/$!/status; kill -9 $!' TERM
         until grep -q sleep /proc/$!/comm; do sleep 0.05; done

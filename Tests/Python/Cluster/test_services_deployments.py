@@ -180,7 +180,8 @@ def test_a_rollback_restores_only_the_program(node):
 def test_a_runner_stops_its_pinned_services_last(shared, node):
     log, gate = shared.sandbox.path / "stops", shared.sandbox.path / "stops.open"
     log.touch()
-    worker = f"trap 'echo stopping >>{log}; until [ -e {gate} ]; do sleep 0.1; done; exit' TERM; sleep 600 & wait"
+    # The child starts before the trap, whose handler could otherwise swallow its signal.
+    worker = f"sleep 600 & trap 'echo stopping >>{log}; until [ -e {gate} ]; do sleep 0.1; done; exit' TERM; wait"
     shared.move("r", shared.nodes[2])
     node.cli("service", "create", "worker", "-r", "r", "--stop-grace", "10m", worker)
     node.cli("service", "create", "db", "-r", "r", "--node", "n2", IDLE)
