@@ -307,7 +307,9 @@ let package = Package(
       ], swiftSettings: swift, linkerSettings: compactLinking + [validateOnce]),
 
     // What the tests of several targets share.
-    .target(name: "TestKit", dependencies: ["EventLoop"], path: "Tests/TestKit", swiftSettings: swift),
+    .target(
+      name: "TestKit", dependencies: ["EventLoop", .product(name: "Logging", package: "swift-log")],
+      path: "Tests/TestKit", swiftSettings: swift),
     .testTarget(name: "ExactTextTests", dependencies: ["ExactText"], swiftSettings: tests),
     .testTarget(name: "EventLoopTests", dependencies: ["EventLoop", "TestKit"], swiftSettings: tests),
     // Clusters in virtual time, for the tests and the simulator.

@@ -4,6 +4,7 @@ import Foundation
 import Gossip
 import Logging
 import Synchronization
+import TestKit
 import Testing
 
 @testable import Cluster

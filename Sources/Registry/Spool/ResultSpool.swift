@@ -40,11 +40,14 @@ actor ResultSpool {
   /// How many of a worker's own reports of a lease's end are in flight.
   private var reports: [WorkLease: Int] = [:]
   private let changes: Waiters
+  private var nextRefusalWarning = ContinuousClock.now
 
   /// A stopping node no longer waits for a result whose delivery has failed for this long.
   private static var shutdownPatience: Duration { .seconds(TestDelays.capped(30)) }
   /// How long the end of a dead worker's lease is retried from memory, if the spool has no room for it.
   private static let abandonPatience = Duration.seconds(3600)
+  /// Workers retry a refused call, and the log may be on the disk that is full.
+  private static let refusalWarningInterval = Duration.seconds(60)
 
   init(_ limits: Limits = Limits(), tasks: BackgroundTasks, on loop: EventLoop, logger: Logger) {
     (self.limits, self.tasks, self.loop, self.logger) = (limits, tasks, loop, logger)
@@ -201,6 +204,8 @@ actor ResultSpool {
   }
 
   private func refuse(_ lease: WorkLease, _ reason: String) -> Bool {
+    guard .now >= nextRefusalWarning else { return false }
+    nextRefusalWarning = .now + Self.refusalWarningInterval
     logger.warning("cannot spool a call of a worker", metadata: ["job": "\(lease.job)", "reason": "\(reason)"])
     return false
   }

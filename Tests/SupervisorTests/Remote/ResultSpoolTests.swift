@@ -89,7 +89,7 @@ private actor Holder: LeaseRecipient {
 
 /// A node's spool, which can restart.
 private final class Site {
-  let (holder, directory) = (Holder(), TemporaryDirectory())
+  let (holder, directory, log) = (Holder(), TemporaryDirectory(), LogRecorder())
   private let (loop, limits): (EventLoop, ResultSpool.Limits)
   private var tasks: BackgroundTasks
   private(set) var spool: ResultSpool!
@@ -106,7 +106,7 @@ private final class Site {
   func restart() async {
     await tasks.cancelAndWait()
     tasks = BackgroundTasks(on: loop)
-    spool = ResultSpool(limits, tasks: tasks, on: loop, logger: Logger(label: "") { _ in SwiftLogNoOpLogHandler() })
+    spool = ResultSpool(limits, tasks: tasks, on: loop, logger: Logger(label: "spool", factory: log.handler))
     await spool.open(SpoolDirectory(path: path), for: holder)
   }
 
@@ -238,6 +238,17 @@ private struct Worker {
       await site.drain()
       await abandoned
       #expect(await holder.attempts[lease(1)]?.end == AttemptReport.workerStopped.end)
+    }
+  }
+
+  @Test func `a full spool logs one warning for the retries of all its workers`() async throws {
+    try await withLoop { loop in
+      let site = await Site(on: loop, bytes: 0)
+      await site.holder.become(.down)
+      for number in [1, 2, 1, 2] {
+        await #expect(throws: SupervisorError.self) { try await site.end(lease(number), success) }
+      }
+      #expect(site.log.all == ["warning cannot spool a call of a worker job=j1 reason=the spool is full"])
     }
   }
 

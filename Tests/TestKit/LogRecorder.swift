@@ -3,16 +3,18 @@ import Logging
 import Synchronization
 
 /// What a node logs, for tests of what operators are told.
-final class LogRecorder: Sendable {
+public final class LogRecorder: Sendable {
   private let lines = Mutex<[String]>([])
 
+  public init() {}
+
   /// Lines such as `warning a connection was refused reason=…`.
-  var all: [String] { lines.withLock { $0 } }
-  func contains(_ level: Logger.Level, _ text: String) -> Bool {
+  public var all: [String] { lines.withLock { $0 } }
+  public func contains(_ level: Logger.Level, _ text: String) -> Bool {
     all.contains { $0.hasPrefix("\(level) ") && $0.contains(text) }
   }
 
-  func handler(label: String) -> any LogHandler { Handler(recorder: self, label: label) }
+  public func handler(label: String) -> any LogHandler { Handler(recorder: self, label: label) }
 
   private struct Handler: LogHandler {
     let recorder: LogRecorder
