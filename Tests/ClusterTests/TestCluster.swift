@@ -4,8 +4,9 @@ import Foundation
 import Gossip
 import Logging
 import Synchronization
-import TestKit
 import Testing
+
+import class TestKit.LogRecorder
 
 @testable import Cluster
 @testable import Wire
