@@ -1,16 +1,19 @@
-/// Limits a log message to one line per second, so that unauthenticated peers cannot flood the log.
-struct LogThrottle: Sendable {
+/// Limits a log message to one line per interval, so that unauthenticated peers or retries cannot flood the log.
+package struct LogThrottle: Sendable {
+  private let interval: Duration
   private var nextLogAt = Duration.zero
   private var omitted = 0
 
+  package init(interval: Duration = .seconds(1)) { self.interval = interval }
+
   /// - Returns: `nil` to suppress the message; otherwise the number suppressed since the last logged one.
-  mutating func admit(at now: Duration) -> Int? {
+  package mutating func admit(at now: Duration) -> Int? {
     guard now >= nextLogAt else {
       omitted += 1
       return nil
     }
     defer { omitted = 0 }
-    nextLogAt = now + .seconds(1)
+    nextLogAt = now + interval
     return omitted
   }
 }

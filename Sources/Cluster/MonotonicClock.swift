@@ -1,5 +1,5 @@
 /// The time since a process-wide origin, unaffected by wall-clock adjustments (`CLOCK_MONOTONIC`).
-enum MonotonicClock {
+package enum MonotonicClock {
   private static let origin = SuspendingClock().now
-  static var now: Duration { origin.duration(to: SuspendingClock().now) }
+  package static var now: Duration { origin.duration(to: SuspendingClock().now) }
 }

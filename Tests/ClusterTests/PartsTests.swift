@@ -147,6 +147,8 @@ import Testing
     #expect(log.admit(at: .seconds(1.5)) == nil)
     #expect(log.admit(at: .seconds(1.9)) == nil)
     #expect(log.admit(at: .seconds(2)) == 2)
+    log = LogThrottle(interval: .seconds(60))
+    #expect([0, 59, 60].map { log.admit(at: .seconds($0)) } == [0, nil, 1])
   }
 }
 

@@ -1,3 +1,4 @@
+import Cluster
 import EventLoop
 import JobFiles
 import Logging
@@ -40,14 +41,13 @@ actor ResultSpool {
   /// How many of a worker's own reports of a lease's end are in flight.
   private var reports: [WorkLease: Int] = [:]
   private let changes: Waiters
-  private var nextRefusalWarning = ContinuousClock.now
+  /// Workers retry a refused call, and the log may be on the disk that is full.
+  private var refusalLogThrottle = LogThrottle(interval: .seconds(60))
 
   /// A stopping node no longer waits for a result whose delivery has failed for this long.
   private static var shutdownPatience: Duration { .seconds(TestDelays.capped(30)) }
   /// How long the end of a dead worker's lease is retried from memory, if the spool has no room for it.
   private static let abandonPatience = Duration.seconds(3600)
-  /// Workers retry a refused call, and the log may be on the disk that is full.
-  private static let refusalWarningInterval = Duration.seconds(60)
 
   init(_ limits: Limits = Limits(), tasks: BackgroundTasks, on loop: EventLoop, logger: Logger) {
     (self.limits, self.tasks, self.loop, self.logger) = (limits, tasks, loop, logger)
@@ -204,9 +204,10 @@ actor ResultSpool {
   }
 
   private func refuse(_ lease: WorkLease, _ reason: String) -> Bool {
-    guard .now >= nextRefusalWarning else { return false }
-    nextRefusalWarning = .now + Self.refusalWarningInterval
-    logger.warning("cannot spool a call of a worker", metadata: ["job": "\(lease.job)", "reason": "\(reason)"])
+    guard let omitted = refusalLogThrottle.admit(at: MonotonicClock.now) else { return false }
+    logger.warning(
+      "cannot spool a call of a worker",
+      metadata: ["job": "\(lease.job)", "reason": "\(reason)", "suppressed": "\(omitted)"])
     return false
   }
 

@@ -248,7 +248,7 @@ private struct Worker {
       for number in [1, 2, 1, 2] {
         await #expect(throws: SupervisorError.self) { try await site.end(lease(number), success) }
       }
-      #expect(site.log.all == ["warning cannot spool a call of a worker job=j1 reason=the spool is full"])
+      #expect(site.log.all == ["warning cannot spool a call of a worker job=j1 reason=the spool is full suppressed=0"])
     }
   }
 
