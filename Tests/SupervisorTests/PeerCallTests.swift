@@ -17,7 +17,7 @@ import Testing
 @testable import Services
 @testable import Wire
 
-/// Holds every peer call and its response against the bytes that releases 0.1.0 (protocol 5) and 0.3.0 (7) recorded.
+/// Holds every peer call and its response against the bytes that releases 0.1.0 (protocol 5), 0.3.0 (7) and 0.6.0 (9) recorded.
 ///
 /// `HERO_RECORD_PEER_CALLS=FILE` writes the fixture for a new release. Never change an existing one.
 @Suite(.timeLimit(.minutes(1))) struct PeerCallTests {
@@ -46,7 +46,7 @@ import Testing
 
   private static let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent().path
 
-  @Test(arguments: [5, 7]) func `every call and response has its recorded bytes`(version: Int) async throws {
+  @Test(arguments: [5, 7, 9]) func `every call and response has its recorded bytes`(version: Int) async throws {
     let loop = try EventLoop()
     loop.start()
     let recorder = Recorder()
@@ -184,6 +184,11 @@ import Testing
       transfer: transfer, record: started, history: "h", pieces: [], artifacts: "set", milliseconds: 5)
     try await peer.returning(LeaseRelease(leased: [leasedOffer], waiting: .empty)) {
       try await node.call(Calls.releaseWithLeases, release)
+    }
+    var asSent = release
+    asSent.acceptsUnmet = true
+    try await peer.returning(LeaseRelease(leased: [leasedOffer], waiting: .empty)) {
+      try await node.call(Calls.releaseWithLeases, asSent)
     }
     try await peer.returning(true) { try await node.call(Calls.isStopping) }
     try await peer.returning([true]) { try await node.call(Calls.claim, [transfer]) }
