@@ -167,7 +167,7 @@ extension NodeCluster {
 
   fileprivate func families(_ registry: RunnerRegistry) async -> [Metrics.Family] {
     guard let cluster = node else { return [] }
-    let status = await registry.clusterStatus()
+    let status = await registry.membership.clusterStatus()
     let gossip = await cluster.statistics
     let faults = await cluster.pathFaults
     let isLast = await registry.membership.isLastMember()
@@ -204,7 +204,7 @@ extension NodeCluster {
       .counter("hero_cluster_refutations_total", "Suspicions that this node refuted.", verdicts.refutations),
       .counter(
         "hero_cluster_adopted_runners_total", "Runners that this node took over from nodes that were gone.",
-        registry.measurements.adoptions),
+        registry.context.measurements.adoptions),
       .gauge("hero_cluster_runners", "Runners of the whole cluster.", status.runners),
       .gauge("hero_cluster_unavailable_runners", "Runners without a live owner.", status.unavailableRunners),
       .gauge(

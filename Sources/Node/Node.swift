@@ -374,13 +374,13 @@ package actor Node {
       dispatcher: dispatcher, authenticator: auth, metrics: metrics, parsing: parsing,
       audit: trail, logins: DashboardLogins(service), members: { MemberSite.all(in: registry) },
       unreadiness: {
-        if let reason = await registry.unreadiness { return reason }
+        if let reason = await registry.membership.unreadiness { return reason }
         return await store.jobs.unavailability()
       },
       notice: { [weak self] in
         // These report queues on hold, clock jumps, connectivity problems, TLS file problems and a paused import.
         let notices = [
-          await registry.gate.summary, await store.clockNotice(), await registry.remark,
+          await registry.gate.summary, await store.clockNotice(), await registry.membership.remark,
           await self?.certificateNotice(), registry.overrides.isHeld ? RestoreHold.notice : nil,
           registry.moves.isPaused ? ClusterMove.notice : nil,
         ].compactMap(\.self)

@@ -1,3 +1,4 @@
+import Catalog
 import EventLoop
 import Logging
 import NodeSettings

@@ -4,6 +4,11 @@ import JSONRPC
 // What the writers of definitions need to know about the running cluster.
 
 extension RunnerRegistry: CatalogHost {
+  package var unreadiness: String? { get async { await membership.unreadiness } }
+  package var list: [RunnerName] { runners.list }
+  package nonisolated func queue(of name: RunnerName) -> QueueName? { runners.queue(of: name) }
+  package func remove(_ name: RunnerName) async throws(SupervisorError) { try await runners.remove(name) }
+
   /// Whether the cluster has another member.
   package nonisolated var hasPeers: Bool { view.ownership.members.keys.contains { $0 != node.member } }
 
@@ -48,7 +53,7 @@ extension RunnerRegistry: CatalogHost {
     // This follows a job that moves on between two queries, even into a retry.
     for status in [JobStatus.created, .queued, .running, .queued] {
       filter.status = status
-      let page = try await query(filter)
+      let page = try await lists.query(filter)
       if !page.jobs.isEmpty { return "it has unfinished jobs" }
       if let node = page.unreachable.first { return "node \(node), which is down, may have unfinished jobs" }
     }
@@ -94,10 +99,10 @@ extension RunnerRegistry: CatalogHost {
   }
 
   /// The names of the webhooks that any reachable member serves. Each first applies the changes that it knows of.
-  package func webhookNames() async -> Set<String> { Set(await webhooks().webhooks.map(\.name)) }
+  package func webhookNames() async -> Set<String> { Set(await survey.webhooks().webhooks.map(\.name)) }
 
   /// Whether this node remembers that the runner was removed, and knows no newer one of its name.
-  package nonisolated func wasRemoved(_ name: RunnerName) -> Bool { !isKnown(name) && view.isRemoved(name) }
+  package nonisolated func wasRemoved(_ name: RunnerName) -> Bool { !runners.isKnown(name) && view.isRemoved(name) }
 
   /// The clock of all schedules, in seconds since 1970: the database's with a shared store.
   package nonisolated var scheduleTime: Int64 { context.store.time.now.milliseconds / 1000 }

@@ -6,7 +6,7 @@ import Logging
 /// The entry point to a node's runners and jobs. It wires the parts of one node, starts and stops them, and has no
 /// state of its own.
 ///
-/// Each subject has a part of its own, such as `JobControl`. The registry itself forwards only released methods.
+/// Each subject has a part of its own, such as `JobControl`.
 public actor RunnerRegistry {
   package nonisolated let context: RunnerContext
   package nonisolated let view: ClusterView
@@ -19,7 +19,7 @@ public actor RunnerRegistry {
   private nonisolated let healthRouting: HealthRouting
   nonisolated let faultReports: FaultReports
   nonisolated let maintenance: NodeMaintenance
-  nonisolated let providers: NodeProviders
+  package nonisolated let providers: NodeProviders
   package nonisolated let localJobs: LocalJobs
   nonisolated let clusterWork: ClusterWork
   nonisolated let clusterWorker: ClusterWorker
@@ -167,8 +167,8 @@ public actor RunnerRegistry {
   private func prepare() async {
     let responder = LookupResponder(loop: context.loop) { [weak self] (id, waits) async throws(SupervisorError) in
       guard let self else { throw .stopping }
-      guard waits else { return try await self.summary(id).status }
-      return if case .success = try await self.result(id) { .completed } else { .failed }
+      guard waits else { return try await self.jobs.summary(id).status }
+      return if case .success = try await self.jobs.result(id) { .completed } else { .failed }
     }
     context.tasks.start { [events = context.dependencies.lookups.events] in await responder.answer(events) }
     let outcomes = RunOutcomes(routing: routing, loop: context.loop)

@@ -135,7 +135,7 @@ actor LateRuns {
     guard let step = ready.min(by: { due($0) < due($1) }) ?? queued.max(by: { due($0) < due($1) }),
       now - due(step) > schedule.lateAfterSeconds
     else { return nil }
-    if watch.lateness == nil, let reason = try await registry.details(step.job.id).waiting {
+    if watch.lateness == nil, let reason = try await registry.jobs.details(step.job.id).waiting {
       watch.lateness = "job \(step.job.id): \(reason)"
     }
     return watch.lateness.map { "a run has waited for over \(schedule.lateAfterSeconds) s: \($0)" }
@@ -151,7 +151,7 @@ actor LateRuns {
     (query.callerID, query.contextID, query.status) = (schedule.job.callerID, context, status)
     let runners = Set(schedule.runners)
     repeat {
-      let page = try await registry.query(query)
+      let page = try await registry.lists.query(query)
       let found = page.jobs.filter { runners.contains($0.job.runner) }
       if !found.isEmpty { return found }
       query.cursor = page.next

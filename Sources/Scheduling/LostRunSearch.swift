@@ -104,7 +104,7 @@ actor LostRunSearch {
   }
 
   private func isOutOfReach(_ id: JobID) async throws(SupervisorError) -> Bool {
-    do throws(SupervisorError) { _ = try await registry.summary(id) } catch {
+    do throws(SupervisorError) { _ = try await registry.jobs.summary(id) } catch {
       switch error {
       case .store(.notFound): return true
       case .ownerUnreachable(let nodes, _) where !nodes.contains(where: { registry.view.isPresent($0.member) }):

@@ -53,7 +53,7 @@ struct LostRuns: Sendable {
     }
     // A run that was being triggered during the failure appears on a live node.
     guard isBack(note) || note.state == .lost else { return }
-    do throws(SupervisorError) { try await resume(registry.details(note.run), note, schedule) } catch {
+    do throws(SupervisorError) { try await resume(registry.jobs.details(note.run), note, schedule) } catch {
       switch error {
       case .store(.notFound(note.run)): try await giveUp(note, schedule)
       // Its node, or an unrelated one, is still down.
@@ -117,7 +117,7 @@ struct LostRuns: Sendable {
         let nodes = note.nodes.map(\.rawValue).joined(separator: " or ")
         try await runner.stop(job.id, reason: "overtaken by a later run of its schedule while node \(nodes) was down")
       } else if runner == nil || root.record.status == .running {
-        try await registry.stop(job.id)
+        try await registry.jobs.stop(job.id)
       } else {
         return false
       }
@@ -154,7 +154,7 @@ struct LostRuns: Sendable {
     var isComplete = true
     for id in note.steps.isEmpty ? [note.run] : note.steps {
       do throws(SupervisorError) {
-        if id != note.run, try await registry.details(id).record.outlivesStop { continue }
+        if id != note.run, try await registry.jobs.details(id).record.outlivesStop { continue }
         let target = try await ChangeTarget { () async throws(SupervisorError) in
           try await registry.routing.stop(id, of: .all)
         }

@@ -53,7 +53,9 @@ struct MissingSteps: Sendable {
   }
 
   private func isMissing(_ id: JobID) async -> Bool {
-    do throws(SupervisorError) { _ = try await registry.summary(id) } catch { return error == .store(.notFound(id)) }
+    do throws(SupervisorError) { _ = try await registry.jobs.summary(id) } catch {
+      return error == .store(.notFound(id))
+    }
     return false
   }
 }

@@ -78,7 +78,7 @@ extension RunnerRegistry {
   /// When an unfinished run began, or began again after it had ended.
   fileprivate func start(ofRun id: JobID) async throws(SupervisorError) -> Timestamp? {
     let run: JobDetails
-    do { run = try await details(id) } catch {
+    do { run = try await jobs.details(id) } catch {
       // It was deleted, or is lost with its node.
       if case .ownerUnreachable(let nodes, _) = error, await !isLinked(nodes) { return nil }
       if error.isTransient { throw error }

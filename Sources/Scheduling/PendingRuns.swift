@@ -193,7 +193,7 @@ actor PendingRuns {
     for status in [JobStatus.running, .queued, .running, .queued] {
       query.status = status
       repeat {
-        let page = try await registry.query(query)
+        let page = try await registry.lists.query(query)
         if page.unreachable.contains(where: { registry.view.isPresent($0.member) }) { return true }
         for record in page.jobs where RunControl.schedule(of: record.job) == name {
           let job = record.job

@@ -87,7 +87,7 @@ struct ReplacedRuns: Sendable {
     query.runners = Set(due.values.map(\.runner))
     query.status = .running
     repeat {
-      let page = try await registry.query(query)
+      let page = try await registry.lists.query(query)
       found.values += page.jobs.map { JobSummary($0) }
       found.unreachable += page.unreachable
       query.cursor = page.next

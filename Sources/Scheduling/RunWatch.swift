@@ -43,7 +43,7 @@ struct RunWatch: Sendable {
     let earliest = max(lastSuccess + 1, schedule.createdAt, known.isProblem ? known.times[0] : 0)
     for (job, time) in ended where time >= earliest && !known.times.contains(time) {
       if stops[job] == nil {
-        stops[job] = try await registry.details(job.id).history.lastTransition?.cause == .stopped
+        stops[job] = try await registry.jobs.details(job.id).history.lastTransition?.cause == .stopped
       }
       if stops[job] == false { failures.append(time) }
     }

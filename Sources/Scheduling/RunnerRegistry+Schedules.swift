@@ -145,7 +145,7 @@ extension RunnerRegistry {
   /// is down counts as ended; otherwise the schedule would stall until that node returns.
   func isUnfinished(at time: Int64, _ schedule: Schedule) async throws(SupervisorError) -> Bool {
     do {
-      let job = try await summary(Schedule.id(of: schedule.name, at: time))
+      let job = try await jobs.summary(Schedule.id(of: schedule.name, at: time))
       return job.runner == schedule.job.runner && !job.status.isFinal
     } catch {
       switch error {

@@ -47,7 +47,7 @@ actor ScheduleMonitor {
     let former = registry.schedules.problems
     var problems = former
     for (index, name) in names.enumerated() {
-      await registry.yieldBetweenBatches(at: index)
+      await registry.submissions.yieldBetweenBatches(at: index)
       problems[name] = nil
       guard let schedule = registry.schedules[name]?.schedule else { continue }
       // Leaves room in the record for the ellipsis.

@@ -219,7 +219,7 @@ public actor Scheduler {
         // Only now is it certain that no other node has run it.
         if let dropped {
           await history.recordGap(of: schedule, after: before, through: dropped)
-          if dropped != time { registry.measurements.firings.add(.missed) }
+          if dropped != time { registry.context.measurements.firings.add(.missed) }
         }
       }
       var outcome = makesJob ? FiringOutcome.skipped : .missed
@@ -248,7 +248,7 @@ public actor Scheduler {
   }
 
   private func record(_ outcome: FiringOutcome, at time: Int64, of name: ScheduleName) async {
-    registry.measurements.firings.add(outcome)
+    registry.context.measurements.firings.add(outcome)
     if outcome != .fired { await history.record([ScheduleRun(time: time, outcome: outcome.rawValue)], of: name) }
   }
 
@@ -315,7 +315,7 @@ public actor Scheduler {
     switch error {
     case .store(.conflict(let id)) where mayExist && id == Schedule.id(of: schedule.name, at: time): return .fired
     // The runner is between two owners.
-    case .runnerNotFound(let runner) where registry.isKnown(runner): throw error
+    case .runnerNotFound(let runner) where registry.runners.isKnown(runner): throw error
     case .executorNotAllowed where schedule.template != nil: directory.setFiringError("\(error)", of: schedule.name)
     // A unique key is meant to reject jobs. `ScheduleMonitor` finds the other causes itself, and also sees them end.
     case .duplicate, .runnerNotFound, .executorNotAllowed: directory.setFiringError(nil, of: schedule.name)

@@ -81,7 +81,7 @@ struct StoredRuns: Sendable {
   {
     var orphans: [JobID: ContinuousClock.Instant] = [:]
     let over = await Array(runs).concurrentMap(atOnce: 64) { [registry] run -> JobID? in
-      do throws(SupervisorError) { return try await registry.summary(run).status.isFinal ? run : nil } catch {
+      do throws(SupervisorError) { return try await registry.jobs.summary(run).status.isFinal ? run : nil } catch {
         return error == .store(.notFound(run)) ? run : nil
       }
     }

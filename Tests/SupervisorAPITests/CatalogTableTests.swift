@@ -1,3 +1,4 @@
+import Catalog
 import Foundation
 import JSONRPC
 import JobModel

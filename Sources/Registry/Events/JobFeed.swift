@@ -33,8 +33,8 @@ public actor JobFeed {
     self.scope = scope
     filter.job = id
     // Get the cursor first, so that an event between the two reads is duplicated rather than lost.
-    cursor = try await registry.events(after: nil, EventFilter(), limit: 1, waiting: .zero).cursor
-    let details = try await registry.details(id, of: scope)
+    cursor = try await registry.eventLogs.events(after: nil, EventFilter(), limit: 1, waiting: .zero).cursor
+    let details = try await registry.jobs.details(id, of: scope)
     guard let last = details.history.lastTransition else { return }
     let event = entry(last, of: details.record.job)
     if details.record.status.isFinal { end = event } else { updates = [.event(event)] }
@@ -69,7 +69,8 @@ public actor JobFeed {
     let found = await withTaskGroup(of: PollResult.self) { group in
       group.addTask {
         do throws(SupervisorError) {
-          return .events(try await registry.events(after: cursor, filter, limit: 100, waiting: Self.pollTimeout))
+          return .events(
+            try await registry.eventLogs.events(after: cursor, filter, limit: 100, waiting: Self.pollTimeout))
         } catch {
           return .failed(error)
         }
@@ -107,7 +108,7 @@ public actor JobFeed {
 
   /// Takes the final event from the job's history once the output is final, instead of waiting for the event log.
   private func readFinalEvent() async throws(SupervisorError) {
-    let details = try await registry.details(id, of: scope)
+    let details = try await registry.jobs.details(id, of: scope)
     guard details.record.status.isFinal, let last = details.history.last(where: { $0.kind.status?.isFinal == true })
     else { return }
     end = entry(last, of: details.record.job)
@@ -123,7 +124,7 @@ public actor JobFeed {
   private func output(waiting time: Duration) async throws(SupervisorError) -> OutputPart {
     var longPoll = request
     longPoll.waitMilliseconds = Int(time / .milliseconds(1))
-    return try await registry.output(id, of: scope, longPoll)
+    return try await registry.jobs.output(id, of: scope, longPoll)
   }
 
   private func advanceOffsets(_ part: OutputPart) {

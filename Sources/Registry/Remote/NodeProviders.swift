@@ -2,9 +2,9 @@ import Cluster
 import EventLoop
 
 /// What the parts above the registry contribute to a node's calls.
-actor NodeProviders {
+package actor NodeProviders {
   private nonisolated let loop: EventLoop
-  nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
+  package nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   private var exports: ExportCall.Handler = { _ async throws(SupervisorError) in
     throw .nodeUnavailable(nil, "this node serves no exports")
   }
@@ -21,7 +21,9 @@ actor NodeProviders {
   func provideMoves(by handler: @escaping MoveCall.Handler, trials: @escaping MoveTrial.Handler) {
     (moves, moveTrials) = (handler, trials)
   }
-  func provideWebhooks(by statuses: @escaping @Sendable () async -> [WebhookStatus]) { webhookStatuses = statuses }
+  package func provideWebhooks(by statuses: @escaping @Sendable () async -> [WebhookStatus]) {
+    webhookStatuses = statuses
+  }
   func provideCarrier(_ carrier: any WebhookCarrier) { self.carrier = carrier }
 
   func export(_ call: ExportCall) async throws -> WireBytes { WireBytes(try await exports(call).wireBytes) }

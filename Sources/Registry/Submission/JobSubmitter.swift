@@ -234,5 +234,7 @@ extension SupervisorError {
   fileprivate var isJobNotFound: Bool { if case .store(.notFound) = self { true } else { false } }
 
   /// The error for a job that was not created because another job of the same request was rejected.
-  static var refusedWithOthers: SupervisorError { .invalidJob(field: "id", reason: MessageText.refusedWithOthers) }
+  package static var refusedWithOthers: SupervisorError {
+    .invalidJob(field: "id", reason: MessageText.refusedWithOthers)
+  }
 }

@@ -40,7 +40,7 @@ extension SupervisorAPI {
         let members = seesCluster ? await membersInUse() : []
         items = runnerItems(grant, paused: paused.filter(backlogs.names.contains), members) + items
         if seesCluster {
-          let status = await registry.clusterStatus()
+          let status = await registry.membership.clusterStatus()
           let ofMembers = AttentionItem.items(
             of: members, status, silent: reported.unreachable, leases: registry.view.silentLeases)
           // The member list shows a broken link sooner, and from both ends.
@@ -73,13 +73,13 @@ extension SupervisorAPI {
   /// A member that a new node has replaced needs no attention.
   private func membersInUse() async -> [ClusterMember] {
     let replaced = await registry.membership.replacedMembers()
-    return await registry.members().filter { $0.state == "alive" || !replaced.contains($0.name.member) }
+    return await registry.membership.members().filter { $0.state == "alive" || !replaced.contains($0.name.member) }
   }
 
   /// Drops `node_down`, which the member list shows sooner. Also drops the reports about a job from the other runners
   /// of its queue, if its own runner names it.
   private func withoutRepeats(_ reported: [OpenProblem]) -> [OpenProblem] {
-    func queue(of problem: Problem) -> QueueName? { problem.runner.flatMap { registry.queue(of: $0) } }
+    func queue(of problem: Problem) -> QueueName? { problem.runner.flatMap { registry.runners.queue(of: $0) } }
     let named = Set(reported.map(\.problem).filter(\.namesJob).compactMap(queue))
     return reported.filter { open in
       let problem = open.problem
@@ -94,7 +94,7 @@ extension SupervisorAPI {
   private func runnersWithJobs(among names: Set<RunnerName>) async -> (names: Set<RunnerName>, unreachable: [NodeName])
   {
     if names.isEmpty { return ([], []) }
-    let statuses = await registry.statuses().runners.filter { names.contains($0.name) }
+    let statuses = await registry.runners.statuses().runners.filter { names.contains($0.name) }
     return (
       Set(statuses.filter { $0.queued > 0 }.map(\.name)), statuses.filter { $0.state == .unavailable }.map(\.node)
     )

@@ -8,16 +8,17 @@ extension SupervisorAPI {
     [
       "cluster.members": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.admit(params, call)
-        return .array(await registry.members().map(JSON.member))
+        return .array(await registry.membership.members().map(JSON.member))
       },
       "cluster.status": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.admit(params, call)
         async let spaces = registry.survey.spaces()
         let isolation = await registry.survey.isolations()
         return .clusterStatus(
-          await registry.clusterStatus(), isBalanced: await registry.operations.isBalanced, isolation, await spaces,
+          await registry.membership.clusterStatus(), isBalanced: await registry.operations.isBalanced, isolation,
+          await spaces,
           isPaused: registry.overrides.isHeld,
-          draining: await registry.members().filter { $0.isDraining && $0.state == "alive" }.map(\.name),
+          draining: await registry.membership.members().filter { $0.isDraining && $0.state == "alive" }.map(\.name),
           replaced: await registry.membership.replacedMembers().map(\.nodeName).sorted(),
           oldestRelease: await registry.membership.oldestRelease)
       },
@@ -52,7 +53,7 @@ extension SupervisorAPI {
         _ = try authenticator.admit(params, call)
         let node: NodeName? = try params.optionalName("node")
         let (minutes, unreachable) = try await mapErrors { () async throws(SupervisorError) in
-          try await registry.history(of: node)
+          try await registry.survey.history(of: node)
         }
         var history = JSON.history(minutes).objectValue ?? [:]
         if let start = await registry.survey.recentStart(of: node) { history["partial_before"] = JSON.time(start) }
@@ -62,7 +63,9 @@ extension SupervisorAPI {
         _ = try authenticator.admit(params, call, fields: ["secret", "node", "undo"])
         let node: NodeName = try params.name("node")
         let undo = try params.bool("undo", default: false)
-        try await mapErrors { () async throws(SupervisorError) in try await registry.drainNode(node, undo: undo) }
+        try await mapErrors { () async throws(SupervisorError) in
+          try await registry.membership.drainNode(node, undo: undo)
+        }
         return .null
       },
       "cluster.forget": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
@@ -70,7 +73,7 @@ extension SupervisorAPI {
         let node: NodeName = try params.name("node")
         let isDead = try params.bool("dead", default: false)
         try await mapErrors { () async throws(SupervisorError) in
-          try await isDead ? registry.membership.forgetDeadNode(node) : registry.forgetNode(node)
+          try await isDead ? registry.membership.forgetDeadNode(node) : registry.membership.forgetNode(node)
         }
         return .null
       },
@@ -82,7 +85,7 @@ extension SupervisorAPI {
         _ = try authenticator.admit(params, call, fields: ["secret", "name", "node"])
         let name: RunnerName = try params.name("name")
         let node: NodeName = try params.name("node")
-        try await mapErrors { () async throws(SupervisorError) in try await registry.move(name, to: node) }
+        try await mapErrors { () async throws(SupervisorError) in try await registry.runners.move(name, to: node) }
         return .null
       },
     ]

@@ -27,6 +27,6 @@ public struct MemberSite: Hashable, Sendable {
   /// fail over to any other.
   /// - Precondition: runs on the node's event loop.
   public static func all(in registry: RunnerRegistry) -> [MemberSite] {
-    registry.assumeIsolated { $0.apiAddresses }.compactMap(MemberSite.init)
+    registry.membership.apiAddresses.compactMap(MemberSite.init)
   }
 }

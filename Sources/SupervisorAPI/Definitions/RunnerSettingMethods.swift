@@ -64,7 +64,7 @@ extension SupervisorAPI {
     let grant = try authenticator.admit(params, call)
     let name: RunnerName = try params.name("name")
     try grant.require(name)
-    guard let queue = registry.queue(of: name) else { throw .notFound("runner", name.rawValue) }
+    guard let queue = registry.runners.queue(of: name) else { throw .notFound("runner", name.rawValue) }
     // These fields change the runner's placement, which moves all runners of its queue, so check the queue too.
     if ["require", "prefer", "resources", "reset"].contains(where: { params.object[$0] != nil }) {
       try grant.require(queue)
@@ -73,7 +73,9 @@ extension SupervisorAPI {
   }
 
   func settings(of name: RunnerName) async throws(JSONRPCError) -> JSON {
-    let settings = try await mapErrors { () async throws(SupervisorError) in try await registry.settings(of: name) }
+    let settings = try await mapErrors { () async throws(SupervisorError) in
+      try await registry.runners.settings(of: name)
+    }
     return .runnerSettings(settings, registry.overrides.deployments[name], of: name)
   }
 

@@ -19,7 +19,7 @@ extension SupervisorAPI {
         _ = try authenticator.admit(params, call, fields: ["secret", "runner"])
         let runner: RunnerName? = try params.optionalName("runner")
         let entries = secrets.list(of: runner)
-        if let runner, entries.isEmpty, !registry.isKnown(runner) { throw .notFound("runner", runner.rawValue) }
+        if let runner, entries.isEmpty, !registry.runners.isKnown(runner) { throw .notFound("runner", runner.rawValue) }
         return .array(entries.map(describeSecret))
       },
       "secret.delete": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in

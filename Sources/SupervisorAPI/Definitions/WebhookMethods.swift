@@ -61,7 +61,7 @@ extension SupervisorAPI {
       },
       "webhook.list": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.admit(params, call)
-        let (statuses, unreachable) = await registry.webhooks()
+        let (statuses, unreachable) = await registry.survey.webhooks()
         call.add(unreachable: unreachable)
         return await describeWebhooks(statuses, unreachable: unreachable)
       },
@@ -85,7 +85,8 @@ extension SupervisorAPI {
 
   private func describeWebhooks(_ statuses: [WebhookStatus], unreachable: [NodeName]) async -> JSON {
     if statuses.isEmpty { return .array([]) }
-    let members = await registry.members().filter { $0.state == "alive" && !unreachable.contains($0.name) }.map(\.name)
+    let members = await registry.membership.members().filter { $0.state == "alive" && !unreachable.contains($0.name) }
+      .map(\.name)
     let stored = secrets.webhooks.map { $0.hook }
     let nodes = Dictionary(grouping: statuses, by: \.name).mapValues { Set($0.map(\.node)) }
     let rows = statuses.map { status -> JSON in

@@ -21,7 +21,7 @@ extension SupervisorAPI {
           try await mapErrors { () async throws(SupervisorError) in try await registry.jobs.isTruncated(details) })
         job["masked"] = details.history.masked(inAttempt: details.record.attempt)?.json
         if details.record.isNotRun { job["not_run"] = true }
-        let step = await FailedStep.behind(details.record) { try? await registry.details($0, of: grant.jobs) }
+        let step = await FailedStep.behind(details.record) { try? await registry.jobs.details($0, of: grant.jobs) }
         if let step { job["failed_step"] = step.json }
         if await registry.jobs.isNotice(details.record.result, of: details.record.job.id) {
           job["result_in_log"] = true
@@ -49,7 +49,7 @@ extension SupervisorAPI {
         try call.reserve(reservation)
         defer { call.release(reservation) }
         let page = try await mapEventErrors { () async throws(SupervisorError) in
-          try await registry.events(after: cursor, filter, limit: limit, waiting: time)
+          try await registry.eventLogs.events(after: cursor, filter, limit: limit, waiting: time)
         }
         try authenticator.recheck(params, call)
         if let oldest = page.oldest { throw .cursorExpired(oldest) }
@@ -86,7 +86,9 @@ extension SupervisorAPI {
   private func details(_ params: Params, _ call: APICall) async throws(JSONRPCError) -> (job: JobDetails, Grant) {
     let grant = try authenticator.admit(params, call)
     let id: JobID = try params.name("job_id")
-    let job = try await mapErrors { () async throws(SupervisorError) in try await registry.details(id, of: grant.jobs) }
+    let job = try await mapErrors { () async throws(SupervisorError) in
+      try await registry.jobs.details(id, of: grant.jobs)
+    }
     return (job, grant)
   }
 }

@@ -90,7 +90,8 @@ private actor EventFeed {
   private func page(waiting time: Duration, limit: Int) async throws(JSONRPCError) -> RunnerRegistry.EventPage {
     let page = try await mapEventErrors { () async throws(SupervisorError) in
       // The first call only gets a cursor. With the filter it would search the whole log for a match.
-      try await registry.events(after: cursor, cursor == nil ? EventFilter() : filter, limit: limit, waiting: time)
+      try await registry.eventLogs.events(
+        after: cursor, cursor == nil ? EventFilter() : filter, limit: limit, waiting: time)
     }
     // `oldest` is set only if events after the cursor were already purged.
     if let oldest = page.oldest { throw .cursorExpired(oldest) }

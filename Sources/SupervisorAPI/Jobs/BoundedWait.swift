@@ -19,11 +19,11 @@ extension SupervisorAPI {
   func result(_ id: JobID, _ grant: Grant, within seconds: Int64?) async throws(JSONRPCError) -> JobResult {
     let scope = grant.jobs
     func result() async throws(JSONRPCError) -> JobResult {
-      try await mapErrors { () async throws(SupervisorError) in try await registry.result(id, of: scope) }
+      try await mapErrors { () async throws(SupervisorError) in try await registry.jobs.result(id, of: scope) }
     }
     guard let seconds else { return try await result() }
     let found = try await mapErrors { () async throws(SupervisorError) in
-      try await registry.result(id, of: scope, within: .seconds(seconds))
+      try await registry.jobs.result(id, of: scope, within: .seconds(seconds))
     }
     if let found { return found }
     let job = try await summary(id, grant)
@@ -40,15 +40,17 @@ extension SupervisorAPI {
       try await start(job, grant, call)
       return try await response(result(job.id, grant, within: seconds), of: job.id)
     }
-    let result = try await creating(by: grant, call) { () async throws(SupervisorError) in try await registry.run(job) }
+    let result = try await creating(by: grant, call) { () async throws(SupervisorError) in
+      try await registry.submissions.run(job)
+    }
     return try await response(result, of: job.id)
   }
 
   /// Creates and starts a job, unless that was done before.
   func start(_ job: Job, _ grant: Grant, _ call: APICall) async throws(JSONRPCError) {
     try await creating(by: grant, call) { () async throws(SupervisorError) in
-      try await registry.create(job)
-      do throws(SupervisorError) { try await registry.start(job.id, of: grant.jobs) } catch {
+      try await registry.submissions.create(job)
+      do throws(SupervisorError) { try await registry.jobs.start(job.id, of: grant.jobs) } catch {
         // A repeated call may find that the job has already ended.
         guard case .store(.wrongState(_, let status)) = error, status.isFinal else { throw error }
       }

@@ -59,15 +59,15 @@ extension SupervisorAPI {
         let (accepted, areAllValid) = (jobs, jobs.count == elements.count)
         let errors: [SupervisorError?] = await submitting(by: grant, call) {
           if isDryRun { return await registry.submissions.rehearse(accepted, without: deleted) }
-          if !isAtomic { return await registry.submit(accepted, starts: starts) }
-          guard areAllValid else { return accepted.map { _ in RunnerRegistry.refusedWithOthers } }
-          return await registry.submitTogether(accepted, starts: starts)
+          if !isAtomic { return await registry.submissions.submit(accepted, starts: starts) }
+          guard areAllValid else { return accepted.map { _ in SupervisorError.refusedWithOthers } }
+          return await registry.submissions.submitTogether(accepted, starts: starts)
         }
         // Write the outcomes one by one, since serializing and freeing a tree of all would hold up the loop.
         var outcomes = zip(jobs, errors).makeIterator()
         bytes.append(UInt8(ascii: "["))
         for index in elements.indices {
-          await registry.yieldBetweenBatches(at: index)
+          await registry.submissions.yieldBetweenBatches(at: index)
           if index > 0 { bytes.append(UInt8(ascii: ",")) }
           if let outcome = invalid[index] {
             outcome.write(into: &bytes)
@@ -106,7 +106,7 @@ extension SupervisorAPI {
       }
     }
     let allowed = ids.indices.filter { errors[$0] == nil }
-    let failures = await attributed(to: grant) { await registry.start(allowed.map { ids[$0] }, of: grant.jobs) }
+    let failures = await attributed(to: grant) { await registry.jobs.start(allowed.map { ids[$0] }, of: grant.jobs) }
     for (index, failure) in zip(allowed, failures) { errors[index] = failure.map { JSONRPCError($0) } }
     return errors
   }

@@ -87,15 +87,15 @@ extension SupervisorAPI {
   {
     var refused: [(id: JobID, error: SupervisorError)] = []
     for stage in plan.stages {
-      let errors = await registry.forEachJob(stage) { (id) async throws(SupervisorError) in
+      let errors = await registry.submissions.forEachJob(stage) { (id) async throws(SupervisorError) in
         switch kind {
         case .stop: try await registry.jobs.stop(id, of: scope, force: change.force)
         case .retry: try await registry.jobs.retry(id, of: scope, timeout: change.timeout, isPlanned: true)
         case .delete:
           // The job may have been retried since it was selected.
-          let status = try await registry.summary(id).status
+          let status = try await registry.jobs.summary(id).status
           if status == .queued || status == .running { throw .store(.wrongState(id, status)) }
-          try await registry.delete(id, of: scope)
+          try await registry.jobs.delete(id, of: scope)
         }
       }
       for case (let id, let error?) in zip(stage, errors) { refused.append((id, error)) }
@@ -107,7 +107,7 @@ extension SupervisorAPI {
   func checkTriggerStop(of id: JobID, _ change: ChangeRequest, _ grant: Grant) async throws(JSONRPCError) {
     if change.force { throw .unauthorized("a trigger-only key cannot force a stop") }
     let details = try await mapErrors { () async throws(SupervisorError) in
-      try await registry.details(id, of: grant.jobs)
+      try await registry.jobs.details(id, of: grant.jobs)
     }
     if details.record.job.rules.always { throw .unauthorized("a trigger-only key cannot stop a step with always") }
   }

@@ -32,7 +32,8 @@ actor JobListing {
   func next() async throws(JSONRPCError) -> [UInt8]? {
     guard !isComplete else { return nil }
     let (pageQuery, nodes) = (query, self.nodes)
-    let page = try await mapErrors { () async throws(SupervisorError) in try await registry.query(pageQuery, of: nodes)
+    let page = try await mapErrors { () async throws(SupervisorError) in
+      try await registry.lists.query(pageQuery, of: nodes)
     }
     if nodes == nil {
       call.add(unreachable: page.unreachable)

@@ -10,7 +10,9 @@ extension SupervisorAPI {
         let (job, grant) = try acceptJob(params, call)
         if job.options != nil { try await checkSupport(for: job) }
         // `creating` maps errors and records the key's name as the cause of the job's events.
-        try await creating(by: grant, call) { () async throws(SupervisorError) in try await registry.create(job) }
+        try await creating(by: grant, call) { () async throws(SupervisorError) in
+          try await registry.submissions.create(job)
+        }
         return .string(job.id.rawValue)
       },
       "job.run": Method<APICall>(parameters: ["params"], tooBigHint: "read the output with job.logs") {
@@ -43,9 +45,9 @@ extension SupervisorAPI {
         if grant.caller != nil { try await requireCaller(of: id, grant) }
         try await changing(by: grant) { () async throws(SupervisorError) in
           if startsNow {
-            try await registry.startNow(id, of: grant.jobs)
+            try await registry.jobs.startNow(id, of: grant.jobs)
           } else {
-            try await registry.start(id, of: grant.jobs)
+            try await registry.jobs.start(id, of: grant.jobs)
           }
         }
         return .null
@@ -57,7 +59,7 @@ extension SupervisorAPI {
         try await registry.jobs.retry(id, of: scope, timeout: change.timeout)
       },
       "job.delete": authenticatedJobMethod(.delete) { (id, scope, _) throws(SupervisorError) in
-        try await registry.delete(id, of: scope)
+        try await registry.jobs.delete(id, of: scope)
       },
       "job.status": Method<APICall>(
         parameters: ["job_id"], byName: ["secret"], tooBigHint: "use jobs.query for its status"
@@ -67,7 +69,7 @@ extension SupervisorAPI {
         let id: JobID = try params.name("job_id")
         let job = try await summary(id, grant)
         let isWaiting = job.status == .queued
-        let reason = isWaiting ? await registry.holdReason(of: job.runner) : nil
+        let reason = isWaiting ? await registry.runners.holdReason(of: job.runner) : nil
         JSON.write(job, onHold: reason, into: &bytes)
       },
       "job.result": Method<APICall>(
@@ -117,7 +119,7 @@ extension SupervisorAPI {
   /// it for unbound keys.
   func requireCaller(of id: JobID, _ grant: Grant) async throws(JSONRPCError) {
     let details = try await mapErrors { () async throws(SupervisorError) in
-      try await registry.details(id, of: grant.jobs)
+      try await registry.jobs.details(id, of: grant.jobs)
     }
     try grant.require(callerID: details.record.job.callerID)
   }
@@ -127,11 +129,11 @@ extension SupervisorAPI {
     if grant.templates != nil {
       // A summary lacks the mark of a run.
       let details = try await mapErrors { () async throws(SupervisorError) in
-        try await registry.details(id, of: grant.jobs)
+        try await registry.jobs.details(id, of: grant.jobs)
       }
       return JobSummary(details.record)
     }
-    let job = try await mapErrors { () async throws(SupervisorError) in try await registry.summary(id) }
+    let job = try await mapErrors { () async throws(SupervisorError) in try await registry.jobs.summary(id) }
     guard grant.allows(job.runner) else { throw .notFound("job", id.rawValue) }
     return job
   }

@@ -25,7 +25,7 @@ extension SupervisorAPI {
     try call.reserve(limit)
     defer { call.release(limit) }
     let answer = try await mapErrors { () async throws(SupervisorError) in
-      try await registry.output(id, of: grant.jobs, request)
+      try await registry.jobs.output(id, of: grant.jobs, request)
     }
     try authenticator.recheck(params, call)
     let part = isStdout ? answer.stdout : answer.stderr
@@ -38,13 +38,13 @@ extension SupervisorAPI {
     ]
     if answer.isFinal, hasConsumedAll, part.offset > 0 || MaskCounts.mayApply(to: part.bytes),
       // A job that was deleted meanwhile must not cost the reader the output.
-      let masked = try? await registry.details(id, of: grant.jobs).history.masked(inAttempt: answer.attempt)
+      let masked = try? await registry.jobs.details(id, of: grant.jobs).history.masked(inAttempt: answer.attempt)
     {
       result["masked"] = .int(Int64(isStdout ? masked.stdout : masked.stderr))
     }
     if wantsTimes, count == 0 {
       result["times"] = .array([])
-    } else if wantsTimes, let history = try? await registry.details(id, of: grant.jobs).history,
+    } else if wantsTimes, let history = try? await registry.jobs.details(id, of: grant.jobs).history,
       let attempt = history.attempts.last(where: { $0.number == answer.attempt }), let times = attempt.outputTimes
     {
       let stretches = times.stretches(of: isStdout ? \.stdout : \.stderr, in: part.offset..<part.offset + count)

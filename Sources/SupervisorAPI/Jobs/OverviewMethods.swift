@@ -29,7 +29,7 @@ extension SupervisorAPI {
         let grant = try authenticator.admit(params, call)
         try params.refuseOthers(than: ["secret", "runner"])
         let query = try params.jobFilter(grant)
-        if let runner = query.runner, !registry.isKnown(runner) { throw .notFound("runner", runner.rawValue) }
+        if let runner = query.runner, !registry.runners.isKnown(runner) { throw .notFound("runner", runner.rawValue) }
         let found = await registry.survey.workers(of: query.selectedRunners)
         return call.marking(["workers": .array(found.workers.map(\.json))], lacking: found.unreachable)
       },

@@ -38,7 +38,7 @@ extension SupervisorAPI {
     defer { call.release(query.maximumBytes) }
     let page = try await mapErrors { () async throws(SupervisorError) in
       if let search { return try await search.page(query, from: registry.lists) }
-      return try await registry.query(query)
+      return try await registry.lists.query(query)
     }
     let excess = try call.reserveExcess(of: page, over: query.maximumBytes)
     defer { call.release(excess) }

@@ -77,7 +77,7 @@ extension SupervisorAPI {
 
   /// Until a node has joined, it may lack members and revocations.
   private func requireMembership() async throws(JSONRPCError) {
-    if let reason = await registry.unreadiness { throw .unavailable(reason, retryAfterMilliseconds: 500) }
+    if let reason = await registry.membership.unreadiness { throw .unavailable(reason, retryAfterMilliseconds: 500) }
   }
 
   private func invitation() async throws(JSONRPCError) -> (credentials: JSON, fingerprint: [UInt8]) {
@@ -91,7 +91,7 @@ extension SupervisorAPI {
 
   /// This node, followed by other live members.
   private func contacts() async -> ArraySlice<ClusterMember> {
-    let members = await registry.members()
+    let members = await registry.membership.members()
     let peers = members.filter { $0.name != joinSource?.node && $0.state == "alive" }
     return (members.filter { $0.name == joinSource?.node } + peers).prefix(Self.contactCount)
   }
@@ -126,7 +126,7 @@ extension SupervisorAPI {
     guard let address = try? SocketAddress(parsing: text).description else {
       throw .invalidParams(field: "address", expected: "IP:PORT")
     }
-    let live = await registry.members().filter { $0.state == "alive" || $0.state == "suspect" }
+    let live = await registry.membership.members().filter { $0.state == "alive" || $0.state == "suspect" }
     if let member = live.first(where: { $0.address == address }) {
       throw .conflict(
         "The address \(address) is taken by the member \"\(member.name)\"", data: ["address": .string(address)])
@@ -154,7 +154,9 @@ extension SupervisorAPI {
   }
 
   private func reserve(_ node: NodeName, for claim: [UInt8], isDryRun: Bool) async throws(JSONRPCError) {
-    if let member = await registry.members().first(where: { $0.name == node }) { try await requireReusable(member) }
+    if let member = await registry.membership.members().first(where: { $0.name == node }) {
+      try await requireReusable(member)
+    }
     try await catalog.records.change(NameReservation.kind, node.rawValue) { (known, _) throws(JSONRPCError) in
       guard !NameReservation.blocks(known, claim) else {
         throw .conflict(

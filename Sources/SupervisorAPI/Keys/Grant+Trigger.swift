@@ -44,7 +44,7 @@ extension Grant {
     let context = try params.optionalString("context_id") ?? ""
     if let name = templates.first(where: { Self.isInNamespace(context, of: $0) }) { return try using(name) }
     // A schedule or another key may have chosen the id.
-    guard let id = try? JobID(context), let mark = try? await registry.details(id, of: jobs).record.job.runMark,
+    guard let id = try? JobID(context), let mark = try? await registry.jobs.details(id, of: jobs).record.job.runMark,
       mark.role == .closing
     else {
       throw .unauthorized("a trigger-only key can list only the steps of its runs; give a run's id as the context")

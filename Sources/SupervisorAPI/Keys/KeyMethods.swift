@@ -66,7 +66,7 @@ extension SupervisorAPI {
 
   private func create(_ name: KeyName, _ key: CreatedKey, by grant: Grant) async throws(JSONRPCError) {
     // Until it has joined the cluster, a node does not know which names are taken.
-    if let reason = await registry.unreadiness { throw .unavailable(reason, retryAfterMilliseconds: 500) }
+    if let reason = await registry.membership.unreadiness { throw .unavailable(reason, retryAfterMilliseconds: 500) }
     for template in key.templates ?? [] {
       _ = try catalog.templates.template(template, grant)
       try await mapCatalogErrors { try await registry.require(.templates) }

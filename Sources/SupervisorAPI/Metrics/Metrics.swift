@@ -95,7 +95,7 @@ public final class Metrics: Sendable {
 
   /// Renders the response body of `GET /metrics`.
   func exposition() async -> [UInt8] {
-    var families = RunnerFamilies(await registry.localStatuses(), maximum: Self.maximumRunners).families
+    var families = RunnerFamilies(await registry.runners.localStatuses(), maximum: Self.maximumRunners).families
     families += await jobFamilies()
     families += await registry.survey.resourceLoad.families
     families += callFamilies()
@@ -108,8 +108,8 @@ public final class Metrics: Sendable {
     func perReason(_ counts: [String: Int]) -> [Sample] {
       counts.sorted { $0.key < $1.key }.map { ([("reason", $0.key)], Double($0.value)) }
     }
-    let jobs = registry.measurements
-    let age = await registry.oldestQueuedJob().map { Timestamp.now.milliseconds - $0.milliseconds } ?? 0
+    let jobs = registry.context.measurements
+    let age = await registry.survey.oldestQueuedJob().map { Timestamp.now.milliseconds - $0.milliseconds } ?? 0
     return [
       Family(
         "hero_jobs_oldest_queued_seconds", "gauge",
@@ -129,7 +129,9 @@ public final class Metrics: Sendable {
         Double(await registry.survey.slotUsage.used)),
       Family("hero_job_attempts_total", "counter", "Starts of jobs.", Double(jobs.attempts.all)),
       Family("hero_work_leases_total", "Leases of peers and remote workers, by how they ended.", outcomes: jobs.leases),
-      Family("hero_runners_paused", "gauge", "Runners of the cluster that are paused.", Double(registry.pausedRunners)),
+      Family(
+        "hero_runners_paused", "gauge", "Runners of the cluster that are paused.",
+        Double(registry.overrides.all.values.count(where: \.isPaused))),
       Family(
         "hero_runners_with_parked_jobs", "gauge", "Runners of this node that have more blocked jobs than they watch.",
         Double(await registry.runnersWithParkedJobs)),

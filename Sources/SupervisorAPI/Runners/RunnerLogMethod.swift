@@ -17,14 +17,14 @@ extension SupervisorAPI {
     guard try !params.bool("follow", default: false) else {
       throw params.invalid("follow", expected: "false; use job.subscribe to follow output")
     }
-    guard registry.isKnown(name) else { throw .notFound("runner", name.rawValue) }
+    guard registry.runners.isKnown(name) else { throw .notFound("runner", name.rawValue) }
     let reservation = count * LogLine.limit
     try call.reserve(reservation)
     defer { call.release(reservation) }
 
     var query = JobQuery(limit: Self.maximumLogJobs, maximumBytes: JobListing.pageBytes, parts: [])
     query.runner = name
-    let page = try await mapErrors { () async throws(SupervisorError) in try await registry.query(query) }
+    let page = try await mapErrors { () async throws(SupervisorError) in try await registry.lists.query(query) }
     call.add(unreachable: page.unreachable)
     var lines: [JSON] = []
     var bytesRead = 0
@@ -78,7 +78,7 @@ extension SupervisorAPI {
     var line = LogLine()
     var bytesRead = 0
     while true {
-      let part = try await registry.output(job.job.id, of: scope, request)
+      let part = try await registry.jobs.output(job.job.id, of: scope, request)
       let stream = level == .info ? part.stdout : part.stderr
       for piece in stream.bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false).enumerated() {
         if piece.offset > 0 {

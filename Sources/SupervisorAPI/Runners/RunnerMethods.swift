@@ -12,7 +12,7 @@ extension SupervisorAPI {
         let grant = try authenticator.admit(params, call)
         bytes.append(UInt8(ascii: "["))
         let start = bytes.count
-        for name in await registry.list where grant.allows(name) {
+        for name in registry.runners.list where grant.allows(name) {
           if bytes.count > start { bytes.append(UInt8(ascii: ",")) }
           JSON.write(name.rawValue, into: &bytes)
         }
@@ -43,7 +43,7 @@ extension SupervisorAPI {
         let grant = try authenticator.admit(params, call)
         let name: RunnerName = try params.name("actor_id")
         try grant.require(name)
-        let found = try await mapErrors { () async throws(SupervisorError) in try await registry.status(name) }
+        let found = try await mapErrors { () async throws(SupervisorError) in try await registry.runners.status(name) }
         return await addingServices(of: name, to: addingOwners(.runner, to: [status(found, call)])[0], call)
       },
       "get_runner_logs": Method(parameters: ["actor_id", "lines", "follow"], byName: ["secret"]) {
@@ -82,7 +82,7 @@ extension SupervisorAPI {
   /// Returns the statuses of the runners that the key may see, and reports unreachable nodes on the call. A key that is
   /// limited to some runners learns only of the unreachable nodes that own one of them.
   private func statuses(_ call: APICall, _ grant: Grant) async -> [RunnerStatus] {
-    let (all, unreachable) = await registry.statuses()
+    let (all, unreachable) = await registry.runners.statuses()
     let runners = all.filter { grant.allows($0.name) }
     call.add(
       unreachable:
@@ -108,7 +108,7 @@ extension SupervisorAPI {
   private func forEachRunner(
     _ grant: Grant, _ body: @escaping @Sendable (RunnerName) async throws(JSONRPCError) -> Void
   ) async -> JSON {
-    let names = await registry.list.filter(grant.allows)
+    let names = registry.runners.list.filter(grant.allows)
     let outcomes = await names.concurrentMap { name -> String in
       do throws(JSONRPCError) {
         try await body(name)

@@ -18,7 +18,7 @@ private struct StopFailure: Error, CustomStringConvertible {
 extension SupervisorAPI {
   func startRunner(_ name: RunnerName, _ grant: Grant) async throws(JSONRPCError) {
     unrecordedStops.runners.withLock { _ = $0.remove(name) }
-    try await changing(by: grant) { () async throws(SupervisorError) in try await registry.start(name) }
+    try await changing(by: grant) { () async throws(SupervisorError) in try await registry.runners.start(name) }
     if !ownedServices(name).isEmpty { try await catalog.services.setRunnerStop(nil, of: [name]) }
   }
 
@@ -28,7 +28,9 @@ extension SupervisorAPI {
     if !ownedServices(name).isEmpty, (try? await catalog.services.setRunnerStop(.pending, of: [name])) == nil {
       unrecordedStops.runners.withLock { _ = $0.insert(name) }
     }
-    try await changing(by: grant) { () async throws(SupervisorError) in try await registry.stop(name, force: force) }
+    try await changing(by: grant) { () async throws(SupervisorError) in
+      try await registry.runners.stop(name, force: force)
+    }
     let services = ownedServices(name)
     if services.isEmpty { return }
     try await catalog.services.setRunnerStop(force ? .forced : .pending, of: [name])

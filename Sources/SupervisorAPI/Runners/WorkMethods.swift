@@ -108,7 +108,7 @@ extension SupervisorAPI {
 
   /// Returns jobs to their queue in one commit. If that fails, their leases expire.
   private func giveBack(_ jobs: [LeasedJob]) async {
-    _ = await jobs.concurrentMap(on: registry.loop) { try? await registry.giveBack($0.lease) }
+    _ = await jobs.concurrentMap(on: registry.loop) { try? await registry.leases.giveBack($0.lease) }
   }
 
   /// Encodes leased jobs for their worker, and requeues those that the response has no room for. A job fails if its
@@ -174,7 +174,7 @@ extension SupervisorAPI {
   /// Renews the leases concurrently. Fails if any lease's node is unreachable, since its state is then unknown.
   private func renew(_ leases: [WorkLease]) async throws(JSONRPCError) -> [RenewalState] {
     let answers = await leases.concurrentMap { lease in
-      await Result.of { () async throws(SupervisorError) in try await registry.renew(lease) }
+      await Result.of { () async throws(SupervisorError) in try await registry.leases.renew(lease) }
     }
     return try answers.map { answer throws(JSONRPCError) in try answer.mapError { JSONRPCError($0) }.get() }
   }

@@ -5,7 +5,7 @@ import Supervisor
 
 extension SupervisorAPI {
   func acceptsWorkers(_ runner: RunnerName) -> Bool {
-    guard let queue = registry.queue(of: runner) else { return false }
+    guard let queue = registry.runners.queue(of: runner) else { return false }
     let workers = registry.overrides[runner].workers ?? registry.local.settings(for: runner, queue: queue).workers
     return workers == .remote || workers == .both
   }

@@ -9,7 +9,7 @@ extension SupervisorAPI {
     let service = try catalog.services.service(params.name("name"), grant)
     let node: NodeName? = try params.optionalName("node")
     if let node, node != registry.node {
-      let members = await registry.members()
+      let members = await registry.membership.members()
       guard members.contains(where: { $0.name == node }) else { throw .notFound("node", node.rawValue) }
     }
     let replica = try params.optionalInt("replica", in: 0...Service.counts.upperBound - 1)

@@ -44,7 +44,7 @@ extension SupervisorAPI {
         if let runner: RunnerName = try params.optionalName("runner") {
           try grant.require(runner)
           services.removeAll { $0.runner != runner }
-          if services.isEmpty, registry.queue(of: runner) == nil { throw .notFound("runner", runner.rawValue) }
+          if services.isEmpty, registry.runners.queue(of: runner) == nil { throw .notFound("runner", runner.rawValue) }
         }
         return .array(await describe(services: services, grant, call))
       },

@@ -15,8 +15,8 @@ import Testing
       let (registry, id) = (node.registry, JobID(trusted: "j"))
       // On the loop, the stop follows the start before any commit can complete.
       try await Task(executorPreference: registry.context.loop) {
-        try await registry.start(id)
-        try await ClusterSystem.$origin.withValue("operator") { try await registry.stop(id) }
+        try await registry.jobs.start(id)
+        try await ClusterSystem.$origin.withValue("operator") { try await registry.jobs.stop(id) }
       }.value
       let history = try await node.call("job.history", ["j"]).arrayValue ?? []
       #expect(history.map { $0["event"] } == ["job.created", "job.queued", "job.started", "job.failed"])

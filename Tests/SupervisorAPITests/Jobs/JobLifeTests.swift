@@ -116,7 +116,9 @@ struct JobLifeTests {
     try await TestNode.run { node async throws in
       let given = job("j", "while [ ! -e \(directory.path)/go ]; do sleep 0.01; done; echo survived")
       let call = Task { try await node.run(given) }
-      let isRunning = try await eventually { try await node.registry.status(RunnerName(trusted: "r")).running == 1 }
+      let isRunning = try await eventually {
+        try await node.registry.runners.status(RunnerName(trusted: "r")).running == 1
+      }
       #expect(isRunning)
       call.cancel()
       _ = await call.result

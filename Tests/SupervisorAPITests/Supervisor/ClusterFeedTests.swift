@@ -10,9 +10,9 @@ import Testing
     try await TestNode.run { node async throws in
       try await LoopBody(loop: node.loop).run { [registry = node.registry] _ in
         let (feed, name) = (ClusterFeed(registry), RunnerName(trusted: "new"))
-        try await registry.register(name, queue: QueueName(trusted: "new"))
+        try await registry.runners.register(name, queue: QueueName(trusted: "new"))
         #expect(await feed.next() == ClusterChange(kind: .runnerRegistered, node: registry.node, runner: name))
-        try await registry.remove(name)
+        try await registry.runners.remove(name)
         #expect(await feed.next()?.kind == .runnerRemoved)
       }
     }
@@ -24,7 +24,7 @@ import Testing
         let (prompt, late) = (ClusterFeed(registry), ClusterFeed(registry))
         let names = ["a", "b", "c"].map { RunnerName(trusted: $0) }
         for name in names {
-          try await registry.register(name, queue: QueueName(trusted: "new"))
+          try await registry.runners.register(name, queue: QueueName(trusted: "new"))
           #expect(await prompt.next()?.runner == name)
         }
         for name in names { #expect(await late.next()?.runner == name) }

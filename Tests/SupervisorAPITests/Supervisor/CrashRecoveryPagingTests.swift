@@ -23,7 +23,7 @@ import Testing
         executor: .echo)
     }
     try await TestNode.run(options) { node async throws in
-      #expect(await node.registry.submit(jobs, starts: true).allSatisfy { $0 == nil })
+      #expect(await node.registry.submissions.submit(jobs, starts: true).allSatisfy { $0 == nil })
     }
     try await TestNode.run(options) { node async throws in
       let queue = try #require(await node.registry.local.queues.values.first)

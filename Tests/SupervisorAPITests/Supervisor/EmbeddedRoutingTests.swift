@@ -42,7 +42,7 @@ private final class PeerCalls: Sendable {
   @Test func `a job that a returning node may have is not reported as unknown`() async throws {
     try await withReturningPeer { registry in
       do {
-        _ = try await registry.summary(JobID(trusted: "job"))
+        _ = try await registry.jobs.summary(JobID(trusted: "job"))
         Issue.record("nobody has it")
       } catch let error as SupervisorError {
         guard case .ownerUnreachable(let nodes, _) = error else { throw error }
@@ -59,15 +59,15 @@ private final class PeerCalls: Sendable {
       node.registry.context.lifecycle.enter(.open)
       for name in ["n1", "n2"] { node.registry.view.learn(sampleMember(name, .alive)) }
       let (job, store) = (sampleJob(), node.store)
-      await #expect(throws: SupervisorError.store(.notFound(job.id))) { try await node.registry.summary(job.id) }
+      await #expect(throws: SupervisorError.store(.notFound(job.id))) { try await node.registry.jobs.summary(job.id) }
       calls.onCall.withLock { $0 = { _ = try? await store.create(JobRecord(job: job, createdAt: .now), output: nil) } }
-      #expect(try await node.registry.summary(job.id).status == .created)
+      #expect(try await node.registry.jobs.summary(job.id).status == .created)
     }
   }
 
   @Test func `a list of jobs says that those of a returning node are missing`() async throws {
     try await withReturningPeer { registry in
-      let page = try await registry.query(JobQuery())
+      let page = try await registry.lists.query(JobQuery())
       #expect(page.unreachable.map(\.rawValue).contains("n3"))
     }
   }

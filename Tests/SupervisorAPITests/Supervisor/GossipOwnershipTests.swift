@@ -15,7 +15,7 @@ import Testing
     try await TestNode.run { node async throws in
       await node.registry.placement.stop()
       let (ownership, job, peer) = (node.registry.ownership, sampleJob(), NodeName(trusted: "n2"))
-      try await node.registry.create(job)
+      try await node.registry.submissions.create(job)
       await ownership.release(job.runner, to: peer, epoch: 2)
       for (epoch, returns) in [(UInt64(1), false), (3, true)] {
         let entry = RegisteredRunner(name: job.runner, queue: QueueName(trusted: "q"), epoch: epoch)
@@ -30,7 +30,7 @@ import Testing
     try await TestNode.run { node async throws in
       await node.registry.placement.stop()
       let (ownership, job) = (node.registry.ownership, sampleJob())
-      try await node.registry.create(job)
+      try await node.registry.submissions.create(job)
       await ownership.release(job.runner, to: NodeName(trusted: "n2"), epoch: 2)
       try await ownership.abandon(job.runner)
       #expect(try await node.store.record(job.id).result == .error("its runner r was removed"))
@@ -40,7 +40,7 @@ import Testing
   @Test func `a cleanup that cannot read the store is repeated without any event`() async throws {
     try await TestNode.run { node async throws in
       let (job, peer) = (sampleJob(), NodeName(trusted: "n2"))
-      try await node.registry.create(job)
+      try await node.registry.submissions.create(job)
       let entry = RegisteredRunner(name: job.runner, queue: QueueName(trusted: "q"), epoch: 2)
       node.registry.view.learn(RunnerClaim(entry, owner: peer))
       await node.registry.ownership.release(job.runner, to: peer, epoch: 2)

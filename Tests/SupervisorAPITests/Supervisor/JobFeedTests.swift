@@ -8,7 +8,7 @@ import Testing
   @Test func `the output of a finished job comes before its final event`() async throws {
     try await TestNode.run { node async throws in
       try await LoopBody(loop: node.loop).run { [registry = node.registry] _ in
-        _ = try await registry.run(sampleJob())
+        _ = try await registry.submissions.run(sampleJob())
         let feed = try await JobFeed(registry, sampleJob().id, of: .all)
         var updates: [String] = []
         while let update = try await feed.next() {

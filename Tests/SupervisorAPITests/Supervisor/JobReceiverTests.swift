@@ -24,7 +24,7 @@ import Testing
       try await node.store.keep(staged)
       await receiver.restore(staged)
       try await receiver.confirm(staged.reversed().map(\.transfer))
-      for job in staged { _ = try await node.registry.result(job.record.job.id) }
+      for job in staged { _ = try await node.registry.jobs.result(job.record.job.id) }
       #expect(try String(contentsOfFile: "\(directory.path)/runs", encoding: .utf8) == "123456")
     }
   }
@@ -38,11 +38,11 @@ import Testing
       try await node.store.keep([staged])
       await receiver.restore([staged])
       await #expect(throws: SupervisorError.moving(job.id, to: NodeName(trusted: "n1"))) {
-        try await node.registry.summary(job.id)
+        try await node.registry.jobs.summary(job.id)
       }
       // A giver repeats a confirmation whose response was lost.
       for _ in 0..<2 { try await receiver.confirm([id]) }
-      let summary = try await node.registry.summary(job.id)
+      let summary = try await node.registry.jobs.summary(job.id)
       #expect(summary.status == .created)
     }
   }

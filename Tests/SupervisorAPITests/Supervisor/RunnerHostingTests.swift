@@ -54,11 +54,11 @@ struct RunnerHostingTests {
       RunnerClaim(runner: "r", queue: "r", owner: ghost, epoch: 100, revision: 1, state: .running)
     ])
     await #expect(throws: SupervisorError.self) {
-      try await registry.register(RunnerName(trusted: "r"), queue: QueueName(trusted: "r"))
+      try await registry.runners.register(RunnerName(trusted: "r"), queue: QueueName(trusted: "r"))
     }
     #expect(await cluster.claim(of: "r")?.owner == ghost)
-    try await registry.register(RunnerName(trusted: "s"), queue: QueueName(trusted: "s"))
-    #expect(await registry.list.map(\.rawValue) == ["s"])
+    try await registry.runners.register(RunnerName(trusted: "s"), queue: QueueName(trusted: "s"))
+    #expect(registry.runners.list.map(\.rawValue) == ["s"])
     await registry.shutDown(within: .zero)
     await registry.end()
     await store.close()
@@ -113,7 +113,9 @@ struct RunnerHostingTests {
       registry.view.learn(sampleMember("n1", .alive))
       registry.view.learn(RunnerClaim(RegisteredRunner(name: name, queue: QueueName(trusted: "m")), owner: owner))
       let job = Job(id: JobID(trusted: "j"), callerID: "", contextID: "", payload: "", runner: name, executor: .shell)
-      let (run, status) = (Task { try await registry.run(job) }, Task { try await registry.status(name) })
+      let (run, status) = (
+        Task { try await registry.submissions.run(job) }, Task { try await registry.runners.status(name) }
+      )
       let expected = SupervisorError.ownerUnreachable([owner], "runner moving is being moved or removed")
       let request = WorkRequest(runner: name, worker: WorkerName(trusted: "w"))
       await #expect(throws: expected) { try await registry.leases.fetch(request) }
@@ -125,13 +127,13 @@ struct RunnerHostingTests {
   @Test func `a stop that waits for a job does not bring back a runner that is removed meanwhile`() async throws {
     try await TestNode.run { node async throws in
       let (registry, name) = (node.registry, RunnerName(trusted: "own"))
-      try await registry.register(name, queue: QueueName(trusted: "own"))
+      try await registry.runners.register(name, queue: QueueName(trusted: "own"))
       _ = try await node.call(
         "jobs.submit", ["secret": .string(Key.user), "jobs": [job("j", "sleep 600", runner: "own")]])
       try await node.expect("j", becomes: "running")
-      let stop = Task { try await registry.stop(name, force: false) }
-      #expect(try await eventually { try await registry.status(name).state == .stopping })
-      try await registry.remove(name)
+      let stop = Task { try await registry.runners.stop(name, force: false) }
+      #expect(try await eventually { try await registry.runners.status(name).state == .stopping })
+      try await registry.runners.remove(name)
       await #expect(throws: SupervisorError.runnerNotFound(name)) { try await stop.value }
       #expect(try await !node.store.registeredRunners().contains { $0.name == name })
     }
@@ -156,7 +158,7 @@ struct RunnerHostingTests {
   @Test func `a removal outranks a claim that arrives while it is being stored`() async throws {
     try await TestNode.run { node async throws in
       let (registry, name, queue) = (node.registry, RunnerName(trusted: "s"), QueueName(trusted: "s"))
-      try await registry.register(name, queue: queue)
+      try await registry.runners.register(name, queue: queue)
       await registry.placement.stop()
       let adoption = RunnerClaim(RegisteredRunner(name: name, queue: queue, epoch: 5), owner: NodeName(trusted: "n2"))
       try await inOneIteration(

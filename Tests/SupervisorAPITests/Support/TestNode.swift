@@ -161,7 +161,7 @@ struct TestNode {
       dispatcher: dispatcher, authenticator: authenticator, metrics: metrics, parsing: parsing,
       audit: options.audit,
       unreadiness: {
-        if let reason = await registry.unreadiness { return reason }
+        if let reason = await registry.membership.unreadiness { return reason }
         return await store.unavailability()
       }, notice: { await registry.gate.summary })
     var limits = options.http

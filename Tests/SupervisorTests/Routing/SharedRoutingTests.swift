@@ -38,7 +38,7 @@ import Testing
       registry.view.learn(RunnerClaim(await runner.registration, owner: context.node))
       try await runner.create(job)
       await store.refuse("finish j", .fenced(job.id))
-      try await registry.stop(job.id)
+      try await registry.jobs.stop(job.id)
       #expect(await store.steps == ["finish j", "finish j"])
       await registry.ownership.close()
     }

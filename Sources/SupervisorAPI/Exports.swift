@@ -1,2 +1,0 @@
-// `Schedule.init(configured:path:)` was released in this module.
-@_exported import Catalog
