@@ -10,8 +10,7 @@ package struct LocalFiles: NodeComponent {
   package let services: NodeServices
 
   package func using<Value>(_ body: (any FileStore) async throws -> Value) async throws(SupervisorError) -> Value {
-    guard let store = services.abilities.full else { throw .files("the store of node \(node) keeps no files") }
-    do { return try await body(store) } catch let error as JobStoreError { throw .store(error) } catch {
+    do { return try await body(services.store) } catch let error as JobStoreError { throw .store(error) } catch {
       throw error as? SupervisorError ?? .files("\(error)")
     }
   }
@@ -120,10 +119,9 @@ package struct LocalFiles: NodeComponent {
 
   package func sweepPeriodically() async {
     let time = local.execution.settings.uploadTime
-    guard services.abilities.full != nil else { return }
     await services.loop.repeating("delete unused files", every: time / 6, logger: services.logger, isRetention: true) {
       // A peer with outdated records then spares them too. A full disk refuses the write, but must still be swept.
-      for code in local.overrides.namedCode ?? [] where services.abilities.shared != nil {
+      for code in local.overrides.namedCode ?? [] where services.store.asShared != nil {
         if let id = code.files { _ = try? await using { try await $0.retain(id, of: code.runner) } }
       }
       try await sweep()

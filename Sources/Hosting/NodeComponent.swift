@@ -8,8 +8,7 @@ package final class NodeServices: Sendable {
   package let peers: Peers
   let reconciliation: ReconciliationSchedule
   package let node: NodeName
-  package let store: any JobStore
-  package let abilities: StoreAbilities
+  package let store: any FullJobStore
   package let disk = VolumeGauge()
   package let serviceKeeper: ServiceKeeper
   package let lifecycle: NodeLifecycle
@@ -28,16 +27,13 @@ package final class NodeServices: Sendable {
     self.reconciliation = reconciliation
     node = context.node
     store = context.store
-    abilities = context.abilities
     lifecycle = context.lifecycle
     tasks = context.tasks
     loop = context.loop
     logger = context.logger
     serialExecutor = context.loop.asUnownedSerialExecutor()
-    var shared: (any SharedJobStore)?
-    if case .shared(let database) = context.store.kind { shared = database }
     serviceKeeper = ServiceKeeper(
-      node: context.node, local: local, peers: ServicePeers(view: view, peers: peers, shared: shared),
+      node: context.node, local: local, peers: ServicePeers(view: view, peers: peers, shared: context.store.asShared),
       lifecycle: context.lifecycle, tasks: context.tasks, logger: context.logger)
   }
 }

@@ -62,7 +62,6 @@ package final class VolumeGauge: Sendable {
 
 extension NodeComponent {
   package func ownSpace() async -> NodeSpace {
-    let store = await services.abilities.full?.space()
-    return NodeSpace(node: node, store: store ?? StoreSpace(), volume: services.disk.volume)
+    NodeSpace(node: node, store: await services.store.space(), volume: services.disk.volume)
   }
 }

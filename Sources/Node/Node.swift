@@ -334,7 +334,7 @@ package actor Node {
     await records.publish(settings.resources, of: configuration.nodeName)
     let registry = RunnerRegistry(
       context: RunnerContext(
-        loop: loop, abilities: store.abilities, executors: executors, settings: settings, processes: processes,
+        loop: loop, store: store.jobs, executors: executors, settings: settings, processes: processes,
         launcher: parts.launcher, groups: parts.groups, workspaces: parts.workspaces, logger: logger,
         overrides: records.runnerOverrides, schedules: records.schedules, labels: records.labels),
       configured: configuration.runners, preferences: configuration.preferredNodes, system: system)

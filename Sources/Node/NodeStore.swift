@@ -66,12 +66,10 @@ enum NodeStore: Sendable {
 
   var shared: PostgresJobStore? { if case .postgres(let store, _) = self { store } else { nil } }
 
-  var jobs: any JobStore { abilities.jobs }
-
-  var abilities: StoreAbilities {
+  var jobs: any FullJobStore {
     switch self {
-    case .sqlite(let store): .embedded(store)
-    case .postgres(let store, _): .shared(store)
+    case .sqlite(let store): store
+    case .postgres(let store, _): store
     }
   }
 

@@ -5,7 +5,7 @@ import Logging
 /// Logs and measures the ends of jobs, and ends the jobs that never reach a runner.
 package final class JobEndRecorder: Sendable {
   private let node: NodeName
-  private let store: StoreAbilities
+  private let store: any FullJobStore
   private let dependencies: JobDependencies
   private let measurements: JobMeasurements
   private let logger: Logger
@@ -13,7 +13,8 @@ package final class JobEndRecorder: Sendable {
 
   /// - Parameter onEnd: called on the loop for each committed end.
   package init(
-    node: NodeName, store: StoreAbilities, dependencies: JobDependencies, measurements: JobMeasurements, logger: Logger,
+    node: NodeName, store: any FullJobStore, dependencies: JobDependencies, measurements: JobMeasurements,
+    logger: Logger,
     onEnd: @escaping @Sendable (JobRecord, EndCause?) -> Void
   ) {
     self.onEnd = onEnd
@@ -42,7 +43,7 @@ package final class JobEndRecorder: Sendable {
     guard let some = unsuccessful.min() else { return await complete(id, with: "") }
     var record: JobRecord?
     // If the run's commits were lost, its steps are missing too, and a repeated firing reuses all their ids.
-    do throws(JobStoreError) { record = try await store.jobs.record(id) } catch .notFound { return } catch {}
+    do throws(JobStoreError) { record = try await store.record(id) } catch .notFound { return } catch {}
     if record?.position ?? .min > ticket.position { return }
     let first = record?.job.steps?.first { unsuccessful.contains($0) } ?? some
     let reason = MessageText.failedRun(step: first, others: unsuccessful.count - 1)

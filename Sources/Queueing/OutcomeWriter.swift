@@ -41,8 +41,7 @@ actor OutcomeWriter {
   func isPending(_ id: JobID) -> Bool { live.backlog.waiting.dependent(id).map(outcomes.isPending) ?? false }
 
   /// How many outcomes are written at a time. Each write holds its job in memory, with a payload of up to 10 MiB.
-  /// A shared store may be far away, where each batch costs a round trip.
-  private var outcomesPerBatch: Int { if case .embedded = store.kind { 16 } else { 64 } }
+  private var outcomesPerBatch: Int { store.isRemote ? 64 : 16 }
 
   /// Takes the outcome of a job's dependencies, and has it stored.
   func handle(_ outcome: JobDependencies.Outcome) {

@@ -5,12 +5,12 @@ package final class LeaseholderCache: Sendable {
   private let latest = Mutex<(nodes: Set<NodeName>, until: ContinuousClock.Instant)?>(nil)
 
   /// Returns `false` if the store is not shared or cannot be read.
-  package func contains(_ node: NodeName, in store: any JobStore) async -> Bool {
+  package func contains(_ node: NodeName, in store: any FullJobStore) async -> Bool {
     await all(in: store).contains(node)
   }
 
   /// Returns none if the store is not shared or cannot be read.
-  package func all(in store: any JobStore) async -> Set<NodeName> {
+  package func all(in store: any FullJobStore) async -> Set<NodeName> {
     guard case .shared(let shared) = store.kind else { return [] }
     if let known = latest.withLock({ $0 }), known.until > .now { return known.nodes }
     let nodes = (try? await shared.leaseholders()) ?? []

@@ -31,7 +31,7 @@ extension Membership {
   package func watchAbsences() async {
     guard let cluster = view.cluster else { return }
     var known = Set(view.ownership.members.keys)
-    var awaitsPeers = cluster.isNew && local.abilities.shared != nil
+    var awaitsPeers = cluster.isNew && local.store.asShared != nil
     var replacement: Replacement?
     repeat {
       let members = view.ownership.members
@@ -68,7 +68,7 @@ extension Membership {
 
   /// Returns why a new machine may not take the name of an absent member; `nil` if it may.
   package func obstacleToReusing(_ name: NodeName) async throws(SupervisorError) -> String? {
-    guard let store = local.abilities.shared else { return "its jobs are on its disk" }
+    guard let store = local.store.asShared else { return "its jobs are on its disk" }
     for service in local.overrides.services.all where service.pin.node == name || service.pin.formerNodes.contains(name)
     {
       return "the service \(service.name) \(service.pin.node == name ? "is" : "was") pinned to it"

@@ -47,7 +47,7 @@ public actor RunnerRegistry {
   public nonisolated let peerCalls: Histogram
   package nonisolated var node: NodeName { context.node }
   package nonisolated var loop: EventLoop { context.loop }
-  package nonisolated var store: any JobStore { context.store }
+  package nonisolated var store: any FullJobStore { context.store }
   public nonisolated var unownedExecutor: UnownedSerialExecutor { context.loop.asUnownedSerialExecutor() }
 
   /// Creates a registry that does not serve yet; call `recover` next.
@@ -85,7 +85,7 @@ public actor RunnerRegistry {
     let admission = isClustered ? transfers.map { ClusterAdmission(services, $0.names, $0.duplicates) } : nil
     let offers = WorkOffers(local, view: view, tasks: context.tasks, on: context.loop)
     let holders = LeaseHolders(
-      view: view, peers: peers, shared: context.abilities.shared, tasks: context.tasks, on: context.loop,
+      view: view, peers: peers, shared: context.store.asShared, tasks: context.tasks, on: context.loop,
       logger: context.logger)
     clusterWork = ClusterWork(
       offers, holders, execution: context.execution, local: local, view: view, events: context.events)
@@ -237,7 +237,7 @@ public actor RunnerRegistry {
     let copies = Task(executorPreference: context.loop) {
       await keeper.shutDown(onlyWorkers: false, by: jobsEnd + .seconds(15))
     }
-    await context.rates?.flush()
+    await context.rates.flush()
     if wasOpen, await view.cluster?.isClosed == false { await ownership.handOver() }
     await copies.value
     await context.tasks.cancelAndWait()

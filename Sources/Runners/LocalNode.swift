@@ -11,7 +11,7 @@ package actor LocalNode {
   package nonisolated let gate: StartGate
   package nonisolated let dependencies: JobDependencies
   package nonisolated let ends: JobEndRecorder
-  package nonisolated let rates: RateLedger?
+  package nonisolated let rates: RateLedger
   package nonisolated let uniqueKeys: UniqueKeys
   package nonisolated let callers: CallerLimits
   package nonisolated let overrides: RunnerDirectory
@@ -25,8 +25,7 @@ package actor LocalNode {
   package nonisolated let lastAdoption = Mutex<ContinuousClock.Instant?>(nil)
   package nonisolated let loop: EventLoop
   private nonisolated let node: NodeName
-  private nonisolated let store: any JobStore
-  package nonisolated let abilities: StoreAbilities
+  package nonisolated let store: any FullJobStore
   private nonisolated let workspaces: Workspaces
   private nonisolated let events: RunnerEvents
   private nonisolated let lifecycle: NodeLifecycle
@@ -67,7 +66,6 @@ package actor LocalNode {
     loop = context.loop
     node = context.node
     store = context.store
-    abilities = context.abilities
     workspaces = context.workspaces
     events = context.events
     lifecycle = context.lifecycle
@@ -220,7 +218,7 @@ package actor LocalNode {
   nonisolated func makeRunner(_ settings: RunnerSettings, queue: JobQueue, isStopped: Bool, epoch: UInt64 = 1) -> Runner
   {
     Runner(
-      settings, queue: queue, isStopped: isStopped, epoch: epoch, store: abilities, execution: execution, held: held,
+      settings, queue: queue, isStopped: isStopped, epoch: epoch, store: store, execution: execution, held: held,
       gate: gate, dependencies: dependencies, ends: ends, uniqueKeys: uniqueKeys, callers: callers,
       overrides: overrides, events: events, lifecycle: lifecycle, measurements: measurements, tasks: tasks, loop: loop,
       logger: logger)

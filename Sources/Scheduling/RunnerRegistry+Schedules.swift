@@ -7,7 +7,7 @@ extension RunnerRegistry {
   nonisolated func isOwner(of name: RunnerName) -> Bool { view.claim(of: name)?.owner == node.member }
 
   /// For how many schedules a background task reads at a time. Their reads share the round trips to a shared store.
-  nonisolated var concurrentLookups: Int { if case .shared = store.kind { 128 } else { 16 } }
+  nonisolated var concurrentLookups: Int { store.isRemote ? 128 : 16 }
 
   /// The times of a schedule's latest firing with a job, and of its triggers. They change with each new run.
   nonisolated func runTimes(of entry: ScheduleDirectory.Entry) -> [Int64] {

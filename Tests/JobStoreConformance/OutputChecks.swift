@@ -28,9 +28,7 @@ extension StoreCheck {
     },
     StoreCheck("a long output reads the same while it grows, and lists only its last pieces singly") { under in
       let id = JobID(trusted: "job")
-      let store: StoreAbilities =
-        try (under.store as? any ClusterStore).map { .shared($0) }
-        ?? .embedded(#require(under.store as? any FullEmbeddedStore))
+      let store = try #require(under.store as? any FullJobStore)
       try await under.store.make(.sample("job"), .running)
       let record = try await under.store.record(id)
       var (whole, count) = (JobOutput(), 0)
@@ -56,7 +54,7 @@ extension StoreCheck {
       try await under.store.keep([OutputPiece(number: 2, output: JobOutput(stdout: [65]))], of: id, attempt: 1)
       let part = try await store.read(OutputRequest(stdout: 0, limit: 7), of: record, attempt: 1, isFinal: false)
       #expect(part.stdout.bytes == Array("Aline 2".utf8))
-      guard case .pieces(let outlines)? = try await store.full?.storedOutput(of: record, attempt: 1) else {
+      guard case .pieces(let outlines) = try await store.storedOutput(of: record, attempt: 1) else {
         Issue.record("the output is not in pieces")
         return
       }

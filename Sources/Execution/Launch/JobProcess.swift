@@ -282,7 +282,7 @@ package actor JobProcess {
   var isStreamed: Bool { stdout.isStreamed || stderr.isStreamed }
 
   /// Reads a range of the output so far.
-  package func read(_ request: OutputRequest, of record: JobRecord, in store: StoreAbilities)
+  package func read(_ request: OutputRequest, of record: JobRecord, in store: any FullJobStore)
     async throws(JobStoreError)
     -> OutputPart
   {

@@ -12,7 +12,7 @@ actor StoreCheck: NodeActor {
 
   init(_ services: NodeServices) { self.services = services }
 
-  private var store: (any ClusterStore)? { services.abilities.shared }
+  private var store: (any ClusterStore)? { services.store.asShared }
   private var isJoining: Bool { services.lifecycle.phase == .joining }
 
   func storeView(for session: Int64) async throws(SupervisorError) -> StoreView {

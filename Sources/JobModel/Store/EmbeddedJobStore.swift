@@ -60,3 +60,7 @@ extension EmbeddedJobStore {
     return runners.reduce(0) { $0 + (counts[$1] ?? 0) }
   }
 }
+
+extension EmbeddedJobStore {
+  public var isRemote: Bool { false }
+}

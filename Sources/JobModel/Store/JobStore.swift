@@ -1,27 +1,11 @@
 import EventLoop
 
-/// Whether a store belongs to one node or to the whole cluster, with the operations of that kind.
-public enum JobStoreKind: Sendable {
-  case embedded(any EmbeddedJobStore)
-  case shared(any SharedJobStore)
-}
-
-extension EmbeddedJobStore {
-  /// Always `embedded`.
-  public var kind: JobStoreKind { .embedded(self) }
-}
-
-extension SharedJobStore {
-  /// Always `shared`.
-  public var kind: JobStoreKind { .shared(self) }
-}
-
 /// Durable storage for jobs. A write is on disk (fsync) before it returns, and reads return only committed data.
 ///
 /// The transitions of one job are applied in request order. All calls may be made from any actor.
 public protocol JobStore: Sendable {
-  /// This store as one of the two kinds, which `EmbeddedJobStore` and `SharedJobStore` provide.
-  var kind: JobStoreKind { get }
+  /// Whether each call costs a network round trip. Callers then send more calls at a time, and avoid extra reads.
+  var isRemote: Bool { get }
 
   /// Records a job in its first state, usually `created` or `queued`; a job that an in-process executor already ran
   /// may come finished, with its `output`.

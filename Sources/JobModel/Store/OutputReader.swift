@@ -1,4 +1,4 @@
-extension StoreAbilities {
+extension FullJobStore {
   /// Reads a range of an attempt's output, and no more of its pieces than that takes.
   /// - Parameter pending: the pieces of a running attempt that may not be stored yet. They replace the stored ones from
   ///   the number `first` on.
@@ -6,28 +6,24 @@ extension StoreAbilities {
     _ request: OutputRequest, of record: JobRecord, attempt: Int, isFinal: Bool,
     pending: (first: Int, pieces: [OutputPiece])? = nil
   ) async throws(JobStoreError) -> OutputPart {
-    guard let store = full else {
-      return request.part(
-        of: try await jobs.output(record.job.id, attempt: attempt), attempt: attempt, isFinal: isFinal)
-    }
     var record = record
     for _ in 0..<5 {
       var outlines: [PieceOutline] = []
-      switch try await store.storedOutput(of: record, attempt: attempt) {
+      switch try await storedOutput(of: record, attempt: attempt) {
       case .whole(let output): if pending == nil { return request.part(of: output, attempt: attempt, isFinal: isFinal) }
       case .pieces(let stored): outlines = stored
       }
       if let pending {
         outlines = outlines.filter { $0.piece.number < pending.first } + pending.pieces.map { PieceOutline($0) }
       }
-      var reader = OutputReader(store: store, id: record.job.id, attempt: attempt, outlines: outlines)
+      var reader = OutputReader(store: self, id: record.job.id, attempt: attempt, outlines: outlines)
       if let stdout = try await reader.read(request, isStderr: false, isFinal: isFinal),
         let stderr = try await reader.read(request, isStderr: true, isFinal: isFinal)
       {
         return OutputPart(attempt: attempt, isFinal: isFinal, stdout: stdout, stderr: stderr)
       }
-      store.outlineCache.forget(record.job.id)
-      record = try await store.record(record.job.id)
+      outlineCache.forget(record.job.id)
+      record = try await self.record(record.job.id)
     }
     throw .unavailable("the job's output keeps being replaced")
   }

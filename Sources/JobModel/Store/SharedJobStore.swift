@@ -272,3 +272,7 @@ public struct SharedStoreStatus: Sendable {
     self.knownSchema = knownSchema
   }
 }
+
+extension SharedJobStore {
+  public var isRemote: Bool { true }
+}

@@ -101,7 +101,7 @@ package actor EventLogs: NodeActor {
   private func formerMembers(
     besides members: [NodeName], _ positions: inout ClusterCursor
   ) async throws(JobStoreError) -> [NodeName] {
-    guard let store = services.abilities.shared else { return [] }
+    guard let store = services.store.asShared else { return [] }
     var unread: [NodeName] = []
     var ends = try await store.logEnds()
     // A position in a log that does not exist is from another store. Reading there expires the cursor.

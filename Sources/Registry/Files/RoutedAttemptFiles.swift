@@ -21,7 +21,7 @@ final class RoutedAttemptFiles: AttemptFiles {
     (self.files, self.job, self.lease, self.attempt) = (files, job, lease, attempt)
   }
 
-  private var isStoreShared: Bool { files.router.services.abilities.shared != nil }
+  private var isStoreShared: Bool { files.router.services.store.asShared != nil }
 
   func limits() -> FileLimits { files.limits }
   func isTransient(_ error: any Error) -> Bool { (error as? SupervisorError)?.isTransient ?? false }

@@ -96,7 +96,7 @@ actor JobHandover: NodeActor {
   }
 
   private func wholeJobStore() throws(SupervisorError) -> any FinishedJobStore {
-    guard let whole = services.abilities.embedded else {
+    guard let whole = services.store.asEmbedded else {
       throw .nodeUnavailable(nil, "the store of node \(node) cannot hand over jobs")
     }
     return whole

@@ -64,7 +64,7 @@ extension LocalJobs {
   /// A job uploads its output before it reports its end. Only its holder can number a piece, or cut one at the limit.
   private func keepForSilentOwner(_ piece: OutputPiece, of lease: WorkLease) async throws(SupervisorError) -> Bool {
     let silent = view.silentLeases.sessions
-    guard !silent.isEmpty, piece.number != OutputPiece.unnumbered, let store = services.abilities.shared else {
+    guard !silent.isEmpty, piece.number != OutputPiece.unnumbered, let store = services.store.asShared else {
       return false
     }
     let limit = 2 * local.execution.settings.maxOutputBytes

@@ -186,8 +186,8 @@ package actor LocalJobs: NodeActor {
 
   package func query(_ query: JobQuery) async throws(SupervisorError) -> JobPage {
     _ = await ownership.waitForArrivals(of: query.runner)
-    if query.minimumAttempts != nil, let store = services.abilities.full {
-      return try await mappingStoreErrors(await PagedScan(store: store).page(query))
+    if query.minimumAttempts != nil {
+      return try await mappingStoreErrors(await PagedScan(store: services.store).page(query))
     }
     return try await mappingStoreErrors(await services.store.query(query))
   }
@@ -230,7 +230,7 @@ package actor LocalJobs: NodeActor {
   private func read(
     _ request: OutputRequest, of record: JobRecord, attempt: Int, isFinal: Bool
   ) async throws(SupervisorError) -> (part: OutputPart, signal: ChangeSignal?, seen: UInt64) {
-    let (id, store) = (record.job.id, services.abilities)
+    let (id, store) = (record.job.id, services.store)
     let nothing = request.part(of: JobOutput(), attempt: min(attempt, record.attempt), isFinal: isFinal)
     guard record.status == .running, attempt == record.attempt, let runner = await local.held.holder(of: id) else {
       // An attempt that does not exist has no output.

@@ -136,9 +136,8 @@ package actor ClusterSurvey: NodeActor {
         try? await services.loop.blocking { services.disk.measure(path) }
       }
     }
-    await services.abilities.embedded?.spareJobs(neededBy: PeerNeeds(services))
-    guard let store = services.abilities.full else { return }
-    let retention = SizeRetention(services: services, store: store, limit: maximumBytes)
+    await services.store.asEmbedded?.spareJobs(neededBy: PeerNeeds(services))
+    let retention = SizeRetention(services: services, store: services.store, limit: maximumBytes)
     services.tasks.start { await retention.run() }
   }
 

@@ -26,14 +26,9 @@ package actor JobSurvey: NodeActor {
 
   init(_ services: NodeServices) { self.services = services }
 
-  private func store() throws(JobStoreError) -> any FullJobStore {
-    guard let store = services.abilities.full else { throw .unavailable("this store cannot count jobs") }
-    return store
-  }
-
   /// Counts the matching jobs, up to `query.limit` for each state unless the store knows the total.
   func count(_ query: JobQuery) async throws(JobStoreError) -> JobCounts {
-    let (store, statuses) = (try store(), query.status.map { [$0] } ?? JobStatus.allCases)
+    let (store, statuses) = (services.store, query.status.map { [$0] } ?? JobStatus.allCases)
     var (found, limit) = (JobCounts(), min(query.limit, 1 << 30))
     if query.callerID == nil, query.contextID == nil, query.minimumAttempts == nil, query.createdFrom == nil,
       query.createdBefore == nil
@@ -80,7 +75,7 @@ package actor JobSurvey: NodeActor {
     -> [JobSummary]
   {
     let latest = time ?? ScheduleRun.latestTime(at: services.store.time.now.milliseconds / 1000)
-    return try await store().datedJobs(
+    return try await services.store.datedJobs(
       prefixes: schedules.map { "\($0)@" }, times: (Schedule.idSuffix(at: 0), Schedule.idSuffix(at: latest)),
       limit: min(max(limit, 1), ScheduleRun.maximumKept))
   }

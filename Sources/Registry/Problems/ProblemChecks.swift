@@ -105,7 +105,7 @@ package actor ProblemChecks: NodeActor {
         return Problem(.housekeepingFailing, subject: node.rawValue, cause: cause, remedy: remedy)
       }
       return Problem(
-        .retentionFailing, subject: local.abilities.shared == nil ? node.rawValue : "database", cause: cause,
+        .retentionFailing, subject: local.store.asShared == nil ? node.rawValue : "database", cause: cause,
         remedy: "\(remedy), and the store grows meanwhile")
     }
   }
@@ -132,7 +132,7 @@ package actor ProblemChecks: NodeActor {
 
   /// All nodes use one subject, so that an outage is one problem.
   private func databaseProblems() async -> [Problem] {
-    guard local.abilities.shared != nil, let cause = await services.store.unavailability() else { return [] }
+    guard local.store.asShared != nil, let cause = await services.store.unavailability() else { return [] }
     let remedy = "repair the PostgreSQL server or the network to it; nodes reconnect by themselves"
     return [Problem(.databaseUnavailable, subject: "database", cause: cause, remedy: remedy)]
   }
@@ -186,7 +186,7 @@ package actor ProblemChecks: NodeActor {
 
   package func watchDisk(of directory: String) async { await hosting.health.watchDisk(of: directory) }
 
-  package func spaceProblems() async -> [Problem] { await ownSpace().problems(isShared: local.abilities.shared != nil) }
+  package func spaceProblems() async -> [Problem] { await ownSpace().problems(isShared: local.store.asShared != nil) }
 
   /// This node's own faults, and the nodes and workers that fail the jobs of its queues.
   package var healthProblems: [Problem] {

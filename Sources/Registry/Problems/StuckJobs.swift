@@ -37,7 +37,7 @@ actor StuckJobs: NodeActor {
       for record in await runner.runningRecords { found[record.job.id] = watch(record, of: runner) }
     }
     var unread: [(id: JobID, runner: Runner)] = []
-    for queue in await local.queues.values where services.abilities.shared != nil {
+    for queue in await local.queues.values where services.store.asShared != nil {
       for (name, ids) in await queue.elsewhere {
         guard let runner = await local.runners[name] else { continue }
         for id in ids where found[id] == nil {

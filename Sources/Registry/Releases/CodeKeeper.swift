@@ -171,7 +171,7 @@ actor CodeKeeper: NodeActor {
       code.files.map { !copied.contains($0) } == true && builds[code.tree]?.task == nil
         && !uploading.contains { $0.release.code == code }
     }
-    guard services.abilities.embedded != nil, !missing.isEmpty, !exchange(&isCopying, with: true) else { return }
+    guard services.store.asEmbedded != nil, !missing.isEmpty, !exchange(&isCopying, with: true) else { return }
     services.tasks.start { await self.copy(missing) }
   }
 

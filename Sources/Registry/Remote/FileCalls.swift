@@ -30,7 +30,7 @@ extension LocalJobs {
     calls.serve(Calls.chunks) { names, id in try await jobs.files.chunks(names, ofSet: id) }
     calls.serve(Calls.fileState) { id, scope in
       // With a store for each node, only the read reveals that a job has lost its id to a duplicate.
-      let running = jobs.services.abilities.shared == nil ? nil : await jobs.files.runningRecord(id)
+      let running = jobs.services.store.asShared == nil ? nil : await jobs.files.runningRecord(id)
       let record = if let running { running } else { try await jobs.record(id) }
       try scope.check(record.job)
       return try await jobs.files.state(of: record)

@@ -25,7 +25,7 @@ package actor WorkKeeper: NodeActor {
   /// - Returns: the executors that are in use.
   package func freeze() async throws(RestartRefusal) -> Set<ExecutorName> {
     // With a shared store, a successor takes them within a lease.
-    if services.abilities.shared == nil, let held = await heldResults() { throw RestartRefusal(held) }
+    if services.store.asShared == nil, let held = await heldResults() { throw RestartRefusal(held) }
     await setPaused(true)
     let deadline = ContinuousClock.now + Self.patience
     while let obstacle = await obstacle() {
@@ -70,7 +70,7 @@ package actor WorkKeeper: NodeActor {
   /// Renews the leases, and writes what is only in memory. There is no way back from here.
   package func flush() async {
     await services.loop.withTimeout(.seconds(2)) { [worker] in await worker.renewLeases() }
-    await local.rates?.flush()
+    await local.rates.flush()
     await services.serviceKeeper.suspendOutput()
   }
 

@@ -179,13 +179,13 @@ actor SharedRouting: NodeActor, JobRouting {
 
   /// The store logs its own failures, and the lease's holder logs the owner's.
   private func recordRenewal(of lease: WorkLease) async -> Bool {
-    (try? await services.abilities.shared?.recordRenewal(of: lease)) == true
+    (try? await services.store.asShared?.recordRenewal(of: lease)) == true
   }
 
   func stop(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
     let stop: @Sendable (Peer) async throws -> Void = { try await $0.call(Calls.stop, (id, of: scope)) }
     do throws(SupervisorError) { return try await askHolder(of: id, within: nil, stop) } catch {
-      guard error.deniesHolding, let store = services.abilities.shared,
+      guard error.deniesHolding, let store = services.store.asShared,
         let row = try await mappingStoreErrors(await store.runningRow(id)), let named = row.node
       else { throw error }
       // A node of 0.4.0 does not notice that it lacks a job whose row names it. Its second denial is about this very row.

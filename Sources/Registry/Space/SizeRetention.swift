@@ -50,14 +50,13 @@ struct SizeRetention: NodeComponent {
   }
 
   private func dependencies(among ids: [JobID]) async throws -> [JobID] {
-    let elsewhere = services.abilities.embedded == nil ? [] : try await PeerNeeds(services).dependencies(among: ids)
+    let elsewhere = services.store.asEmbedded == nil ? [] : try await PeerNeeds(services).dependencies(among: ids)
     return try await elsewhere + store.dependencies(among: ids)
   }
 }
 
 extension LocalJobs {
   func neededJobs(among ids: [JobID]) async throws(SupervisorError) -> [JobID] {
-    guard let store = services.abilities.full else { return [] }
-    do throws(JobStoreError) { return try await store.dependencies(among: ids) } catch { throw .store(error) }
+    try await mappingStoreErrors(await services.store.dependencies(among: ids))
   }
 }

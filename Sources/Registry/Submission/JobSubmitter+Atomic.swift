@@ -11,7 +11,6 @@ extension JobSubmitter {
   ///
   /// That also holds across a crash, unless the jobs go to the embedded stores of several nodes.
   package func submitTogether(_ jobs: [Job], starts: Bool) async -> [SupervisorError?] {
-    guard let store = services.abilities.full else { return await submitInSteps(jobs, starts: starts) }
     let blocked = await blockedByCycle(jobs)
     guard blocked.isEmpty else {
       return jobs.map { blocked.contains($0.id) ? Self.cycleError : SupervisorError.refusedWithOthers }
@@ -21,7 +20,7 @@ extension JobSubmitter {
     try? await router.retrying { () async throws(SupervisorError) in
       errors = jobs.map { view.claim(of: $0.runner) == nil ? .runnerNotFound($0.runner) : nil }
       guard errors.allSatisfy({ $0 == nil }) else { return }
-      do throws(SupervisorError) { errors = try await write(jobs, starts: starts, store) } catch {
+      do throws(SupervisorError) { errors = try await write(jobs, starts: starts) } catch {
         errors = jobs.map { _ in error }
         return
       }
@@ -54,13 +53,11 @@ extension JobSubmitter {
   }
 
   /// - Returns: the error of each job that is at fault.
-  private func write(
-    _ jobs: [Job], starts: Bool, _ store: any AtomicJobStore
-  ) async throws(SupervisorError) -> [SupervisorError?] {
+  private func write(_ jobs: [Job], starts: Bool) async throws(SupervisorError) -> [SupervisorError?] {
     try services.lifecycle.requireOpen()
     var owners: [NodeName: [Int]] = [:]
     for (index, job) in jobs.enumerated() { owners[try router.owner(of: job.runner), default: []].append(index) }
-    let isShared = if case .shared = store.kind { true } else { false }
+    let isShared = services.store.asShared != nil
     if owners.count == 1, let owner = owners.keys.first {
       let errors = await send(jobs, starts ? .submitTogether : .createTogether, to: owner)
       // Whether or not a lost owner has written the jobs, their ids prevent a second copy.
@@ -70,7 +67,7 @@ extension JobSubmitter {
     let invalid = await validate(jobs, owners)
     guard invalid.allSatisfy({ $0 == nil }) else { return invalid }
     switch try await AtomicSubmission(
-      callers: local.callers, uniqueKeys: local.uniqueKeys, loop: local.loop, store: store, starts: starts,
+      callers: local.callers, uniqueKeys: local.uniqueKeys, loop: local.loop, store: services.store, starts: starts,
       generations: nil
     ).write(jobs) {
     case .refused(let errors): return errors

@@ -41,7 +41,7 @@ extension JobSubmitter {
   /// Looks up the dependencies of the unfinished jobs among `ids`. Returns what was found by the deadline.
   /// A shared store may be far away, so it also returns those of the jobs that they wait for.
   private func predecessors(of ids: [JobID], until deadline: ContinuousClock.Instant) async -> [JobID: [JobID]] {
-    if let store = services.abilities.shared {
+    if let store = services.store.asShared {
       let found = await services.loop.withTimeout(max(.zero, deadline - .now)) { [services] () -> [JobID: [JobID]] in
         do throws(JobStoreError) {
           return try await store.dependencies(startingAt: ids, limit: Self.maximumLookups)

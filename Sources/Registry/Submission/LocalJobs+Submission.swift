@@ -73,7 +73,7 @@ extension LocalJobs {
       }
     }
     // A shared store may be far away, so the next batch does not wait for the commit of the last.
-    if jobs.count > Self.batchJobs, services.abilities.shared != nil {
+    if jobs.count > Self.batchJobs, services.store.asShared != nil {
       return await BatchTurn.failures(of: Array(jobs.indices), on: services.loop, yieldingEvery: Self.batchJobs, write)
     }
     var errors: [SupervisorError?] = []
@@ -140,9 +140,6 @@ extension LocalJobs {
   }
 
   private func writeTogether(_ jobs: [Job], starts: Bool) async throws(SupervisorError) -> [SupervisorError?] {
-    guard let store = services.abilities.full else {
-      throw .nodeUnavailable(node, "its store cannot write several jobs in one transaction")
-    }
     var (runners, generations): ([RunnerName: Runner], [RunnerName: UInt64]) = ([:], [:])
     func endWrites() { for runner in runners.values { runner.assumeIsolated { $0.endWrite() } } }
     defer { endWrites() }
@@ -154,7 +151,7 @@ extension LocalJobs {
       generations[job.runner] = await runner.queue.generation
     }
     let submission = AtomicSubmission(
-      callers: local.callers, uniqueKeys: local.uniqueKeys, loop: local.loop, store: store, starts: starts,
+      callers: local.callers, uniqueKeys: local.uniqueKeys, loop: local.loop, store: services.store, starts: starts,
       generations: generations)
     switch try await submission.write(jobs) {
     case .refused(let errors): return errors

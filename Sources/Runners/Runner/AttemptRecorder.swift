@@ -3,11 +3,11 @@ import Logging
 
 /// Writes the starts and ends of attempts to the store, and counts and logs them.
 final class AttemptRecorder: Sendable {
-  private let store: StoreAbilities
+  private let store: any FullJobStore
   private let measurements: JobMeasurements
   private let logger: Logger
 
-  init(store: StoreAbilities, measurements: JobMeasurements, logger: Logger) {
+  init(store: any FullJobStore, measurements: JobMeasurements, logger: Logger) {
     self.store = store
     self.measurements = measurements
     self.logger = logger

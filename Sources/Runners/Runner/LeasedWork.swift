@@ -3,7 +3,7 @@ import EventLoop
 /// The owner's side of one attempt that a peer or remote worker executes: adds the clock and the store to `LeaseHold`.
 package actor LeasedWork {
   private nonisolated let loop: EventLoop
-  private let store: StoreAbilities
+  private let store: any FullJobStore
   private let maxOutputBytes: Int
   package nonisolated let lease: JobLease
   private let job: JobID
@@ -36,7 +36,7 @@ package actor LeasedWork {
 
   init(
     _ lease: JobLease, of job: JobID, attempt: Int, timeLeft: Duration? = nil, isResumed: Bool = false,
-    store: StoreAbilities, maxOutputBytes: Int, copy: UploadCopy? = nil, on loop: EventLoop
+    store: any FullJobStore, maxOutputBytes: Int, copy: UploadCopy? = nil, on loop: EventLoop
   ) {
     (self.copy, self.isResumed) = (copy, isResumed)
     self.lease = lease
@@ -45,7 +45,7 @@ package actor LeasedWork {
     self.loop = loop
     self.job = job
     self.attempt = attempt
-    hold = LeaseHold(lease, at: .now, timeLeft: timeLeft, isResumed: isResumed, isShared: store.shared != nil)
+    hold = LeaseHold(lease, at: .now, timeLeft: timeLeft, isResumed: isResumed, isShared: store.asShared != nil)
     changes = Waiters(on: loop)
     outputSignal = ChangeSignal(on: loop)
   }
@@ -72,7 +72,7 @@ package actor LeasedWork {
   /// Tries once to keep other nodes from renewing the lease, and pauses after a failure.
   private func revoke() async {
     do throws(JobStoreError) {
-      let renewals = try await store.shared?.revoke(lease, of: job, known: hold.recorded)
+      let renewals = try await store.asShared?.revoke(lease, of: job, known: hold.recorded)
       if let renewals { note(renewals) } else { end(.detached) }
     } catch {
       // The store logs its outage.
@@ -129,7 +129,7 @@ package actor LeasedWork {
   // MARK: The worker
 
   package func renew(_ lease: WorkLease) async -> RenewalState {
-    if store.shared != nil, await store.jobs.unavailability() != nil { hold.postponeTimeout(at: .now) }
+    if store.asShared != nil, await store.unavailability() != nil { hold.postponeTimeout(at: .now) }
     return hold.renew(lease.number, at: .now)
   }
 
@@ -146,10 +146,10 @@ package actor LeasedWork {
     notePiece(piece.number)
     // The setting is per stream, and there are two: stdout and stderr.
     let replacement = output.replacement(for: piece, limit: 2 * maxOutputBytes)
-    try await mappingStoreErrors(await store.jobs.keep(replacement ?? [piece], of: lease.job, attempt: attempt))
+    try await mappingStoreErrors(await store.keep(replacement ?? [piece], of: lease.job, attempt: attempt))
     outputSignal.signal()
     // The job may have been offered to its next owner without this piece.
-    if isDetached, store.embedded != nil { return nil }
+    if isDetached, store.asEmbedded != nil { return nil }
     copy?.pass(piece)
     if stage >= .abandoned { finishCopy() }
     return replacement == nil
@@ -161,7 +161,7 @@ package actor LeasedWork {
   }
 
   private func countStoredPieces(of id: JobID) async throws(JobStoreError) {
-    guard !nextPiece.coversStore, let store = store.full else { return }
+    guard !nextPiece.coversStore else { return }
     if case .pieces(let stored) = try await store.storedOutput(of: store.record(id), attempt: attempt) {
       for outline in stored { notePiece(outline.piece.number) }
     }

@@ -15,7 +15,7 @@ final class LocalSource: WorkSource {
 
   func expectedPayload() async -> String? {
     // An embedded store loads the record for the start anyway. Any other would need a further query.
-    guard case .embedded = runner.abilities else { return nil }
+    guard case .embedded = runner.store.kind else { return nil }
     return try? await runner.store.record(ticket.id).job.payload
   }
 

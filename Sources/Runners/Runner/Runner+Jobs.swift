@@ -73,7 +73,7 @@ extension Runner {
     let job = last.job
     let record = try await uniqueKeys.unlessDuplicate(job, isRetry: true) { () async throws(SupervisorError) in
       try await mappingFencedError(
-        await abilities.transition(
+        await store.transition(
           id, .retry(at: .now, generation: generation), ending: EndDetails(raising: job, toTimeout: timeout)))
     }
     await dependencies.noteChanged(id)
@@ -162,7 +162,7 @@ extension Runner {
     let step = JobTransition.finish(.failed, .error(reason), nil, at: .now)
     let ending = EndDetails(stopCause)
     do throws(SupervisorError) {
-      let record = try await mappingStoreErrors(await abilities.transition(id, step, ending: ending))
+      let record = try await mappingStoreErrors(await store.transition(id, step, ending: ending))
       ends.logEnd(of: record, stopCause, reason: reason)
       await queue.withdrawBlocked(record)
       await execution.detours.forget(id, in: queue)

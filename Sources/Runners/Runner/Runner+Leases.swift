@@ -83,7 +83,7 @@ extension Runner {
     let work = LeasedWork(
       lease, of: ticket.id, attempt: record.attempt,
       timeLeft: record.job.timeoutSeconds > 0 && lease.holder == nil ? timeLeft : nil, isResumed: isResumed,
-      store: abilities, maxOutputBytes: execution.settings.maxOutputBytes,
+      store: store, maxOutputBytes: execution.settings.maxOutputBytes,
       copy: UploadCopy(to: execution.settings.outputSink, of: record), on: loop)
     running[ticket.id]?.site = .leased(work)
     if let holder = lease.holder { events.send(.leased(work, to: holder)) }

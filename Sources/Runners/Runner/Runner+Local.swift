@@ -71,7 +71,7 @@ extension Runner {
     if await gate.isTrial(id, of: queue) { onExec = { [gate, queue] in gate.assumeIsolated { $0.started(queue, id) } } }
     var assignment = Assignment(start.job, timeoutSeconds: timeoutSeconds(of: start.job), onExec: onExec)
     assignment.attempt = start.record.attempt
-    if let limit = execution.maxResultBytes, abilities.full != nil { assignment.maxResultBytes = limit }
+    if let limit = execution.maxResultBytes { assignment.maxResultBytes = limit }
     return assignment
   }
 

@@ -16,11 +16,11 @@ extension Runner {
     let id = record.job.id
     guard !isSuperseded(id) else { return }
     while true {
-      while abilities.shared != nil, await store.unavailability() != nil {
+      while store.asShared != nil, await store.unavailability() != nil {
         guard await pauseForStore(id) else { return }
       }
       do throws(JobStoreError) { return try await store.keep(pieces, of: id, attempt: record.attempt) } catch {
-        if abilities.shared != nil, await store.unavailability() != nil { continue }
+        if store.asShared != nil, await store.unavailability() != nil { continue }
         return logger.warning("cannot store a job's output", metadata: ["job": "\(id)", "reason": "\(error)"])
       }
     }

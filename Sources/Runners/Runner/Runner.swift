@@ -24,8 +24,7 @@ public actor Runner: QueueConsumer {
     overrides[name].isPaused || lifecycle.isPausedForMove || lifecycle.isPausedForRestart || lifecycle.phase == .leaving
   }
 
-  nonisolated let store: any JobStore
-  nonisolated let abilities: StoreAbilities
+  nonisolated let store: any FullJobStore
   nonisolated let execution: NodeExecution
   package nonisolated let held: HeldJobs
   nonisolated let gate: StartGate
@@ -65,7 +64,7 @@ public actor Runner: QueueConsumer {
   package nonisolated let processSignal: ChangeSignal
 
   init(
-    _ settings: RunnerSettings, queue: JobQueue, isStopped: Bool, epoch: UInt64, store: StoreAbilities,
+    _ settings: RunnerSettings, queue: JobQueue, isStopped: Bool, epoch: UInt64, store: any FullJobStore,
     execution: NodeExecution, held: HeldJobs, gate: StartGate, dependencies: JobDependencies, ends: JobEndRecorder,
     uniqueKeys: UniqueKeys, callers: CallerLimits, overrides: RunnerDirectory, events: RunnerEvents,
     lifecycle: NodeLifecycle, measurements: JobMeasurements, tasks: BackgroundTasks, loop: EventLoop, logger: Logger
@@ -73,8 +72,7 @@ public actor Runner: QueueConsumer {
     name = settings.name
     currentSettings = Mutex(settings)
     self.queue = queue
-    self.store = store.jobs
-    abilities = store
+    self.store = store
     self.execution = execution
     self.held = held
     self.gate = gate

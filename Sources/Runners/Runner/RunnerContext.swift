@@ -6,8 +6,7 @@ public final class RunnerContext: Sendable {
   /// The event loop on which the runners execute.
   public let loop: EventLoop
   /// The job store, embedded or shared.
-  public let store: any JobStore
-  package let abilities: StoreAbilities
+  package let store: any FullJobStore
   /// The executors available on this node.
   public let executors: Executors
   /// The node-wide job settings.
@@ -32,7 +31,7 @@ public final class RunnerContext: Sendable {
   let uniqueKeys: UniqueKeys
   let ends: JobEndRecorder
   let failingJobs = FailingJobs()
-  package let rates: RateLedger?
+  package let rates: RateLedger
   /// Decides which queues may start jobs and which are on hold.
   package let gate: StartGate
   package let measurements = JobMeasurements()
@@ -41,30 +40,14 @@ public final class RunnerContext: Sendable {
   package let execution: NodeExecution
   package let events = RunnerEvents()
 
-  /// Creates the context for the store of another package, and with it the state that a node's runners share.
+  /// Creates the state that a node's runners share.
   /// - Parameter groups: the control groups for jobs; `nil` if the node cannot create any.
-  public convenience init(
-    loop: EventLoop, store: any JobStore, executors: Executors, settings: JobSettings, processes: ProcessGuard,
-    launcher: Launcher, groups: ControlGroups? = nil, workspaces: Workspaces, logger: Logger,
-    overrides: RunnerDirectory = RunnerDirectory(), schedules: ScheduleDirectory = ScheduleDirectory(),
-    labels: LabelDirectory = LabelDirectory()
-  ) {
-    self.init(
-      loop: loop, abilities: .external(store), executors: executors, settings: settings, processes: processes,
-      launcher: launcher, groups: groups, workspaces: workspaces, logger: logger, overrides: overrides,
-      schedules: schedules, labels: labels)
-    logger.warning(
-      "an external job store has no files, job counts, large logs, durable rate limits or crash-safe batches")
-  }
-
   package init(
-    loop: EventLoop, abilities: StoreAbilities, executors: Executors, settings: JobSettings, processes: ProcessGuard,
+    loop: EventLoop, store: any FullJobStore, executors: Executors, settings: JobSettings, processes: ProcessGuard,
     launcher: Launcher, groups: ControlGroups? = nil, workspaces: Workspaces, logger: Logger,
     overrides: RunnerDirectory = RunnerDirectory(), schedules: ScheduleDirectory = ScheduleDirectory(),
     labels: LabelDirectory = LabelDirectory()
   ) {
-    let store = abilities.jobs
-    self.abilities = abilities
     self.loop = loop
     self.store = store
     self.executors = executors
@@ -87,9 +70,9 @@ public final class RunnerContext: Sendable {
       engine, executors: executors, processes: processes, settings: settings, tasks: tasks, on: loop, logger: logger)
     dependencies = JobDependencies(loop: loop)
     ends = JobEndRecorder(
-      node: settings.node, store: abilities, dependencies: dependencies, measurements: measurements, logger: logger
+      node: settings.node, store: store, dependencies: dependencies, measurements: measurements, logger: logger
     ) { [failingJobs] in failingJobs.noteEnd(of: $0, $1, at: .now) }
-    rates = abilities.full.map { RateLedger(store: $0, tasks: tasks, loop: loop, logger: logger) }
+    rates = RateLedger(store: store, tasks: tasks, loop: loop, logger: logger)
     gate = StartGate(loop: loop, logger: logger)
   }
 

@@ -31,7 +31,7 @@ struct RunnerHostingTests {
     }
     let registry = RunnerRegistry(
       context: RunnerContext(
-        loop: loop, abilities: .embedded(store), executors: try Executors([]),
+        loop: loop, store: store, executors: try Executors([]),
         settings: JobSettings(node: NodeName(trusted: "n1"), instance: store.instance),
         processes: ProcessGuard(loop: loop, command: nil, logger: .silent), launcher: try Launcher(),
         workspaces: try Workspaces(at: "\(directory.path)/work", loop: loop, logger: .silent), logger: .silent),

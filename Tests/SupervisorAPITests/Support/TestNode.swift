@@ -86,7 +86,7 @@ struct TestNode {
     settings.baseEnvironment["HOME"] = directory.path
     let registry = RunnerRegistry(
       context: RunnerContext(
-        loop: loop, abilities: .embedded(store), executors: try Executors(options.executors), settings: settings,
+        loop: loop, store: store, executors: try Executors(options.executors), settings: settings,
         processes: ProcessGuard(loop: loop, command: nil, logger: .silent), launcher: try Launcher(),
         workspaces: try Workspaces(at: options.work ?? "\(directory.path)/work", loop: loop, logger: .silent),
         logger: .silent),

@@ -14,7 +14,7 @@ import Testing
     try await withContext { context, _ in
       let (work, answer) = (
         LeasedWork(
-          granted, of: JobID(trusted: "j"), attempt: 1, store: context.abilities, maxOutputBytes: 1 << 20,
+          granted, of: JobID(trusted: "j"), attempt: 1, store: context.store, maxOutputBytes: 1 << 20,
           on: context.loop),
         Promise<Bool>(on: context.loop)
       )
@@ -30,7 +30,7 @@ import Testing
   @Test func `a piece of output that is sent again counts once against the limit`() async throws {
     try await withContext { context, _ in
       let work = LeasedWork(
-        granted, of: JobID(trusted: "j"), attempt: 1, store: context.abilities, maxOutputBytes: 1 << 20,
+        granted, of: JobID(trusted: "j"), attempt: 1, store: context.store, maxOutputBytes: 1 << 20,
         on: context.loop)
       let output = JobOutput(stdout: [UInt8](repeating: 0, count: 1 << 20))
       for (number, expected) in [(0, true), (0, true), (1, true), (2, false)] {

@@ -18,7 +18,7 @@ func withContext(
     let store = ScriptedStore(on: loop)
     let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
     let context = RunnerContext(
-      loop: loop, abilities: .shared(store), executors: try Executors(),
+      loop: loop, store: store, executors: try Executors(),
       settings: JobSettings(node: NodeName(trusted: "n"), instance: "i"),
       processes: ProcessGuard(loop: loop, command: nil, logger: logger), launcher: try launcher ?? Launcher(),
       workspaces: try Workspaces(at: scratch.path, loop: loop, logger: logger), logger: logger)

@@ -121,7 +121,7 @@ struct CrashRecovery {
       return
     }
     let record = try await mappingStoreErrors(
-      await local.abilities.transition(started.job.id, verdict.step, ending: EndDetails(verdict.cause)))
+      await local.store.transition(started.job.id, verdict.step, ending: EndDetails(verdict.cause)))
     if case .error(let reason)? = record.result { local.ends.logEnd(of: record, .lost, reason: reason) }
   }
 }

@@ -30,11 +30,11 @@ struct DetachedJobs: NodeComponent {
     let record = try await store.record(id)
     guard await contains(record) else { return nil }
     var pieces: [AttemptPiece] = [.placeholder(for: record)]
-    if try await services.abilities.embedded?.needsPages(id) != true {
+    if try await services.store.asEmbedded?.needsPages(id) != true {
       pieces = try await store.pieces(of: id, atMost: .max)
     }
     let histories = try await store.histories([id])
-    let artifacts = try await services.abilities.full?.artifacts(of: id, attempt: record.attempt)
+    let artifacts = try await services.store.artifacts(of: id, attempt: record.attempt)
     let now = store.time.now
     return LeasedOffer(
       transfer: .random(), record: record, history: histories[0] ?? "", pieces: pieces, artifacts: artifacts,

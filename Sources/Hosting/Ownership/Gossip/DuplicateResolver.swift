@@ -148,7 +148,7 @@ package actor DuplicateResolver: NodeActor {
   }
 
   private func artifacts(of record: JobRecord) async throws(JobStoreError) -> String? {
-    try await services.abilities.full?.artifacts(of: record)
+    try await services.store.artifacts(of: record)
   }
 
   private func find(_ id: JobID) async throws(JobStoreError) -> JobRecord? {

@@ -44,7 +44,7 @@ struct FormerOwners: NodeComponent {
   private func ratedStarts(of queues: [QueueName], after last: RatedStart.ID?) async throws(SupervisorError)
     -> [RatedStart]
   {
-    guard let store = local.rates?.store else { return [] }
+    let store = local.rates.store
     guard services.lifecycle.hasHungDisk else {
       return try await mappingStoreErrors(await store.ratedStarts(of: queues, after: last))
     }
@@ -114,7 +114,7 @@ struct FormerOwners: NodeComponent {
       }
       let now = services.store.time.now
       let starts = page.starts.map { $0.rebased(from: page.now, to: now) }
-      if !starts.isEmpty { try await mappingStoreErrors(await local.rates?.store.keep(starts, refunding: [])) }
+      if !starts.isEmpty { try await mappingStoreErrors(await local.rates.store.keep(starts, refunding: [])) }
       guard let next = starts.continuation else { return (page.runners, last != nil || !starts.isEmpty) }
       last = next
     }

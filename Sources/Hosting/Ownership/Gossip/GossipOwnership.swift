@@ -19,7 +19,7 @@ package final class GossipOwnership: NodeComponent, RunnerOwnership {
     self.services = services
     self.store = store
     staged = StagedJobs(store, on: services.loop)
-    let nameStore = services.abilities.embedded
+    let nameStore = services.store.asEmbedded
     names = NameReservations(services, nameStore, staged)
     duplicates = DuplicateJobs(services, nameStore, names)
     giver = JobGiver(services, store, staged, names)
@@ -73,7 +73,7 @@ package final class GossipOwnership: NodeComponent, RunnerOwnership {
 
   package func handOver() async { await giver.handOver() }
 
-  package func abandonWrites() async { await services.abilities.embedded?.abandonWrites() }
+  package func abandonWrites() async { await services.store.asEmbedded?.abandonWrites() }
 
   package func close() async {
     await receiver.close()
@@ -101,7 +101,7 @@ package final class GossipOwnership: NodeComponent, RunnerOwnership {
     // A runner in its first epoch has had no other owner.
     let queues = Array(Set(entries.filter { $0.epoch > 1 }.map(\.queue)))
     let givers = try await formerOwners.survey(queues, releasedBy: former)
-    let starts = try await mappingStoreErrors(await local.rates?.starts(of: queues)) ?? [:]
+    let starts = try await mappingStoreErrors(await local.rates.starts(of: queues))
     // Skip runners that another node claimed first.
     let entries = entries.filter { $0.epoch >= view.ownership.nextEpoch($0.name) }
     // A runner may still be hosted here under an older epoch: it went to another node and is coming back before this

@@ -231,7 +231,7 @@ package actor JobGiver: NodeActor {
     // Save the runner first: after a crash in between, recovery would fail a waiting job whose runner is unknown.
     if released[job.runner] == nil { try await mappingStoreErrors(await store.save(entry)) }
     let record = try await mappingStoreErrors(
-      await local.abilities.transition(job.id, .retry(at: .now), ending: EndDetails(raising: job, toTimeout: timeout)))
+      await local.store.transition(job.id, .retry(at: .now), ending: EndDetails(raising: job, toTimeout: timeout)))
     await local.waitForAcquisition(of: job.runner)
     if let runner = await local.runners[job.runner] { return await runner.enqueue(record) }
     if released[job.runner] == nil { await begin(ReleasedRunner(entry: entry)) } else { changed(job.runner) }
@@ -425,7 +425,7 @@ package actor JobGiver: NodeActor {
     guard records.contains(where: { $0.attempt > 0 }) else { return [] }
     var pieces: [[AttemptPiece]] = []
     for record in records {
-      if record.attempt > 0, let store = services.abilities.embedded,
+      if record.attempt > 0, let store = services.store.asEmbedded,
         (try? await store.needsPages(record.job.id)) != false
       {
         pieces.append([.placeholder(for: record)])

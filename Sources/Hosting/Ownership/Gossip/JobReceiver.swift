@@ -251,7 +251,7 @@ actor JobReceiver: NodeActor {
         let page = try await peers.ask(job.giver, "the output of job \(id)") {
           try await $0.call(Calls.outputPage, (of: id, from: place))
         }
-        if let store = services.abilities.embedded {
+        if let store = services.store.asEmbedded {
           try await mappingStoreErrors(await store.stage(page.pieces, of: job.transfer))
         } else {
           jobs[index].pieces += page.pieces

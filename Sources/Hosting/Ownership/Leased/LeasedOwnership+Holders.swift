@@ -26,7 +26,7 @@ extension LeasedOwnership {
   /// - Returns: `false` if the check has to be repeated.
   @discardableResult
   func checkHolders() async -> Bool {
-    guard mayHoldJobs, let store = services.abilities.shared else { return false }
+    guard mayHoldJobs, let store = services.store.asShared else { return false }
     do throws(JobStoreError) {
       var unheld: [RunningRow] = []
       var unrecorded: [JobID: JobRecord] = [:]

@@ -295,7 +295,7 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
     let names = hosted.map(\.name).sorted()
     // Stop starting jobs here before another node can start them.
     await local.setOpen(names, false)
-    await local.rates?.flush()
+    await local.rates.flush()
     do throws(JobStoreError) { try await shared.release(names) } catch {
       await local.setOpen(names, true)
       return services.logger.warning(
@@ -324,7 +324,7 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
 
   package func adopt(ended lease: WorkLease) async throws(SupervisorError) {
     let silent = view.silentLeases.sessions
-    guard !silent.isEmpty, mayHoldJobs, let store = services.abilities.shared,
+    guard !silent.isEmpty, mayHoldJobs, let store = services.store.asShared,
       let record = try await mappingStoreErrors(await store.adopt(ended: lease, from: silent))
     else { return }
     // If the runner has just left, `checkHolders` finds the job.

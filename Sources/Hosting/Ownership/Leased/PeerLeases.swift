@@ -107,7 +107,7 @@ package actor PeerLeases: NodeActor {
     view.silentLeases = SilentLeases(leases, forfeiting: forfeiting, me: node, at: .now)
     for lease in forfeiting {
       do throws(JobStoreError) {
-        guard let count = try await services.abilities.shared?.releaseRunners(of: lease), count > 0 else { continue }
+        guard let count = try await services.store.asShared?.releaseRunners(of: lease), count > 0 else { continue }
         services.logger.notice(
           "a node does not renew its lease; its runners move, and its own jobs wait for the lease",
           metadata: ["node": "\(lease.node)", "runners": "\(count)"])

@@ -1,0 +1,45 @@
+/// All that a node needs from either kind of store.
+package protocol FullJobStore: AtomicJobStore, JobSurveyStore, PagedOutputStore, RatedStartStore, FileStore, SizedStore
+{
+  /// For the code that wires a node. All other code calls the store without asking what it is.
+  var kind: StoreKind { get }
+
+  /// Like `JobStore.transition`, and records `ending` with the step's event.
+  func transition(
+    _ id: JobID, _ step: JobTransition, ending: EndDetails?, accepted: (@Sendable () -> Void)?
+  ) async throws(JobStoreError) -> JobRecord
+}
+
+/// All that a node needs from a store of its own. `ClusterStore` is the counterpart for a shared one.
+package protocol FullEmbeddedStore: FullJobStore, FinishedJobStore, JobNameStore, OutputStagingStore, WebhookOutbox {
+  /// Stops retrying writes that fail, so that the node can shut down. The next start recovers their jobs.
+  func abandonWrites() async
+  /// Makes retention keep the jobs that these stores need.
+  func spareJobs(neededBy peers: any PeerStores) async
+}
+
+/// Whether a store belongs to one node or to the whole cluster, with the operations of that kind.
+package enum StoreKind: Sendable {
+  case embedded(any FullEmbeddedStore)
+  case shared(any ClusterStore)
+}
+
+extension FullEmbeddedStore {
+  package var kind: StoreKind { .embedded(self) }
+}
+
+extension ClusterStore {
+  package var kind: StoreKind { .shared(self) }
+}
+
+extension FullJobStore {
+  package var asEmbedded: (any FullEmbeddedStore)? { if case .embedded(let store) = kind { store } else { nil } }
+  package var asShared: (any ClusterStore)? { if case .shared(let store) = kind { store } else { nil } }
+
+  /// Applies a step that ends a job or an attempt.
+  package func transition(_ id: JobID, _ step: JobTransition, ending: EndDetails?) async throws(JobStoreError)
+    -> JobRecord
+  {
+    try await transition(id, step, ending: ending, accepted: nil)
+  }
+}
