@@ -67,8 +67,7 @@ package protocol CatalogHost: Actor {
   nonisolated func checkRefusal(of job: Job, queue: QueueName, overrides: RunnerOverrides) -> String?
   nonisolated func shedsExecutors(of name: RunnerName, queue: QueueName) -> Bool
   func exemptExecutors() async -> ExemptExecutors?
-  func require(_ feature: ClusterFeature, for subject: String?) async throws(SupervisorError)
-  func requireSupport(for schedule: Schedule) async throws(SupervisorError)
+  nonisolated func requireJoined() throws(SupervisorError)
   func register(_ name: RunnerName, queue: QueueName, overrides: RunnerOverrides) async throws(SupervisorError)
   func remove(_ name: RunnerName) async throws(SupervisorError)
   func changeDeployment(of name: RunnerName, _ edit: @Sendable (inout Deployment) throws(JSONRPCError) -> Void)

@@ -82,7 +82,6 @@ package actor HealthGossip: NodeActor {
 
   /// Has all members check their health now, before queues are moved.
   package func survey() async {
-    guard view.ownership.allPresentSupport(.health) else { return }
     _ = await view.ownership.peers.concurrentMap { peer in
       try? await self.peers.ask(peer, within: .seconds(1), "its health") { try await $0.call(Calls.checkHealth) }
     }
@@ -94,7 +93,7 @@ package actor HealthGossip: NodeActor {
     guard let cluster = view.cluster else { return }
     let subject = Self.subject(node.member)
     let known = await cluster.record(subject)
-    if NodeHealth(known) != own, view.ownership.allPresentSupport(.health) {
+    if NodeHealth(known) != own {
       let version = max(GossipNode.date, (known?.version ?? 0) + 1)
       await cluster.announce([
         Record(kind: subject.kind, name: subject.name, version: version, author: node.member, body: own.body)
@@ -103,11 +102,10 @@ package actor HealthGossip: NodeActor {
     await read()
   }
 
-  /// Updates the view. Health counts only once all members know of it, or they would disagree on who adopts a runner.
+  /// Updates the view.
   package func read() async {
     guard let cluster = view.cluster else { return }
-    var impaired = await cluster.memberRecords(of: .health).mapValues { NodeHealth($0) }.filter { $1.grade != .healthy }
-    if !impaired.isEmpty, !view.ownership.allPresentSupport(.health) { impaired = [:] }
+    let impaired = await cluster.memberRecords(of: .health).mapValues { NodeHealth($0) }.filter { $1.grade != .healthy }
     guard impaired != view.ownership.impaired else { return }
     view.setImpaired(impaired)
     reconciliation.request()

@@ -27,17 +27,15 @@ struct HolderCalls: NodeComponent, LeaseRecipient {
     }
   }
 
-  /// Uses the oldest call that can carry the report.
   func end(_ lease: WorkLease, with report: AttemptReport) async throws(SupervisorError) {
-    try await askHolder(of: lease) { [view] holder in
+    try await askHolder(of: lease) { holder in
       switch report.end {
       case .released: try await holder.call(Calls.giveBack, lease)
-      case .expired:
-        if view.ownership.supports(.workerTracking, holder.name) { try await holder.call(Calls.reportLoss, lease) }
+      case .expired: try await holder.call(Calls.reportLoss, lease)
       case .finished(let outcome)
       where report.usage == nil && report.output == nil && report.advice == nil && report.startFault == nil:
         try await holder.call(Calls.finish, (lease, outcome))
-      default: _ = try await holder.report(report, of: lease, in: view)
+      default: _ = try await holder.report(report, of: lease)
       }
     }
   }

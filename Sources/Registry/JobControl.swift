@@ -31,9 +31,6 @@ package actor JobControl: NodeActor {
     if target == .run { try await runControl.start(id, of: scope) }
   }
 
-  /// Whether every live member can raise a timeout. Any version enforces the stored one, so others may return later.
-  package nonisolated var raisesTimeouts: Bool { view.ownership.allPresentSupport(.retryTimeout) }
-
   /// Queues an ended job for another attempt.
   /// - Parameter timeout: replaces the job's timeout, unless its own is longer.
   /// - Parameter isPlanned: whether `ChangePlanner` has just checked that none of its clean-ups is running.
@@ -41,9 +38,6 @@ package actor JobControl: NodeActor {
     async throws(SupervisorError)
   {
     try services.lifecycle.requireOpen()
-    if timeout != nil, !raisesTimeouts {
-      throw .nodeUnavailable(nil, "a retry with a timeout needs 0.4.0 or later on every member; upgrade them first")
-    }
     // If the lookup fails, the retry reports why.
     if !isPlanned, let record = try? await routing.details(id, of: scope).record,
       let error = try await runControl.refusalsDuringCleanUp(of: [record], scope)[id]

@@ -12,14 +12,12 @@ extension JobLists {
     -> Set<JobID>
   {
     guard !ids.isEmpty else { return [] }
-    let members = view.ownership.members
-    let capable = stores.filter { members[$0.member]?.supports(.activityReports) != false }
-    let answers = await router.askAll(capable) { try await $0.call(Calls.executionSites, ids) }
+    let answers = await router.askAll(stores) { try await $0.call(Calls.executionSites, ids) }
     var sites: [JobID: String] = [:]
     for answer in answers.values {
       for case (let id, let site?) in zip(ids, answer) { sites[id] = site }
     }
-    // The rest are on older nodes, or were moved or deleted meanwhile.
+    // The rest were moved or deleted meanwhile.
     let rest = ids.filter { sites[$0] == nil }
     let found = try await rest.concurrentMapUntilFailure(atOnce: 64) { (id) async throws(SupervisorError) -> String? in
       do throws(SupervisorError) { return try await self.routing.details(id, of: .all).history.executionSite } catch {
@@ -44,7 +42,7 @@ extension JobLists {
 
   /// Waits for the jobs that are between two stores, and returns the nodes at which some may not have arrived.
   func awaitArrivals(of runner: RunnerName?) async -> [NodeName] {
-    let late = await router.askAll(view.ownership.present(with: .arrivals)) {
+    let late = await router.askAll(view.ownership.present) {
       try await $0.call(Calls.awaitArrivals, runner) ? nil : $0.name
     }
     return late.values.compactMap(\.self) + late.unreachable

@@ -59,20 +59,14 @@ package actor JobLists: NodeActor {
   private func accountingForMoves(_ start: JobListCursor, _ query: JobQuery, at members: [NodeName]) async
     -> JobListCursor
   {
-    guard let time = start.time, start.isFromOldNode || start.listedCount > 0 else { return start }
-    var ties = start.isFromOldNode ? JobQuery() : query
+    guard let time = start.time, start.listedCount > 0 else { return start }
+    var ties = query
     (ties.createdFrom, ties.createdBefore) = (time, Timestamp(milliseconds: time.milliseconds + 1))
     (ties.cursor, ties.parts, ties.limit, ties.maximumBytes) = (nil, [], start.listedCount + 2, 4 << 20)
     let pages = await members.concurrentMap { [ties] node in
       try? await self.router.ask(node, within: .seconds(2), "jobs") { try await $0.call(Calls.query, ties) }
     }
     var cursor = start
-    if start.isFromOldNode {
-      // Such a cursor does not name its last job, which can be recognised only if it is alone in its millisecond.
-      let found = zip(members, pages).flatMap { node, page in (page?.jobs ?? []).map { (node: node, record: $0) } }
-      guard found.count == 1, !start.hasBegunMillisecond(at: found[0].node) else { return start }
-      cursor.setListed(only: found[0].record)
-    }
     for case (let node, let page?) in zip(members, pages) { cursor.rewind(node, in: page) }
     return cursor
   }

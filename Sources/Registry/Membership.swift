@@ -93,24 +93,6 @@ package actor Membership: NodeActor {
     }
   }
 
-  /// Call this before storing something that members without `feature` would misread. It throws while there are
-  /// such members, and otherwise keeps them from joining again.
-  /// - Parameter subject: names the use in the error, instead of the feature's own description.
-  package func require(_ feature: ClusterFeature, for subject: String? = nil) async throws(SupervisorError) {
-    if services.lifecycle.phase == .joining, router.isClustered { throw .joining }
-    let older: [Member]
-    do throws(RecordsUnwritable) { older = try await view.cluster?.require(feature) ?? [] } catch {
-      throw .store(.unavailable("cannot write to disk: \(error.reason)"))
-    }
-    if older.isEmpty { return }
-    let names = older.map { "\($0.name) (\($0.profile.version))" }.joined(separator: ", ")
-    let shortcut = older.allSatisfy(\.isPresent) ? "" : " (`cluster forget --gone` forgets all that are down)"
-    throw .nodeUnavailable(
-      nil,
-      "\(subject ?? feature.description) is not supported by \(names); upgrade or forget these members first\(shortcut)"
-    )
-  }
-
   /// The oldest release that may use this node's data. Without a cluster, nothing records which features were used.
   package var oldestRelease: String {
     get async {

@@ -107,11 +107,6 @@ extension RunnerRegistry: CatalogHost {
   /// The clock of all schedules, in seconds since 1970: the database's with a shared store.
   package nonisolated var scheduleTime: Int64 { context.store.time.now.milliseconds / 1000 }
 
-  /// Throws if a member could not read a schedule. Otherwise no such member can join from now on.
-  package func requireSupport(for schedule: Schedule) async throws(SupervisorError) {
-    for feature in schedule.features { try await require(feature) }
-  }
-
   /// Returns the firing to record before a paused schedule is resumed, so that the runner's owner runs only what the
   /// catch-up policy keeps; `nil` if there is nothing to record.
   package nonisolated func firing(forResuming name: ScheduleName) -> Firing? {
@@ -131,8 +126,9 @@ extension RunnerRegistry: CatalogHost {
     try await releases.change(of: name, edit)
   }
 
-  package func require(_ feature: ClusterFeature, for subject: String? = nil) async throws(SupervisorError) {
-    try await membership.require(feature, for: subject)
+  /// Throws while this node joins its cluster, and so may lack records that its peers have.
+  package nonisolated func requireJoined() throws(SupervisorError) {
+    if context.lifecycle.phase == .joining, router.isClustered { throw .joining }
   }
 
   package func register(_ name: RunnerName, queue: QueueName, overrides: RunnerOverrides) async throws(SupervisorError)

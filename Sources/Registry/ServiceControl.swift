@@ -31,13 +31,12 @@ package actor ServiceControl: NodeActor {
     let names = services.map(\.name)
     let workers = services.filter(\.current.program.isWorker).map(\.name)
     let ownership = view.ownership
-    let answers = await router.askAll(ownership.present(with: .services), within: .seconds(2)) { peer in
-      let found = try await NodeCopies.fetch(of: names, measuring: true, from: peer, ownership)
+    let answers = await router.askAll(ownership.present, within: .seconds(2)) { peer in
+      let found = try await peer.call(Calls.serviceDetails, (of: names, measuresMemory: true))
       if found.copies.isEmpty { return (found: found, hints: [ServiceHints](), warnings: [[String]]()) }
-      let asksAboutWorkers = !workers.isEmpty && ownership.supports(.workerTracking, peer.name)
       return (
         found: found, hints: (try? await peer.call(Calls.serviceHints, names)) ?? [],
-        warnings: asksAboutWorkers ? (try? await peer.call(Calls.workerWarnings, workers)) ?? [] : []
+        warnings: workers.isEmpty ? [] : (try? await peer.call(Calls.workerWarnings, workers)) ?? []
       )
     }
     let copies = Dictionary(grouping: answers.values.flatMap(\.found.copies), by: { $0.service })
@@ -62,9 +61,8 @@ package actor ServiceControl: NodeActor {
     await serviceKeeper.displaced(from: drained, among: serviceStatuses(local.overrides.services.all))
   }
 
-  /// Returns the moves that would spread the services evenly; `nil` if a member is too old to follow them.
-  package func spreadingMoves() async -> [ServiceMove]? {
-    guard view.ownership.allSupport(.placementOverrides) else { return nil }
+  /// Returns the moves that would spread the services evenly.
+  package func spreadingMoves() async -> [ServiceMove] {
     let movable = local.overrides.services.all.filter(\.isMovable)
     return await serviceKeeper.spreadingMoves(among: serviceStatuses(movable))
   }
@@ -77,7 +75,7 @@ package actor ServiceControl: NodeActor {
     -> [SignalOutcome]
   {
     let ownership = view.ownership
-    let nodes = Set(chosen ?? ownership.present(with: .services)).sorted()
+    let nodes = Set(chosen ?? ownership.present).sorted()
     let outcomes = await nodes.concurrentMap { [router] node -> [SignalOutcome] in
       @Sendable func refusal(_ reason: String) -> [SignalOutcome] {
         [SignalOutcome(node: node, replica: replica, refusal: reason)]
@@ -85,12 +83,8 @@ package actor ServiceControl: NodeActor {
       guard ownership.isMember(node) else { return refusal("no member has that name") }
       guard ownership.isPresent(node.member) else { return refusal("the node is down") }
       do {
-        let sent = try await router.ask(node, within: .seconds(5), "a signal for service \(service.name)") { peer in
-          if ownership.supports(.serviceControls, node) {
-            return try await peer.call(Calls.signalService, (service.name, service.id, signal.name, replica))
-          }
-          let copies = try await peer.call(Calls.serviceCopies, (of: [service.name], measuresMemory: false))
-          return copies.isEmpty ? [] : refusal("the node must be upgraded to send signals")
+        let sent = try await router.ask(node, within: .seconds(5), "a signal for service \(service.name)") {
+          try await $0.call(Calls.signalService, (service.name, service.id, signal.name, replica))
         }
         return sent.isEmpty && chosen != nil ? refusal("there is no such copy") : sent
       } catch {
@@ -103,7 +97,7 @@ package actor ServiceControl: NodeActor {
   /// Returns once the reachable nodes have ended the copies of these services that should no longer run.
   package func waitForServices(_ names: [ServiceName]) async {
     if names.isEmpty { return }
-    _ = await view.ownership.present(with: .services).concurrentMap { [router, services] node -> Void in
+    _ = await view.ownership.present.concurrentMap { [router, services] node -> Void in
       do {
         try await router.outlastingRestarts { () async throws(SupervisorError) in
           try await router.ask(node, within: nil, "stopping services") {
@@ -122,7 +116,7 @@ package actor ServiceControl: NodeActor {
   package func serviceLog(
     of service: Service, node only: NodeName?, replica: Int?, after cursor: [NodeName: Int]?, tail: Int
   ) async -> MergedServiceLog {
-    let nodes = only.map { [$0] } ?? view.ownership.present(with: .services).sorted()
+    let nodes = only.map { [$0] } ?? view.ownership.present.sorted()
     let pages = await nodes.concurrentMap { [router] node -> NodeLogPage? in
       try? await router.ask(node, within: .seconds(5), "the log of service \(service.name)") {
         try await $0.call(

@@ -16,7 +16,7 @@ package struct CopyReport: Hashable, Sendable {
   package var isFailing = false
   package var lastError: String?
 
-  // Only `NodeCopies` transmits the rest. For an older node, they are estimated.
+  // Only `NodeCopies` transmits the rest.
 
   package var pid: Int?
   /// Whether its main process is still the shell.
@@ -84,6 +84,5 @@ extension CopyReport: WireValue {
     memoryBytes = try reader.value(Int?.self)
     isFailing = try reader.value()
     lastError = try reader.value(String?.self)
-    (failures, healthySeconds) = (restarts, uptimeSeconds ?? 0)
   }
 }

@@ -37,8 +37,7 @@ extension LocalService {
     let wasHalted = await records.rollout(of: service).halt != nil
     var others: (copies: [CopyReport], isComplete: Bool) = ([], service.nodes == .one)
     if service.nodes == .all, !wasHalted { others = await peers.copies(of: service.name) }
-    var rollout = await records.rollout(of: service)
-    rollout.replacesBrokenFirst = peers.view.ownership.allPresentSupport(.serviceControls)
+    let rollout = await records.rollout(of: service)
     let own = await reports()
     guard isCurrent(service) else { return }
     let step = rollout.step(at: node, copies: own + others.copies, isComplete: others.isComplete)

@@ -11,16 +11,6 @@ package struct NodeCopies: Sendable {
 
   package var copies: [CopyReport] = []
   package var delays: [Delay] = []
-
-  /// Queries a node with the newest call that it knows.
-  package static func fetch(of names: [ServiceName], measuring: Bool, from peer: Peer, _ ownership: Ownership)
-    async throws -> NodeCopies
-  {
-    if ownership.supports(.serviceControls, peer.name) {
-      return try await peer.call(Calls.serviceDetails, (of: names, measuresMemory: measuring))
-    }
-    return NodeCopies(copies: try await peer.call(Calls.serviceCopies, (of: names, measuresMemory: measuring)))
-  }
 }
 
 extension NodeCopies: WireValue {

@@ -16,8 +16,6 @@ struct Rollout {
   var previous: Int?
   var halt: RolloutHalt?
   var healthyAfterSeconds = 0.0
-  /// Off beside nodes of 0.3.0: two nodes with different orders could wait for each other forever.
-  var replacesBrokenFirst = true
 
   /// How long a new copy that has already failed must be healthy to count as working.
   private static let probationSeconds = 10.0
@@ -49,11 +47,7 @@ struct Rollout {
   /// Broken copies go first, so that a mistake costs no working one. Those of an abandoned change precede the others.
   private func rank(_ copy: CopyReport) -> Int {
     let isBroken = !copy.isUp || copy.isFailing
-    if copy.revisionID == previous { return isBroken && replacesBrokenFirst ? 1 : 3 }
-    guard replacesBrokenFirst else {
-      let hasLasted = copy.restarts == 0 || (copy.uptimeSeconds ?? 0) >= Self.probationSeconds
-      return copy.state == .healthy && hasLasted ? 2 : 0
-    }
+    if copy.revisionID == previous { return isBroken ? 1 : 3 }
     return isBroken ? 0 : 2
   }
 }

@@ -3,9 +3,7 @@ import Cluster
 // The peer calls about services.
 
 extension Calls {
-  package static let serviceCopies = Call<([ServiceName], Bool), [CopyReport]>("services.copies")
-  static let serviceDetails = Call<([ServiceName], Bool), NodeCopies>("services.details")
-  /// 0.4.0 does not serve it.
+  package static let serviceDetails = Call<([ServiceName], Bool), NodeCopies>("services.details")
   package static let serviceHints = Call<[ServiceName], [ServiceHints]>("services.hints")
   /// Warns of the worker copies that have stopped waiting for their first call.
   package static let workerWarnings = Call<[ServiceName], [[String]]>("services.workerWarnings")
@@ -25,9 +23,6 @@ extension Calls {
 
 extension ServiceKeeper {
   package nonisolated func serve(in calls: inout CallTable) {
-    calls.serve(Calls.serviceCopies) { names, measuresMemory in
-      await self.reports(of: names, measuresMemory: measuresMemory)
-    }
     calls.serve(Calls.serviceDetails) { names, measuresMemory in
       await self.details(of: names, measuresMemory: measuresMemory)
     }

@@ -23,11 +23,10 @@ extension ServiceKeeper {
     }
     let services = affected.map(\.service)
     var admissions = await admissions(of: services, at: Array(Set(services.flatMap(targets))))
-    let canAsk = view.ownership.allSupport(.placementOverrides)
     return affected.map { status in
       let (name, nodes) = (status.service.name, targets(of: status.service))
       let runsElsewhere = status.copies.contains { $0.node != drained && $0.isUp }
-      if runsElsewhere || !nodes.isEmpty && !canAsk || admissions.place(name, among: nodes) != nil {
+      if runsElsewhere || admissions.place(name, among: nodes) != nil {
         return DisplacedService(name: name, obstacle: nil)
       }
       let reasons = nodes.prefix(3).map { "\($0): \(admissions.refusal(of: name, at: $0, copies: 1) ?? "")" }

@@ -24,7 +24,7 @@ extension ServiceKeeper {
       if !review.targets.isEmpty { leaving.append(service) }
       asked.formUnion(review.targets)
     }
-    guard !leaving.isEmpty, view.ownership.allSupport(.placementOverrides), nextSearch <= .now else { return }
+    guard !leaving.isEmpty, nextSearch <= .now else { return }
     // Every node may query every other, so the pause grows with the cluster.
     nextSearch = .now + .milliseconds(500 + 100 * asked.count)
     var admissions = await admissions(of: leaving, at: Array(asked))

@@ -73,8 +73,8 @@ extension ServiceKeeper {
     facts.warnings = warnings.sorted()
     facts.drained = Set(copies.map(\.node).filter { !ownership.takesRunners($0.member) })
     if ownership.members.count > 1 { facts.site = directory.site(of: service) }
-    // A drained or older member records no site for a running service that gains a directory.
-    if let site = facts.site, facts.drained.isEmpty, ownership.allSupport(.placementOverrides) {
+    // A drained member records no site for a running service that gains a directory.
+    if let site = facts.site, facts.drained.isEmpty {
       facts.awaitsSite = service.isFloating && !service.isMovable && site.node == nil
     }
     if service.isFloating, lifecycle.isSuspended, copies.isEmpty {

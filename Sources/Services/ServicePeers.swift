@@ -25,10 +25,9 @@ package struct ServicePeers: Sendable {
   var live: [NodeName] { view.ownership.peers }
 
   func copies(of name: ServiceName) async -> (copies: [CopyReport], isComplete: Bool) {
-    let ownership = view.ownership
     let answers = await live.concurrentMap { [peers] peer -> [CopyReport]? in
       try? await peers.ask(peer, within: .seconds(2), "service \(name)") {
-        try await NodeCopies.fetch(of: [name], measuring: false, from: $0, ownership).copies
+        try await $0.call(Calls.serviceDetails, (of: [name], measuresMemory: false)).copies
       }
     }
     return (answers.flatMap { $0 ?? [] }, answers.allSatisfy { $0 != nil })
@@ -72,7 +71,7 @@ package struct ServicePeers: Sendable {
     }
   }
 
-  /// Otherwise no `one` service could start at either end of a broken link. An older member responds with an error.
+  /// Otherwise no `one` service could start at either end of a broken link.
   private func askThirdNode(about peer: NodeName, _ name: ServiceName) async -> Bool? {
     guard view.isPresent(peer.member), let linked = await view.cluster?.linked,
       let third = linked.filter({ $0 != peer.member }).randomElement()

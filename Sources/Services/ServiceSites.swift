@@ -37,7 +37,7 @@ struct ServiceSites {
       if obstacle == nil { nodes = [pinned] }
       return
     }
-    let matching = ownership.present(with: .services).filter { settings.nodes.isMet(by: local.labels[$0]) }
+    let matching = ownership.present.filter { settings.nodes.isMet(by: local.labels[$0]) }
     let eligible = matching.filter { ownership.takesRunners($0.member) }
     func fitting(copies: [Int]) -> [NodeName] {
       size.isEmpty ? eligible : Self.fitting(eligible, service, copies: copies, held: held, local: local)
@@ -51,9 +51,9 @@ struct ServiceSites {
         runner: runner, epoch: heir == nil ? claim.epoch : claim.epoch + 1,
         owner: settings.nodes.isMet(by: local.labels[owner]) ? owner : nil, candidates: fitting(copies: [1]),
         fitting: fitting(copies: [service.count, 1]), needsResources: !size.isEmpty, hasDirectory: !service.isMovable,
-        avoidsFailedNodes: ownership.members.count > 1 && ownership.allSupport(.serviceControls), pin: service.pin,
+        avoidsFailedNodes: ownership.members.count > 1, pin: service.pin,
         site: directory.site(of: service),
-        override: ownership.allSupport(.placementOverrides) ? directory.override(of: service) : nil)
+        override: directory.override(of: service))
       nodes = placement?.node.map { [$0] } ?? []
     }
     guard nodes.isEmpty else { return }

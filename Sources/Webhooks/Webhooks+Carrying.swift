@@ -39,6 +39,6 @@ extension Webhooks: WebhookTester {
         return WebhookTrial(node, skipped: "\(error)")
       }
     }
-    return trials + others.map { WebhookTrial($0, skipped: "it is down, or runs an older version") }
+    return trials + others.map { WebhookTrial($0, skipped: "it is down") }
   }
 }

@@ -58,7 +58,6 @@ struct CatalogTableTests {
       let job = try Params(given.withJobDefaults(caller: nil)).asJob()
       let options = try #require(job.options, "\(field.name) needs a sample")
       #expect(JSONObject(members: options.members)[field.name] == samples[field.name])
-      #expect(job.clusterFeatures.first == field.feature)
       let needed = field.feature == .stepRules ? JobFeatures.strict : job.features
       #expect(SupervisorClient.featuresByField[field.name] == (options.shape == nil ? needed.names.first : "resources"))
     }

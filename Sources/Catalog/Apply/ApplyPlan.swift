@@ -59,24 +59,6 @@ package struct ApplyPlan: Sendable {
 
   private var changedRunners: [RunnerDefinition] { changes.compactMap { $0.value as? RunnerDefinition } }
 
-  /// What all members must support before the first change.
-  package var features: [ClusterFeature] {
-    let programs = changes.compactMap { ($0.value as? Service)?.current.program }
-    let hasSizes = (changedRunners.compactMap(\.overrides.resources) + programs.map(\.resources)).contains {
-      !$0.isEmpty
-    }
-    var features = batches.map(\.kind.feature)
-    if releases.changesAny { features.append(.releases) }
-    if hasSizes { features.append(.resources) }
-    if changedRunners.contains(where: { $0.overrides.maxResources?.isEmpty == false }) {
-      features.append(.sizeCeilings)
-    }
-    features += Set(changes.flatMap { ($0.value as? Schedule)?.features ?? [] })
-    features += Set(changes.compactMap { ($0.value as? Template)?.jobFeatures }.joined())
-    features += Set(changes.flatMap { ($0.value as? Service)?.features ?? [] })
-    return features
-  }
-
   /// Checks the schedules that remain, whoever has defined them, against the templates that change.
   private func checkScheduledTemplates() async throws(JSONRPCError) {
     var pacer = Pacer(on: catalog.schedules.host.loop)

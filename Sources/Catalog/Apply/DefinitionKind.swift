@@ -14,8 +14,6 @@ package struct DefinitionKind: Sendable {
   package let ownerRecord: RecordKind
   /// A key needs all of these scopes to change it.
   package let scopes: [String]
-  /// What all members must support before it is changed.
-  package let feature: ClusterFeature
   /// Whether an entry needs the scope even if it changes nothing, because that reveals the definition.
   package var isConfidential = true
   /// Whether every client knows the kind. Any other is pruned only if the request has its list, which may be empty.
@@ -38,33 +36,33 @@ package struct DefinitionKind: Sendable {
 
   package static let runnerDefaults = DefinitionKind(
     noun: "runner_defaults", fields: RunnerDefaults.fields, ownerRecord: .runnerDefaultsOwner, scopes: ["admin"],
-    feature: .runnerDefaults, isConfidential: false, isSingle: true,
+    isConfidential: false, isSingle: true,
     parse: { entry, _ in try RunnerDefaults().changed(by: entry) }, writer: { $0.runnerDefaults })
   /// Each registration is a call to the runner's owner. Those of a batch run concurrently.
   package static let runner = DefinitionKind(
     noun: "runner", fields: ["queue", "node"] + RunnerOverrides.fields + Release.fields,
     ownerRecord: .runnerOwner, scopes: ["register"],
-    feature: .apply, isConfidential: false, isKnownToAllClients: true, batchSize: 100,
+    isConfidential: false, isKnownToAllClients: true, batchSize: 100,
     parse: { entry, _ in try RunnerDefinition(entry) }, writer: { $0.runners })
   package static let template = DefinitionKind(
     noun: "template", fields: Template.fields, record: .template, ownerRecord: .templateOwner, scopes: ["user"],
-    feature: .templates, followsServices: true,
+    followsServices: true,
     limit: TemplateWriter.maximumTemplates, parse: { entry, _ in try Template.validated(entry) },
     writer: { $0.templates })
   package static let schedule = DefinitionKind(
     noun: "schedule", fields: ["job"] + Schedule.fields, record: .schedule, ownerRecord: .scheduleOwner,
-    scopes: ["user"], feature: .apply,
-    isKnownToAllClients: true, toleratesLargeJobs: true, followsServices: true, limit: ScheduleWriter.maximumSchedules,
+    scopes: ["user"], isKnownToAllClients: true, toleratesLargeJobs: true, followsServices: true,
+    limit: ScheduleWriter.maximumSchedules,
     parse: { try Schedule(entry: $0, at: $1) },
     writer: { $0.schedules })
   package static let webhook = DefinitionKind(
     noun: "webhook", fields: StoredWebhook.fields, record: .webhook, ownerRecord: .webhookOwner, scopes: ["admin"],
-    feature: .storedWebhooks, followsServices: true,
+    followsServices: true,
     limit: WebhookWriter.maximumWebhooks, parse: { entry, _ in try StoredWebhook(entry) }, writer: { $0.webhooks })
   package static let service = DefinitionKind(
     noun: "service", fields: Service.fields, record: .service, ownerRecord: .serviceOwner,
     scopes: ["register", "user"],
-    feature: .services, limit: ServiceWriter.maximumServices, parse: { entry, _ in try Service(entry) },
+    limit: ServiceWriter.maximumServices, parse: { entry, _ in try Service(entry) },
     writer: { $0.services })
 
   /// Its key in a file and in `config.apply`.

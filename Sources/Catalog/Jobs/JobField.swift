@@ -1,5 +1,4 @@
 import ExactText
-import Gossip
 import JSONRPC
 import JobModel
 
@@ -35,8 +34,6 @@ package struct JobField: Sendable {
   private(set) var traits: [Trait] = []
   /// Stands in for an omitted field, except in the contract's methods.
   package private(set) var defaultValue: JSON?
-  /// What all members must support, because an older one would ignore the field.
-  package private(set) var feature: ClusterFeature?
   private(set) var parse: (@Sendable (Params, String, inout JobOptions) throws(JSONRPCError) -> Void)?
   fileprivate var show: (@Sendable (JobOptions) -> JSON?)?
   /// Sets the option to its value in other options.
@@ -83,7 +80,7 @@ package struct JobField: Sendable {
     JobField(name: "strict").rule(\.rules.isStrict),
     JobField(name: "always", contexts: [.step]).rule(\.rules.always),
     JobField(name: "allow_failure", contexts: [.step]).rule(\.rules.allowsFailure),
-    JobField(name: "wait_for", feature: .waitFor).option(\.waitFor, Params.waitFor) { $0.map { .string($0.rawValue) } },
+    JobField(name: "wait_for").option(\.waitFor, Params.waitFor) { $0.map { .string($0.rawValue) } },
     JobField(name: "array_size", form: .number, contexts: [], traits: [.notCopied, .notShown, .keepsResult])
       .option(\.arraySize, Params.arraySize) { $0.map { .int(Int64($0)) } },
     JobField(name: "limit", traits: [.keepsResult]).option(\.limit, Params.concurrencyLimit) { $0?.json },
@@ -96,11 +93,11 @@ package struct JobField: Sendable {
     JobField(name: "retry_on", form: .number, traits: [.keepsResult])
       .option(\.retry.conditions, Params.retryConditions) { $0?.json },
     JobField(name: "backoff", traits: [.keepsResult]).option(\.retry.backoff, Params.backoff) { $0?.json },
-    JobField(name: "resources", form: .names, traits: [.keepsResult], feature: .jobNeeds)
+    JobField(name: "resources", form: .names, traits: [.keepsResult])
       .option(\.resources, Params.jobResources) { $0.json },
-    JobField(name: "require", feature: .jobNeeds)
+    JobField(name: "require")
       .option(\.required, Params.requiredLabels) { JSON(strings: $0.map(\.text)) },
-    JobField(name: "directory", feature: .jobNeeds).option(\.directory, Params.directory) { $0.map { .string($0) } },
+    JobField(name: "directory").option(\.directory, Params.directory) { $0.map { .string($0) } },
     JobField(name: "stdin", contexts: [.step, .pipeline]).attachment(\.attachments.stdin, Params.fileSet),
     JobField(name: "inputs", contexts: [.step, .pipeline]).attachment(\.attachments.inputs, Params.fileSet),
     JobField(name: "args").attachment(\.attachments.arguments, Params.arguments),
@@ -140,7 +137,7 @@ package struct JobField: Sendable {
   /// Like `option`, for one of the `StepRules`.
   private func rule(_ property: any WritableKeyPath<JobOptions, Bool> & Sendable) -> JobField {
     var field = option(property, Params.stepRule) { .bool($0) }
-    (field.form, field.feature) = (.flag, .stepRules)
+    field.form = .flag
     return field
   }
 
@@ -148,13 +145,11 @@ package struct JobField: Sendable {
   private func attachment<Value: Equatable & Sendable>(
     _ property: any WritableKeyPath<JobOptions, Value> & Sendable, _ parser: @escaping Parser<Value>
   ) -> JobField {
-    var field = option(property, parser) { [name] value in
+    option(property, parser) { [name] value in
       var options = JobOptions()
       options[keyPath: property] = value
       return JSONObject(members: options.attachments.members)[name]
     }
-    field.feature = .attachments
-    return field
   }
 }
 
@@ -162,17 +157,6 @@ extension JobOptions {
   /// The options that were set, as `job.get` shows them.
   package var members: [(key: String, value: JSON)] {
     JobField.options.compactMap { field in field.show?(self).map { (field.name, $0) } }
-  }
-}
-
-extension Job {
-  /// What all members must support before the job is accepted.
-  package var clusterFeatures: [ClusterFeature] {
-    guard let options else { return [] }
-    return JobField.options.reduce(into: []) { features, field in
-      guard let feature = field.feature, !features.contains(feature), case .some = field.show?(options) else { return }
-      features.append(feature)
-    }
   }
 }
 

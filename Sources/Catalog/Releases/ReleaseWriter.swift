@@ -29,7 +29,7 @@ package struct ReleaseWriter: Sendable {
     if wanted.isEmpty, directory[runner] == nil { return }
     if let reason = missingSecret(of: wanted, runner) { throw Self.refusal(runner, reason) }
     if !wanted.isEmpty { try await requireOwnQueue(runner) }
-    try await host.require(.releases, for: nil)
+    try host.requireJoined()
     try await change(runner) { deployment throws(JSONRPCError) in
       guard resets || deployment.next == nil else {
         throw Self.refusal(runner, "has an unfinished deployment; wait for it, or end it with `runner rollback`")

@@ -12,8 +12,7 @@ package struct RunnerDefaultsWriter: Sendable {
   /// Changes the defaults that a call names.
   /// - Parameter resets: whether the others are cleared.
   package func update(_ params: Params, resets: Bool) async throws {
-    // An older member would register runners without them.
-    if try !RunnerDefaults().changed(by: params).isEmpty { try await host.require(.runnerDefaults, for: nil) }
+    try host.requireJoined()
     try await change { (present) throws(JSONRPCError) in try (resets ? RunnerDefaults() : present).changed(by: params) }
   }
 

@@ -27,7 +27,6 @@ package struct RunnerWriter: Sendable {
     async throws
   {
     // Validate first, so that invalid settings do not leave a runner registered.
-    try await requireSupport(for: settings)
     let overrides = try settings.runnerOverrides(over: host.overrides[name])
     let inherited = host.queue(of: name) == nil ? defaults(for: name, queue: queue) : overrides.inherited
     try await requireEqualSize(name, queue: queue, overrides.inheriting(inherited))
@@ -100,7 +99,6 @@ package struct RunnerWriter: Sendable {
   package func checkUpdate(_ name: RunnerName, _ settings: Params, resets: Bool, _ access: any CatalogAccess)
     async throws -> ExemptExecutors?
   {
-    try await requireSupport(for: settings)
     let present = host.overrides[name]
     let base = resets ? RunnerOverrides().paused(present.isPaused) : present
     var wanted = try settings.runnerOverrides(over: base).inheriting(present.inherited)
@@ -172,16 +170,6 @@ package struct RunnerWriter: Sendable {
       if let limit { changed.executors = try limit.limiting(changed.executors, over: present.executors) }
       let body = try changed.checkedBody(field: "params")
       return body.elementsEqual(current.utf8) ? nil : .set(body: body)
-    }
-  }
-
-  /// Throws if settings are invalid, or if some member would misread them.
-  private func requireSupport(for settings: Params) async throws {
-    let overrides = try settings.runnerOverrides(over: RunnerOverrides())
-    if overrides.resources?.isEmpty == false { try await host.require(.resources, for: nil) }
-    if overrides.maxResources?.isEmpty == false { try await host.require(.sizeCeilings, for: nil) }
-    if overrides.workers == .cluster {
-      try await host.require(.clusterWorkers, for: nil)
     }
   }
 }

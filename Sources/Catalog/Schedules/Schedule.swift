@@ -384,14 +384,3 @@ extension Schedule {
     }
   }
 }
-
-extension Schedule {
-  /// What all members must support before it is stored.
-  package var features: [ClusterFeature] {
-    var features: [ClusterFeature] = template == nil ? [] : [.templates]
-    features += job.clusterFeatures
-    if lateAfterSeconds != Self.defaultLateAfterSeconds { features.append(.lateRuns) }
-    if warnAfterSeconds != nil { features.append(.slowRuns) }
-    return features
-  }
-}

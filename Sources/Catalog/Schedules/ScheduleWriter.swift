@@ -51,10 +51,6 @@ package struct ScheduleWriter: Sendable {
     let (names, now) = (schedules.map(\.key), host.scheduleTime)
     let wanted = Dictionary(zip(names, schedules.map { $0.created(at: now) })) { $1 }
     let new = Set(schedules.filter { host.schedules[$0.name] == nil }.map(\.key))
-    for schedule in schedules {
-      if case .api = source, !new.contains(schedule.key) { continue }
-      try await host.requireSupport(for: schedule.following(host.schedules[schedule.name]?.schedule))
-    }
     try await records.change([.schedule], each: names) { (subject, known, all) throws(JSONRPCError) in
       let (schedule, present) = (wanted[subject.name]!, Schedule(known))
       let isRepeat = present.map(schedule.repeats) == true
@@ -93,7 +89,6 @@ package struct ScheduleWriter: Sendable {
   /// Changes the fields that a call names.
   package func update(_ schedule: Schedule, _ params: Params, _ access: any CatalogAccess) async throws {
     let name = schedule.name
-    try await host.requireSupport(for: try definition(name, params, access, over: schedule))
     try await change(name) { present throws(JSONRPCError) in
       present = try definition(name, params, access, over: present)
     }

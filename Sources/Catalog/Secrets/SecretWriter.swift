@@ -24,7 +24,7 @@ package struct SecretWriter: Sendable {
     do throws(SecretUnavailable) { secret = try await vault.seal(value, named: name, of: runner) } catch {
       throw JSONRPCError.wrongState(error.reason, data: ["setting": "secrets.keys"])
     }
-    try await host.require(.secrets, for: nil)
+    try host.requireJoined()
     try await records.change(.secret, secret.recordName) { (known, all) throws(JSONRPCError) in
       guard known?.isRemoved == false || all.liveCount(of: .secret) < Self.maximumSecrets else {
         throw .wrongState(

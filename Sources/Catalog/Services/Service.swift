@@ -112,14 +112,6 @@ package struct Service: Hashable, Sendable {
     return "service \(name) can move to another node, but the files in \(directory) do not; "
       + "keep it on one node with `node` (--node or --pin)"
   }
-
-  /// What all members must support, beyond services and resources, before it is stored.
-  package var features: [ClusterFeature] {
-    let programs = [current.program] + (previous.map { [$0.program] } ?? [])
-    let hasControls = pin != ServicePin() || healthyAfterSeconds > 0 || programs.contains { $0.stopTarget != .all }
-    return (programs.contains { !$0.workerRunners.isEmpty } ? [.workerRunners] : [])
-      + (hasControls ? [.serviceControls] : [])
-  }
 }
 
 /// One version of a service's program. A restart makes a new one; scaling, stopping and starting do not.

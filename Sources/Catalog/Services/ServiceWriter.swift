@@ -34,8 +34,7 @@ package struct ServiceWriter: Sendable {
     try authorize(wanted, access)
     try requireKnownNode(of: wanted)
     try await requireRunnable(wanted)
-    try await requireFeatures(of: wanted)
-    try await host.require(.services, for: nil)
+    try host.requireJoined()
     let body = await inheritingStop(wanted).body
     try await records.change(.service, wanted.name.rawValue) { (known, all) throws(JSONRPCError) in
       if Service(known).map({ JSON.object($0.members).serialized() }) == JSON.object(wanted.members).serialized() {
@@ -84,7 +83,6 @@ package struct ServiceWriter: Sendable {
     try authorize(planned, access)
     try requireKnownNode(of: planned)
     if planned.current.id != present.current.id { try await requireRunnable(planned) }
-    try await requireFeatures(of: planned)
     try await change(name, access) { (latest) throws(JSONRPCError) in
       latest = try edited(latest)
       try authorize(latest, access)
@@ -218,12 +216,6 @@ package struct ServiceWriter: Sendable {
     _ = try await doubt(about: value, queue: queue, overrides: host.overrides[value.runner])
     let further = value.current.program.workerRunners
     for runner in further where host.queue(of: runner) == nil { throw JSONRPCError.notFound("runner", runner.rawValue) }
-  }
-
-  /// Call it after all other checks, since it excludes older nodes for good.
-  private func requireFeatures(of value: Service) async throws {
-    let stored = directory[value.name]?.features ?? []
-    for feature in value.features where !stored.contains(feature) { try await host.require(feature, for: nil) }
   }
 
   /// A pin to a node that has been forgotten since does not stand in the way of other changes.

@@ -42,16 +42,6 @@ package struct Template: Sendable {
   /// What its author should know about its parameters. `SettingWarnings` adds what concerns its jobs.
   package var warnings: [String] { parameters.compactMap(\.warning).map { "template \(name): \($0)" } }
 
-  /// What all members must support. An older one cannot read a step with an unknown field, whatever its value.
-  package var jobFeatures: Set<ClusterFeature> {
-    let written: Set<String> =
-      switch work {
-      case .job(let fields): Set(fields.keys)
-      case .steps(let steps): Set(steps.flatMap { $0.fields.keys })
-      }
-    return Set(JobField.options.filter { written.contains($0.name) }.compactMap(\.feature))
-  }
-
   var hasAlwaysStep: Bool { if case .steps(let steps) = work { steps.contains(where: \.isAlways) } else { false } }
 
   package var graph: JobGraph {

@@ -33,8 +33,7 @@ package struct TemplateWriter: Sendable {
     let warning = try await doubt(about: wanted) { name in
       host.queue(of: name).map { RunnerDefinition(runner: name, queue: $0, overrides: host.overrides[name]) }
     }
-    try await host.require(.templates, for: nil)
-    for feature in wanted.jobFeatures { try await host.require(feature, for: nil) }
+    try host.requireJoined()
     let body = wanted.body
     try await store([wanted.key]) { (_, known, all) throws(JSONRPCError) in
       try schedules.requireIntact(wanted.name, becoming: wanted)

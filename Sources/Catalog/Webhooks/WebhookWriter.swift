@@ -68,7 +68,7 @@ package struct WebhookWriter: Sendable {
     do throws(SecretUnavailable) { keys = try await vault.sealingKeys() } catch {
       throw JSONRPCError.wrongState(error.reason, data: ["setting": "secrets.keys"])
     }
-    try await host.require(.storedWebhooks, for: nil)
+    try host.requireJoined()
     try await records.change(.webhook, name) { (known, all) throws(JSONRPCError) in
       let hook = try make(known.flatMap { StoredWebhook($0, keys: keys) })
       guard known?.isRemoved == false || all.liveCount(of: .webhook) < Self.maximumWebhooks else {

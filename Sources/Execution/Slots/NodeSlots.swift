@@ -59,9 +59,8 @@ package final class NodeSlots: @unchecked Sendable {
   }
 
   /// Like `mayTake`, for a cluster runner. Returns the offered sizes of which it may take one now.
-  /// - Parameter reserves: whether a long wait reserves by itself, because the owner is too old to pick a node.
   package func sizesWithRoom(
-    in offer: SizeOffer, for runner: SlotClaim, reserves: Bool = false, orWake wake: @escaping () -> Void,
+    in offer: SizeOffer, for runner: SlotClaim, orWake wake: @escaping () -> Void,
     while isOffered: @escaping (ResourceAmounts) -> Bool
   ) -> [ResourceAmounts] {
     let smallest = offer.smallest
@@ -69,7 +68,7 @@ package final class NodeSlots: @unchecked Sendable {
     if hasTurn, smallest.contains(where: { allocator.hasRoom(for: runner.resized($0)) }) {
       return offer.sizes.filter { allocator.hasRoom(for: runner.resized($0)) }
     }
-    for size in smallest { wait(runner.resized(size), reserves: reserves, wake: wake, while: { isOffered(size) }) }
+    for size in smallest { wait(runner.resized(size), reserves: false, wake: wake, while: { isOffered(size) }) }
     return []
   }
 

@@ -16,9 +16,7 @@ extension Calls {
   static let receive = Call<(RunnerName, UInt64, NodeName), Void>(
     "$s10Supervisor04NodeA0C7receive_5epoch4fromyAA10RunnerNameV_s6UInt64VAA0bG0VtYaKFTE")
   /// Offers the head of the backlog to the runner's new owner and reports which jobs still run here. Waits until there
-  /// is a job to offer or a change to report.
-  static let release = Call<ReleaseRequest, Release>("$s10Supervisor04NodeA0C7releaseyAA7ReleaseVAA0D7RequestVYaKFTE")
-  /// Like `release`. If this node is stopping, it also offers the jobs that run on peers and remote workers.
+  /// is a job to offer or a change to report. A node that is stopping also offers the jobs that run on peers and workers.
   static let releaseWithLeases = Call<ReleaseRequest, LeaseRelease>("transfer.release")
   /// Commits the transfer of jobs that the receiver has persisted, provided they are unchanged since the offer. The
   /// receiver calls it on the giver; it has nothing to do with the claim of a runner.
@@ -57,9 +55,8 @@ extension CallTable {
     }
     serve(Calls.receive) { name, epoch, giver in try await transfers?.receiver.receive(name, epoch: epoch, from: giver)
     }
-    serve(Calls.release) { request in try await transfers?.giver.release(request) ?? .empty }
     serve(Calls.releaseWithLeases) { request in
-      try await transfers?.giver.release(request, movingLeases: true) ?? LeaseRelease(waiting: .empty)
+      try await transfers?.giver.release(request) ?? LeaseRelease(waiting: .empty)
     }
     serve(Calls.claim) { ids in await transfers?.giver.claim(ids) ?? ids.map { _ in false } }
     serve(Calls.confirm) { ids in try await transfers?.receiver.confirm(ids) }

@@ -54,40 +54,13 @@ extension WorkOrder {
   }
 }
 
-/// A runner that has jobs for a node.
-struct WorkOffer: WireValue {
-  let runner: RunnerName
-  /// What each job needs; `nil` withdraws an earlier offer.
-  let size: ResourceAmounts?
-}
-
-extension WorkOffer {
-  /// An offer of jobs that declare no resources.
-  init(_ runner: RunnerName) { self.init(runner: runner, size: ResourceAmounts()) }
-
-  func encode(into writer: inout WireWriter) {
-    writer.add(runner)
-    writer.add(size)
-  }
-
-  init(from reader: inout WireReader) throws(MalformedWire) {
-    runner = try reader.value()
-    size = try reader.value(ResourceAmounts?.self)
-  }
-}
-
-/// Like `WorkOffer`, for jobs of several sizes. No sizes withdraw an earlier offer.
+/// A runner that has jobs of these sizes for a node. No sizes withdraw an earlier offer.
 struct RunnerOffer: WireValue {
   let runner: RunnerName
   let offer: SizeOffer
 }
 
 extension RunnerOffer {
-  init(_ single: WorkOffer) { self.init(runner: single.runner, offer: SizeOffer(single.size.map { [$0] } ?? [])) }
-
-  /// For a node of protocol 7, beside which no job has a size of its own.
-  var single: WorkOffer { WorkOffer(runner: runner, size: offer.sizes.first) }
-
   func encode(into writer: inout WireWriter) { writer.add(each: runner, offer) }
 
   init(from reader: inout WireReader) throws(MalformedWire) {

@@ -34,8 +34,6 @@ actor ClusterWorker {
   private struct Owner {
     /// The runners that have jobs for this node.
     var offered: [RunnerName: SizeOffer] = [:]
-    /// Whether it picks the node that reserves for a large job.
-    var picksNodes = false
     var wait: Task<Void, Never>?
   }
 
@@ -128,20 +126,8 @@ actor ClusterWorker {
       let limit = WorkOffers.longestWait + ClusterSystem.defaultLimit
       let known = offered.map { RunnerOffer(runner: $0.key, offer: $0.value) }
       let (capacity, room) = (slots.allocator.capacity.amounts, slots.allocator.room)
-      let member = view.ownership.members[owner.member]
-      let (knowsSizes, picksNodes) = (member?.supports(.resources) == true, member?.supports(.jobNeeds) == true)
-      owners[owner]?.picksNodes = picksNodes
-      let offers: [RunnerOffer]? = try? await peers.ask(owner, within: limit, "work") {
-        (node) async throws -> [RunnerOffer] in
-        if picksNodes { return try await node.call(Calls.awaitSizes, (me, capacity, room, known)) }
-        guard knowsSizes else {
-          return try await node.call(Calls.awaitWork, (me, known: known.map(\.runner))).map {
-            RunnerOffer(WorkOffer($0))
-          }
-        }
-        return try await node.call(Calls.awaitOffers, (me, capacity: capacity, known: known.map(\.single))).map {
-          RunnerOffer($0)
-        }
+      let offers = try? await peers.ask(owner, within: limit, "work") {
+        try await $0.call(Calls.awaitSizes, (me, capacity, room, known))
       }
       if offers == nil { try? await loop.sleep(for: Self.retryDelay) }
       // An owner that does not respond could not end a reservation.
@@ -186,7 +172,7 @@ actor ClusterWorker {
       held.count < maximum
     {
       let sizes = slots.sizesWithRoom(
-        in: offer, for: claim, reserves: owners[owner]?.picksNodes == false,
+        in: offer, for: claim,
         orWake: handler { $0.reserveSlots(for: runner, of: owner) },
         while: { self.offer(of: runner, by: owner)?.sizes.contains($0) == true })
       guard !sizes.isEmpty, held.isEmpty || sizes == chosen else { return }

@@ -50,9 +50,6 @@ actor LeaseHolders {
   /// At this node's shutdown: leaves a job to the next owner. If its holder stops too, the job ends anyway, and this node
   /// waits for the report.
   func recall(_ work: LeasedWork, _ lease: WorkLease, from holder: NodeRun, mayRestart: Bool) {
-    let owner = view.claim(of: lease.runner).flatMap { view.ownership.members[$0.owner] }
-    // An older owner takes only queued jobs.
-    if mayRestart, shared == nil, owner?.supports(.leaseHandover) == false { return stop(work, lease, at: holder) }
     tasks.start {
       guard await self.isStopping(holder.node) else { return await work.end(.detached) }
       if mayRestart { await self.stop(work, lease, at: holder) }
@@ -64,7 +61,6 @@ actor LeaseHolders {
     guard let member = view.ownership.members[node.member], member.isPresent, member.profile.isDraining else {
       return false
     }
-    guard member.supports(.leaseHandover) else { return true }
     let answer = try? await peers.ask(node, within: .seconds(1), "its state") { try await $0.call(Calls.isStopping) }
     return answer == true
   }
@@ -84,7 +80,7 @@ actor LeaseHolders {
       if !member.isPresent {
         if await PortProbe.isRefused(at: holder.address, on: loop) {
           await expireLeases(of: holder)
-        } else if member.supports(.fencedOrders), nextLookup <= .now {
+        } else if nextLookup <= .now {
           await expireLeasesIfFenced(of: holder)
           nextLookup = .now + .seconds(1)
         }

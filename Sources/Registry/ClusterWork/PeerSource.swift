@@ -47,13 +47,13 @@ struct PeerSource: WorkSource {
     let pieces = report.output == nil ? full.unstored : []
     guard let (order, slot) = await worker.vacateSlot(of: lease, from: owner, after: report) else {
       try await keep(pieces)
-      _ = try await call { try await $0.report(report, of: lease, in: view) }
+      _ = try await call { try await $0.report(report, of: lease) }
       return
     }
     let requestedAt = ContinuousClock.now
     let next = try? await peers.ask(owner, "job \(lease.job)") { node in
       for piece in pieces { _ = try await node.call(Calls.keep, (piece, of: lease)) }
-      return try await node.report(report, of: lease, next: order, in: view)
+      return try await node.report(report, of: lease, next: order)
     }
     await worker.begin(next, in: [slot], from: owner, requestedAt: requestedAt)
     // The slot is free now, so this takes the other branch.

@@ -20,12 +20,10 @@ actor Shortfalls: NodeActor {
 
   func ownShortfall(of claim: SlotClaim) -> Shortfall { local.execution.slots.allocator.shortfall(of: claim) }
 
-  /// Returns `nil` if the node does not respond in time, or runs 0.4.0, which lacks the call.
+  /// Returns `nil` if the node does not respond in time.
   func shortfall(of claim: SlotClaim, on name: NodeName) async -> Shortfall? {
     if name == node { return ownShortfall(of: claim) }
-    guard view.isPresent(name.member), view.ownership.members[name.member]?.supports(.jobNeeds) == true else {
-      return nil
-    }
+    guard view.isPresent(name.member) else { return nil }
     if expiry <= .now { (calls, expiry) = ([:], .now + Self.lifetime) }
     let query = Query(node: name, claim: claim)
     let call =

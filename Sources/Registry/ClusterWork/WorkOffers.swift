@@ -19,7 +19,7 @@ actor WorkOffers {
   /// What each node could execute when it last called.
   private(set) var nodes: [NodeName: ExecutingNode] = [:]
   private var capacities: [NodeName: ResourceAmounts] = [:]
-  /// What the nodes that reserve on request have last reported, and when.
+  /// What the nodes have last reported, and when.
   private var rooms: [NodeName: (room: NodeRoom, time: ContinuousClock.Instant)] = [:]
   /// The queues whose reservations are to be reviewed.
   private var reserving: [JobQueue] = []
@@ -46,13 +46,13 @@ actor WorkOffers {
 
   /// Waits until runners have a job that the node could start, or a known offer with a size no longer holds.
   /// - Parameter known: the offers for which the node awaits a slot already.
-  func wait(_ node: ExecutingNode, capacity: ResourceAmounts, room: NodeRoom? = nil, known: [RunnerOffer]) async
+  func wait(_ node: ExecutingNode, capacity: ResourceAmounts, room: NodeRoom, known: [RunnerOffer]) async
     -> [RunnerOffer]
   {
     let offer = Promise<[RunnerOffer]>(on: loop)
     nodes[node.run.node] = node
     capacities[node.run.node] = capacity
-    rooms[node.run.node] = room.map { ($0, ContinuousClock.now) }
+    rooms[node.run.node] = (room, .now)
     waits.append(Wait(node: node, known: Dictionary(known.map { ($0.runner, $0.offer) }) { $1 }, offer: offer))
     defer { waits.removeAll { $0.offer === offer } }
     scheduleReview()

@@ -15,9 +15,6 @@ package final class ClusterFiles: Sendable {
 
   // MARK: Uploads
 
-  /// Whether every member can read a set with times and links.
-  package var keepsMetadata: Bool { router.view.ownership.allSupport(.fileMetadata) }
-
   /// Where the inputs of a runner's jobs go.
   package func uploads(for runner: RunnerName) -> any UploadTarget { Uploads(files: self, runner: runner) }
 

@@ -202,8 +202,7 @@ final class RoutedAttemptFiles: AttemptFiles {
 
   private func artifacts(_ tree: FileTree, of own: JobFileState) async throws -> FileSet {
     try await tree.check(declared: own.attachments.artifacts)
-    let kept = files.keepsMetadata ? tree : FileTree(tree.files)
-    return await SideThreads.files.run { FileSet(kept, of: own.runner) }
+    return await SideThreads.files.run { FileSet(tree, of: own.runner) }
   }
 
   func running() async throws(SupervisorError) -> JobFileState {

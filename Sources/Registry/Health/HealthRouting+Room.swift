@@ -37,7 +37,7 @@ extension HealthRouting {
 
   private func seekRoom(for crowded: [Runner]) async {
     defer { isSeekingRoom = false }
-    let nodes = Set(crowded.flatMap { alternatives(for: $0) }).intersection(view.ownership.present(with: .resources))
+    let nodes = Set(crowded.flatMap { alternatives(for: $0) }).intersection(view.ownership.present)
     let earlier = await spareResources(of: Array(nodes))
     // A gap between two jobs is no room. Every node may query every other, so the pause grows with the cluster.
     guard (try? await services.loop.sleep(for: .milliseconds(1000 + 100 * nodes.count))) != nil else { return }

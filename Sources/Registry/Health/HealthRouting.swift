@@ -105,10 +105,9 @@ actor HealthRouting: NodeActor, SiteDirectory {
     }
   }
 
-  /// A peer that has not told a new owner its executors yet is presumed to have this one, unless it might never call.
+  /// A peer that has not told a new owner its executors yet is presumed to have this one.
   private nonisolated func capablePeers(for work: WorkKind, of runner: Runner) -> [NodeName] {
-    let presumption = view.ownership.allPresentSupport(.health)
-    return fittingPeers(of: runner).filter { fits($0, work) && hasExecutor($0, for: work) ?? presumption }
+    fittingPeers(of: runner).filter { fits($0, work) && hasExecutor($0, for: work) != false }
   }
 
   private nonisolated func hasExecutor(_ peer: NodeName, for work: WorkKind) -> Bool? {
@@ -118,7 +117,6 @@ actor HealthRouting: NodeActor, SiteDirectory {
   /// The peers to which a queue may move for such a job. Each that fails too says so, which ends the search.
   private nonisolated func successors(for work: WorkKind, of runner: Runner) -> [NodeName] {
     let ownership = view.ownership
-    guard ownership.allPresentSupport(.health) else { return [] }
     return capablePeers(for: work, of: runner).filter { ownership.health(of: $0.member).mayStart(work) }
   }
 
@@ -141,7 +139,7 @@ actor HealthRouting: NodeActor, SiteDirectory {
       move(runner.queue.name, toOneOf: equipped(prepared, for: runner))
     }
     let mustLeave = services.lifecycle.hasHungDisk ? true : await staysFull()
-    guard health.grade != .healthy, view.ownership.allPresentSupport(.health) else { return }
+    guard health.grade != .healthy else { return }
     // A full store hands over its jobs with its reserve. One that fails otherwise cannot.
     if !mustLeave, await services.store.unavailability() != nil { return }
     for runner in runners.values {

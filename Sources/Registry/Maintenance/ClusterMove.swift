@@ -35,15 +35,6 @@ package actor ClusterMove: NodeActor {
     (([node] + view.ownership.peers).sorted(), view.ownership.absent)
   }
 
-  /// Throws unless the releases of all live members can make the move.
-  package func requireSupport(settingLease: Bool) throws(SupervisorError) {
-    let feature: ClusterFeature = settingLease ? .leaseOfMove : .storeMove
-    let older = view.ownership.members.values.filter { $0.isPresent && !$0.supports(feature) }
-    if older.isEmpty { return }
-    let names = older.map { "\($0.name) (\($0.profile.version))" }.sorted().joined(separator: ", ")
-    throw .nodeUnavailable(nil, "\(feature) is not supported by \(names); upgrade these members first")
-  }
-
   /// The runners that peers own, each with that peer as its `newOwner`.
   package var runnersOfPeers: [RegisteredRunner] {
     view.ownership.claims.filter { $0.value.ownerName != node }.map { RegisteredRunner(releasedTo: $0.value, $0.key) }
@@ -58,12 +49,11 @@ package actor ClusterMove: NodeActor {
   }
 
   /// Makes a node hold connections to the database.
-  /// - Returns: `nil` if it does not know the call, like a node of 0.4.0.
   package func hold(_ count: Int, connectionsTo url: String, at node: NodeName) async throws(SupervisorError)
-    -> MoveTrial?
+    -> MoveTrial
   {
-    try await router.ask(node, within: .seconds(30), "its connections") { peer -> MoveTrial? in
-      do { return try await peer.call(Calls.tryMove, (url, count)) } catch ClusterError.callFailed { return nil }
+    try await router.ask(node, within: .seconds(30), "its connections") {
+      try await $0.call(Calls.tryMove, (url, count))
     }
   }
 

@@ -20,7 +20,7 @@ package struct MoveCall: Sendable {
   package let url: String
   /// The attempt's random id; 0 for none.
   package let attempt: Int
-  /// For `bind`. It is not part of this structure's encoding, which older members read.
+  /// For `bind`. It is not part of this structure's encoding; `Calls.moveStoreWithLease` carries it.
   package var leaseSeconds: Double?
 
   package init(_ step: Step, url: String = "", attempt: Int = 0) {

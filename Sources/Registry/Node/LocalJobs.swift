@@ -140,12 +140,6 @@ package actor LocalJobs: NodeActor {
     }
   }
 
-  /// Whether an identical job is running or has ended on this node.
-  func hasStarted(_ job: Job) async throws(SupervisorError) -> Bool {
-    let record = try await mappingStoreErrors(await services.store.record(job.id))
-    return (record.status.isFinal || record.status == .running) && record.job == job
-  }
-
   func summary(_ id: JobID) async throws(SupervisorError) -> JobSummary { JobSummary(try await record(id)) }
 
   /// Looks up several jobs for a peer. With a shared store it returns nothing, since peers read that store themselves.

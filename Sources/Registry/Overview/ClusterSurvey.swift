@@ -41,27 +41,21 @@ package actor ClusterSurvey: NodeActor {
 
   /// Returns the activity of one node or of all live members, sorted by name.
   package func activities(of target: NodeName? = nil) async -> (nodes: [NodeActivity], unreachable: [NodeName]) {
-    let (nodes, members) = (target.map { [$0] } ?? view.ownership.peers + [node], view.ownership.members)
-    let answers = await router.askAll(nodes, within: .seconds(1)) { (peer) async throws -> NodeActivity in
-      guard members[peer.name.member]?.supports(.activityReports) == false else {
-        return try await peer.call(Calls.activity)
-      }
-      let slots = try await peer.call(Calls.slotUsage)
-      return NodeActivity(slots: slots, uncappedJobs: max(0, slots.used - slots.cap), uptimeMilliseconds: nil)
-    }
+    let nodes = target.map { [$0] } ?? view.ownership.present
+    let answers = await router.askAll(nodes, within: .seconds(1)) { try await $0.call(Calls.activity) }
     return (answers.values.sorted { $0.slots.node < $1.slots.node }, answers.unreachable)
   }
 
   /// Returns the latest start of a node within the last hour. `history(of:)` lacks what that node counted before.
   package func recentStart(of target: NodeName?) async -> Timestamp? {
-    let uptime = await activities(of: target).nodes.compactMap(\.uptimeMilliseconds).min()
+    let uptime = await activities(of: target).nodes.map(\.uptimeMilliseconds).min()
     guard let uptime, uptime < HourlyJobStatistics.minutes * 60_000 else { return nil }
     return Timestamp(milliseconds: Timestamp.now.milliseconds - Int64(uptime))
   }
 
   /// Returns the isolation of the members that report it in time, sorted by name.
   package func isolations() async -> [NodeIsolation] {
-    let nodes = view.ownership.present(with: .isolationReports)
+    let nodes = view.ownership.present
     let answers = await router.askAll(nodes, within: .seconds(1)) { try await $0.call(Calls.jobIsolation) }
     return answers.values.sorted { $0.node < $1.node }
   }
@@ -146,7 +140,7 @@ package actor ClusterSurvey: NodeActor {
 
   /// Returns the space of the members that report it in time, sorted by name.
   package func spaces() async -> [NodeSpace] {
-    let answers = await router.askAll(view.ownership.present(with: .storeSizes), within: .seconds(1)) {
+    let answers = await router.askAll(view.ownership.present, within: .seconds(1)) {
       try await $0.call(Calls.diskSpace)
     }
     return answers.values.sorted { $0.node < $1.node }

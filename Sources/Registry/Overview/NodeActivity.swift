@@ -6,8 +6,7 @@ package struct NodeActivity: Sendable {
   package let slots: SlotUsage
   /// The running jobs that only their runner's concurrency limits.
   let uncappedJobs: Int
-  /// `nil` if the node is too old to report it.
-  let uptimeMilliseconds: Int?
+  let uptimeMilliseconds: Int
   package var resources: ResourceLoad?
 
   /// How many jobs the node executes when it is saturated. The unused concurrency of local runners is no room for the
@@ -21,16 +20,16 @@ extension NodeActivity: WireValue {
   package func encode(into writer: inout WireWriter) {
     writer.add(slots)
     writer.add(uncappedJobs)
-    writer.add(uptimeMilliseconds)
+    writer.add(Optional(uptimeMilliseconds))
     writer.add(resources)
   }
 
   package init(from reader: inout WireReader) throws(MalformedWire) {
     slots = try reader.value()
     uncappedJobs = try reader.value()
-    uptimeMilliseconds = try reader.value(Int?.self)
+    uptimeMilliseconds = try reader.value(Int?.self) ?? -1
     resources = try reader.value(ResourceLoad?.self)
-    guard (0...slots.used).contains(uncappedJobs), (uptimeMilliseconds ?? 0) >= 0 else {
+    guard (0...slots.used).contains(uncappedJobs), uptimeMilliseconds >= 0 else {
       throw MalformedWire("invalid activity")
     }
   }

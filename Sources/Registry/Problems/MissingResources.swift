@@ -38,7 +38,7 @@ extension LocalJobs {
   private func availableNodes(for runner: Runner) async -> [NodeName] {
     let ownership = view.ownership
     let terms = await runner.queue.demands.values.flatMap { $0.required }
-    return ownership.present(with: .resources).filter { name in
+    return ownership.present.filter { name in
       let takesJobs = ownership.takesRunners(name.member) && ownership.health(of: name.member).hasSlots
       return (takesJobs || name == node) && terms.allSatisfy { $0.isMet(by: local.labels[name]) }
     }

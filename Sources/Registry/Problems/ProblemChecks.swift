@@ -44,7 +44,7 @@ package actor ProblemChecks: NodeActor {
 
   /// Collects the problems of all live members.
   package func problems() async -> (problems: [OpenProblem], unreachable: [NodeName]) {
-    let answers = await router.askAll(view.ownership.present(with: .problemList), within: .seconds(2)) {
+    let answers = await router.askAll(view.ownership.present, within: .seconds(2)) {
       try await $0.call(Calls.openProblems)
     }
     return (OpenProblem.merge(answers.values.joined()), answers.unreachable)

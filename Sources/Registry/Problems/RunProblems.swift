@@ -4,7 +4,7 @@ import Gossip
 extension ClusterView {
   /// Whether this node acts on the notes of a runner's runs: as its owner, or in place of one that cannot.
   package func keepsRunNotes(of runner: RunnerName) -> Bool {
-    let able = ownership.present(with: .runNotes)
+    let able = ownership.present
     let owner = claim(of: runner)?.owner.nodeName
     return (able.first { $0 == owner } ?? able.min())?.member == ownership.me
   }

@@ -123,11 +123,11 @@ package actor ReleaseControl: NodeActor {
 
   private func survey(_ status: inout Status, of runner: RunnerName) async {
     let (ownership, token) = (view.ownership, status.candidate.token)
-    let live = ownership.present(with: .releases).filter { ownership.takesRunners($0.member) }
+    let live = ownership.present.filter { ownership.takesRunners($0.member) }
     let answers = await router.askAll(live, within: .seconds(2)) {
       try await $0.call(Calls.codeProgress, (runner, token))
     }
-    let absent = Set(ownership.present(with: .releases) + ownership.missing).subtracting(live)
+    let absent = Set(ownership.present + ownership.missing).subtracting(live)
     status.nodes = answers.values + answers.unreachable.map { CodeProgress(node: $0, state: .waiting) }
     status.nodes += absent.map { CodeProgress(node: $0, state: .absent) }
     status.nodes.sort { $0.node < $1.node }

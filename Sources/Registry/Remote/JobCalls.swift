@@ -3,8 +3,6 @@ import Cluster
 // The peer calls about the jobs in a node's store.
 
 extension Calls {
-  /// Returns whether an identical job is running or has ended on this node.
-  static let hasStarted = Call<Job, Bool>("$s10Supervisor04NodeA0C10hasStartedySbAA3JobCYaKFTE")
   /// Takes new jobs for local runners, and reports the members that could not be asked about them.
   static let accept = Call<([Job], Submission), SubmissionReceipt>("jobs.accept")
   /// Creates jobs and, if `starts` is set, enqueues them in order.
@@ -56,7 +54,7 @@ extension Calls {
   /// Returns the latest jobs of each schedule in this node's store.
   package static let scheduledJobs = Call<([ScheduleName], Int), [JobSummary]>("schedules.jobs")
   static let executionSites = Call<[JobID], [String?]>("jobs.sites")
-  /// Returns those of the jobs that unfinished jobs of this node depend on or, since 0.4.0, share a run with.
+  /// Returns those of the jobs that unfinished jobs of this node depend on or share a run with.
   static let neededJobs = Call<[JobID], [JobID]>("jobs.needed")
 }
 
@@ -70,7 +68,6 @@ extension Peer {
 extension LocalJobs {
   nonisolated func serveJobs(in calls: inout CallTable, _ maintenance: NodeMaintenance) {
     let (jobs, local) = (self, local)
-    calls.serve(Calls.hasStarted) { job in try await jobs.hasStarted(job) }
     calls.serve(Calls.accept) { batch, kind in await jobs.accept(batch, kind) }
     calls.serve(Calls.outputPage) { id, place in try await jobs.outputPage(of: id, from: place) }
     calls.serve(Calls.submit) { batch, starts in await jobs.submit(batch, starts: starts) }

@@ -24,12 +24,11 @@ extension Calls {
   static let moveStore = Call<MoveCall, MoveReport>("store.move")
   /// Like `moveStore`, with the node lease to configure.
   static let moveStoreWithLease = Call<(MoveCall, Double), MoveReport>("store.moveWithLease")
-  /// Holds this many connections to the database of a planned move. 0.4.0 does not serve it.
+  /// Holds this many connections to the database of a planned move.
   static let tryMove = Call<(String, Int), MoveTrial>("store.tryMove")
   /// Identifies this process, for an owner that may have leased jobs to an earlier one.
   static let currentRun = Call<Void, NodeRun>("node.run")
   static let jobIsolation = Call<Void, NodeIsolation>("node.isolation")
-  static let slotUsage = Call<Void, SlotUsage>("node.slots")
   static let activity = Call<Void, NodeActivity>("node.activity")
   static let diskSpace = Call<Void, NodeSpace>("node.space")
 }
@@ -62,7 +61,6 @@ extension CallTable {
       return run
     }
     serve(Calls.jobIsolation) { clusterWork.isolation }
-    serve(Calls.slotUsage) { clusterWork.slotUsage }
     serve(Calls.activity) {
       NodeActivity(
         slots: clusterWork.slotUsage, uncappedJobs: clusterWork.uncappedJobs,

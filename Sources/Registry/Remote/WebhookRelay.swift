@@ -56,7 +56,7 @@ package struct WebhookRelay: Sendable {
   /// The other members, including those that are down and not replaced.
   package var members: [NodeName] { (ownership.peers + ownership.missing).sorted() }
   /// The live peers that can carry a message.
-  package var carriers: [NodeName] { ownership.present(with: .webhookRelay).filter { $0 != node }.sorted() }
+  package var carriers: [NodeName] { ownership.peers.sorted() }
 
   package func serve(by carrier: any WebhookCarrier) async { await providers.provideCarrier(carrier) }
 

@@ -18,11 +18,8 @@ extension Calls {
   static let giveBack = Call<WorkLease, Void>("$s10Supervisor04NodeA0C8giveBackyyAA9WorkLeaseVYaKFTE")
   /// Lists the remote workers that this node has heard from.
   static let workers = Call<[RunnerName]?, [WorkerStatus]>("workers.list")
-  /// Waits until local runners other than `known` have a job that the caller could execute. Reserves nothing.
-  static let awaitWork = Call<(ExecutingNode, [RunnerName]), [RunnerName]>("work.await")
-  /// Like `awaitWork`, but includes the runners that declare resources.
-  static let awaitOffers = Call<(ExecutingNode, ResourceAmounts, [WorkOffer]), [WorkOffer]>("work.offers")
-  /// Like `awaitOffers`, with several sizes for a runner. The caller reserves only what an offer tells it to.
+  /// Waits until local runners have a job that the caller could execute, or an offer that it knows no longer holds. The
+  /// caller reserves only what an offer tells it to.
   static let awaitSizes = Call<(ExecutingNode, ResourceAmounts, NodeRoom, [RunnerOffer]), [RunnerOffer]>("work.sizes")
   /// Like `takeSizedWork`, for a caller that has room for any of some sizes of an offer.
   static let takeFittingWork = Call<(WorkOrder, [ResourceAmounts], SizeOffer), WorkDelivery>("work.takeFitting")
@@ -46,7 +43,7 @@ extension Calls {
     "work.reportLeftovers")
   /// Reports that the worker which holds a lease has died.
   static let reportLoss = Call<WorkLease, Void>("work.reportLoss")
-  /// Tells what keeps a claim from starting on this node. A node of 0.4.0 responds with an error.
+  /// Tells what keeps a claim from starting on this node.
   static let shortfall = Call<SlotClaim, Shortfall>("work.shortfall")
   /// Stops a job that this node executes for the caller. Returns whether it has the job.
   static let stopWork = Call<WorkLease, Bool>("work.stop")
@@ -64,13 +61,6 @@ extension LocalJobs {
     calls.serve(Calls.finish) { lease, outcome in try await jobs.finish(lease, AttemptReport(.finished(outcome))) }
     calls.serve(Calls.giveBack) { lease in try await jobs.finish(lease, AttemptReport(.released)) }
     calls.serve(Calls.workers) { runners in await jobs.workers(of: runners) }
-    calls.serve(Calls.awaitWork) { node, known in
-      await clusterWork.offers.wait(node, capacity: ResourceAmounts(), known: known.map { RunnerOffer(WorkOffer($0)) })
-        .map(\.runner)
-    }
-    calls.serve(Calls.awaitOffers) { node, capacity, known in
-      await clusterWork.offers.wait(node, capacity: capacity, known: known.map { RunnerOffer($0) }).map(\.single)
-    }
     calls.serve(Calls.awaitSizes) { node, capacity, room, known in
       await clusterWork.offers.wait(node, capacity: capacity, room: room, known: known)
     }
@@ -109,27 +99,21 @@ extension LocalJobs {
 }
 
 extension Peer {
-  /// Reports an attempt with its start fault, advice, mask counts, times and leftovers, as far as this node takes them.
-  func report(_ report: AttemptReport, of lease: WorkLease, next: WorkOrder? = nil, in view: ClusterView)
-    async throws -> [LeasedJob]
-  {
-    if let fault = report.startFault, view.ownership.members[name.member]?.supports(.health) == true {
+  /// Reports an attempt with the call that has room for its start fault, leftovers, times, advice or mask counts.
+  func report(_ report: AttemptReport, of lease: WorkLease, next: WorkOrder? = nil) async throws -> [LeasedJob] {
+    if let fault = report.startFault {
       try await call(Calls.reportUnstarted, (lease, report, fault))
       return []
     }
-    if let leftovers = report.leftovers, view.ownership.members[name.member]?.supports(.leftovers) != false {
+    if let leftovers = report.leftovers {
       return try await call(Calls.reportLeftovers, (lease, TimedReport(report), leftovers, next: next))
     }
-    if report.times != nil, view.ownership.members[name.member]?.supports(.outputTimes) != false {
-      return try await call(Calls.reportTimedWork, (lease, TimedReport(report), next: next))
-    }
-    if let advice = report.advice, view.ownership.members[name.member]?.supports(.failureAdvice) != false {
+    if report.times != nil { return try await call(Calls.reportTimedWork, (lease, TimedReport(report), next: next)) }
+    if let advice = report.advice {
       try await call(Calls.reportAdvised, (lease, report, advice, report.masked))
       return []
     }
-    guard let masked = report.masked, view.ownership.members[name.member]?.supports(.countedMasks) == true else {
-      return try await call(Calls.reportWork, (lease, report, next: next))
-    }
+    guard let masked = report.masked else { return try await call(Calls.reportWork, (lease, report, next: next)) }
     return try await call(Calls.reportMaskedWork, (lease, report, masked, next: next))
   }
 }

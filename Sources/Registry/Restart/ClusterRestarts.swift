@@ -29,17 +29,8 @@ package actor ClusterRestarts: NodeActor {
 
   package func restart(_ target: NodeName) async throws(SupervisorError) -> RestartReport {
     try services.lifecycle.requireOpen()
-    let members = view.ownership.members
-    guard target == node || members[target.member] != nil else {
+    guard view.ownership.isMember(target) else {
       throw .nodeUnavailable(target, "no member has that name")
-    }
-    // An older peer would take over the runners.
-    if let older = members.values.first(where: { $0.isPresent && !$0.supports(.restartInPlace) }) {
-      var report = RestartReport(version: older.profile.version)
-      (report.state, report.error) = (
-        .incompatible, "node \(older.name) runs \(report.version), and all members need 0.4.0"
-      )
-      return report
     }
     guard target == node else {
       return try await peers.ask(target, within: nil, "restarting node \(target)") { try await $0.call(Calls.restart) }
@@ -50,7 +41,7 @@ package actor ClusterRestarts: NodeActor {
 
   package func lastRestart(of target: NodeName) async throws(SupervisorError) -> RestartReport? {
     if target == node { return await restarter?.lastRestart }
-    guard view.isPresent(target.member), view.ownership.supports(.restartInPlace, target) else { return nil }
+    guard view.isPresent(target.member) else { return nil }
     return try await peers.ask(target, "status of node \(target)") { try await $0.call(Calls.lastRestart) }
   }
 

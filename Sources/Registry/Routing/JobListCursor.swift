@@ -11,40 +11,23 @@ struct JobListCursor: Sendable {
   private(set) var time: Timestamp?
   /// The listed jobs that were created at `time`; empty if they are too many or unknown.
   private var listed: [UInt64] = []
-  /// Whether a node of 0.2.0 or earlier wrote the cursor, which then has only positions.
-  private(set) var isFromOldNode = false
 
   /// Bounds the cursor's length. Beyond it, sequence numbers alone order the jobs of one millisecond.
   static let maximumListed = 512
 
-  /// Parses pairs of node name and position. An optional first pair holds `time` and `listed` under a repeated name,
-  /// which makes older nodes ignore it.
+  /// Parses pairs of node name and position. The first pair holds `time` and `listed` under a repeated name.
   /// - Throws: `invalidCursor`.
   init(_ text: String?) throws(SupervisorError) {
     guard let text else { return }
     let invalid = SupervisorError.store(.invalidCursor(text))
-    guard let bytes = [UInt8](hexadecimal: text), let fields = try? [String](wireBytes: bytes), !fields.isEmpty,
-      fields.count.isMultiple(of: 2)
+    guard let bytes = [UInt8](hexadecimal: text), let fields = try? [String](wireBytes: bytes), fields.count >= 4,
+      fields.count.isMultiple(of: 2), fields[0].isExactly(fields[2])
     else { throw invalid }
-    isFromOldNode = fields.count == 2 || !fields[0].isExactly(fields[2])
-    var ended: [NodeName] = []
-    for index in stride(from: isFromOldNode ? 0 : 2, to: fields.count, by: 2) {
-      guard let node = try? NodeName(fields[index]) else { throw invalid }
-      if isFromOldNode, fields[index + 1].isExactly("end") {
-        ended.append(node)
-      } else {
-        guard let position = try? JobCursor(fields[index + 1]) else { throw invalid }
-        positions[node] = position
+    for index in stride(from: 2, to: fields.count, by: 2) {
+      guard let node = try? NodeName(fields[index]), let position = try? JobCursor(fields[index + 1]) else {
+        throw invalid
       }
-    }
-    if isFromOldNode {
-      let oldest = positions.values.map(\.createdAt).min()
-      (time, positions) = (oldest, positions.filter { $0.value.createdAt == oldest })
-      // Jobs may have moved to a node that had ended. But if no position is that of a job, the page's last job was on
-      // such a node, at an unknown time.
-      let boundary = positions.values.contains { $0.seq != .max } ? oldest : nil
-      for node in ended { positions[node] = JobCursor(createdAt: boundary ?? Timestamp(milliseconds: 0), seq: 0) }
-      return
+      positions[node] = position
     }
     let words = fields[1].utf8.split(separator: UInt8(ascii: " "), maxSplits: Self.maximumListed)
     let numbers = words.compactMap { UInt64(Substring($0), radix: 36) }
@@ -69,17 +52,9 @@ struct JobListCursor: Sendable {
 
   subscript(node: NodeName) -> String? { positions[node]?.text }
 
-  /// Whether the position of `node` is past some of its jobs that were created at `time`.
-  func hasBegunMillisecond(at node: NodeName) -> Bool {
-    positions[node].map { $0.createdAt == time && $0.seq != .max } ?? false
-  }
-
   var listedCount: Int { listed.count }
 
   func hasListed(_ record: JobRecord) -> Bool { record.createdAt == time && listed.contains(Self.hash(record)) }
-
-  /// Records the only job that was created at `time`.
-  mutating func setListed(only record: JobRecord) { listed = [Self.hash(record)] }
 
   /// Moves to before the first job of `node` that was not listed, which may have arrived behind the position.
   /// - Parameter page: the node's first jobs of those created at `time`.

@@ -26,8 +26,8 @@ struct PeerNeeds: NodeComponent, PeerStores {
     let absent = view.ownership.absent
     // One lost node must not fill the disks of all others.
     if !absent.isEmpty, await ownSpace().problems(isShared: false).isEmpty { throw MembersDown(names: absent) }
-    let others = view.ownership.present(with: .storeSizes).filter { $0 != node }
-    let answers = await others.concurrentMap(on: services.loop) { peer -> Result<[JobID], SupervisorError> in
+    let answers = await view.ownership.peers.concurrentMap(on: services.loop) {
+      peer -> Result<[JobID], SupervisorError> in
       await Result.of { () async throws(SupervisorError) in
         try await peers.ask(peer, "its jobs' dependencies") { try await $0.call(Calls.neededJobs, ids) }
       }

@@ -26,8 +26,7 @@ extension JobSubmitter {
       }
     }
     let isShared = routing.storeHasAllJobs
-    let peers = view.ownership.peers.filter { view.ownership.members[$0.member]?.supports(.templates) == true }
-    for member in isShared ? [node] : [node] + peers {
+    for member in isShared ? [node] : [node] + view.ownership.peers {
       let owned = Set(jobs.map(\.runner)).filter { isShared || view.claim(of: $0)?.owner == member.member }
       let indices = new.filter { owned.contains(jobs[$0].runner) || jobs[$0].options?.unique != nil }
       if indices.isEmpty { continue }

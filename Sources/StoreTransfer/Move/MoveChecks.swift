@@ -4,7 +4,7 @@ import Supervisor
 struct MoveChecks: Sendable {
   var members: [(node: NodeName, report: MoveReport)] = []
   /// One for each member; `nil` for a node of 0.4.0.
-  var trials: [MoveTrial?] = []
+  var trials: [MoveTrial] = []
   /// The services that will stop.
   var services: [ServiceName] = []
 
@@ -23,8 +23,8 @@ struct MoveChecks: Sendable {
         "retention.max_jobs (\(limit)) will apply to the whole cluster, and delete the oldest \(finished - limit) "
           + "finished jobs; raise it on every node first to keep them")
     }
-    let bytes = zip(members, trials).reduce(0) { $0 + ($1.1?.bytes ?? $1.0.report.bytes) }
-    if members.count > 1, let limit = trials.compactMap({ $0?.retainedBytes }).min(), bytes > limit {
+    let bytes = zip(members, trials).reduce(0) { $0 + ($1.1.bytes ?? $1.0.report.bytes) }
+    if members.count > 1, let limit = trials.compactMap(\.retainedBytes).min(), bytes > limit {
       warnings.append(
         "retention.max_bytes (\(sizeText(limit))) will apply to the whole cluster, which has about \(sizeText(bytes)), "
           + "and delete the oldest finished jobs; raise it on every node first to keep them")

@@ -158,7 +158,6 @@ package actor MoveService: StoreMover {
         nil, "the move would lack the jobs of \(names); start each missing node, or give it up as in --without \(first)"
       )
     }
-    try await cluster.requireSupport(settingLease: request.leaseSeconds != nil)
     return present
   }
 
@@ -175,7 +174,7 @@ package actor MoveService: StoreMover {
   }
 
   /// Opens all connections of the move at once. After the commit, nodes that each hold a few would wait for each other.
-  private func tryConnections(to url: String, at nodes: [NodeName]) async throws(SupervisorError) -> [MoveTrial?] {
+  private func tryConnections(to url: String, at nodes: [NodeName]) async throws(SupervisorError) -> [MoveTrial] {
     // The command follows the move with one of its own.
     let (each, me) = (StoreCopy.connections, configuration.nodeName)
     let results = await nodes.concurrentMap(on: loop) { [cluster] node in
@@ -185,7 +184,7 @@ package actor MoveService: StoreMover {
     }
     _ = await nodes.concurrentMap(on: loop) { [cluster] in try? await cluster.hold(0, connectionsTo: "", at: $0) }
     let trials = try results.map { (result) throws(SupervisorError) in try result.get() }
-    guard let shortage = trials.compactMap({ $0?.shortage }).first else { return trials }
+    guard let shortage = trials.compactMap(\.shortage).first else { return trials }
     throw .nodeUnavailable(
       nil,
       "the move needs \(nodes.count * each + 1) connections at once, \(each) for each node and one for this command "

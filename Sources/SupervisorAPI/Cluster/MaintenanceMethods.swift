@@ -44,7 +44,7 @@ extension SupervisorAPI {
           try await registry.operations.rebalance(isDryRun: isDryRun)
         }
         var result: JSONObject = ["moves": .array(moves.map(JSON.move))]
-        if let planned = await registry.services.spreadingMoves(), !planned.isEmpty {
+        if case let planned = await registry.services.spreadingMoves(), !planned.isEmpty {
           result["service_moves"] = .array(planned.map { JSON.move($0, isMade: false) })
         }
         return .object(result)
@@ -54,9 +54,7 @@ extension SupervisorAPI {
 
   /// Makes only the first move, since each restarts a service.
   private func spreadServices(isDryRun: Bool) async throws(JSONRPCError) -> JSON {
-    guard let planned = await registry.services.spreadingMoves() else {
-      throw .wrongState("Services can be spread only once every member has version 0.6.0 or later", data: [:])
-    }
+    let planned = await registry.services.spreadingMoves()
     let made = isDryRun ? nil : planned.first
     if let made { await registry.services.make(made) }
     return ["moves": .array([]), "service_moves": .array(planned.map { JSON.move($0, isMade: $0 == made) })]

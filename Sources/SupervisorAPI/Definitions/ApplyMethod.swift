@@ -40,7 +40,7 @@ extension SupervisorAPI {
     // A release runs programs, as a service does.
     if plan.releases.changesAny { try requireScope(for: .service) }
     if !isDryRun {
-      try await mapCatalogErrors { for feature in plan.features { try await registry.require(feature) } }
+      try await mapCatalogErrors { try registry.requireJoined() }
       try await carryOut(plan, grant, params, call)
     }
     return report(of: plan, deployments: isDryRun ? [] : plan.deployments)

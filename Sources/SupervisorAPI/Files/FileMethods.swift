@@ -1,5 +1,4 @@
 import EventLoop
-import Gossip
 import JSONRPC
 import JobFiles
 import Supervisor
@@ -16,8 +15,8 @@ extension SupervisorAPI {
         return [
           "features": JSON(strings: JobFeatures.all.names + ["resources"]),
           "max_file_bytes": .int(Int64(limits.bytes)),
-          "max_files": .int(Int64(limits.count)), "file_metadata": .bool(registry.files.keepsMetadata),
-          "retry_timeout": .bool(registry.jobs.raisesTimeouts),
+          "max_files": .int(Int64(limits.count)), "file_metadata": true,
+          "retry_timeout": true,
           "job_options": .array(JobField.options.map(\.json)),
         ]
       },
@@ -43,10 +42,6 @@ extension SupervisorAPI {
           return try params.checking("metadata") { () throws(FileError) in
             try FileTree(files, metadata: params.optional("metadata"))
           }
-        }
-        // Artifacts must not raise the protocol floor, since a schedule produces them unasked.
-        if tree.hasMetadata, params.optional("lease") == nil {
-          try await mapFileErrors { try await registry.require(.fileMetadata) }
         }
         switch try await mapFileErrors({ try await target.commit(tree) }) {
         case .stored(let id): return ["id": .string(id), "missing": []]
@@ -75,28 +70,23 @@ extension SupervisorAPI {
     ]
   }
 
-  /// Throws unless the cluster supports the options of a new job, and has its uploads.
-  func checkSupport(for job: Job) async throws(JSONRPCError) {
+  /// Throws unless the cluster has the uploads of a new job.
+  func checkUploads(of job: Job) async throws(JSONRPCError) {
+    guard job.features.contains(.files) else { return }
     try await mapFileErrors {
-      for feature in job.clusterFeatures { try await registry.require(feature) }
-      if !job.features.isEmpty { try await registry.files.checkUploads(of: job) }
+      try registry.requireJoined()
+      try await registry.files.checkUploads(of: job)
     }
   }
 
   /// Checks many jobs concurrently, and returns the errors by index. The members of an array share their checks.
-  func checkSupport(for jobs: [Job]) async -> [Int: JSONRPCError] {
-    struct Needs: Hashable {
-      let features: [ClusterFeature]
-      let uploads: [String?]
-    }
-    var (groups, places): ([[Int]], [Needs: Int]) = ([], [:])
+  func checkUploads(of jobs: [Job]) async -> [Int: JSONRPCError] {
+    var (groups, places): ([[Int]], [[String?]: Int]) = ([], [:])
     var pacer = Pacer(on: registry.loop)
     for (index, job) in jobs.enumerated() {
       await pacer.pace()
-      let features = job.clusterFeatures
-      if features.isEmpty { continue }
-      let needs = Needs(
-        features: features, uploads: [job.runner.rawValue, job.attachments.stdin, job.attachments.inputs])
+      guard job.features.contains(.files) else { continue }
+      let needs = [job.runner.rawValue, job.attachments.stdin, job.attachments.inputs]
       if let place = places[needs] {
         groups[place].append(index)
       } else {
@@ -107,7 +97,7 @@ extension SupervisorAPI {
     // With a store for each node, a check may copy files from a peer.
     let atOnce = registry.submissions.checksMembers ? 1 : 256
     let errors = await groups.concurrentMap(atOnce: atOnce, on: registry.loop) { group -> JSONRPCError? in
-      do throws(JSONRPCError) { try await checkSupport(for: jobs[group[0]]) } catch { return error }
+      do throws(JSONRPCError) { try await checkUploads(of: jobs[group[0]]) } catch { return error }
       return nil
     }
     var refusals: [Int: JSONRPCError] = [:]
@@ -163,7 +153,7 @@ extension SupervisorAPI {
     let grant = try authenticator.admit(params, call, fields: ["secret", "runner"] + fields)
     let runner: RunnerName = try params.name("runner")
     try grant.require(runner)
-    try await mapFileErrors { try await registry.require(.files) }
+    try await mapFileErrors { try registry.requireJoined() }
     return registry.files.uploads(for: runner)
   }
 

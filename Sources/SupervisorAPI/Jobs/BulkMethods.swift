@@ -42,7 +42,7 @@ extension SupervisorAPI {
             invalid[index] = ["id": element["id"] ?? .null, "error": error.json]
           }
         }
-        let refusals = await checkSupport(for: jobs)
+        let refusals = await checkUploads(of: jobs)
         for (place, (index, fields)) in origins.enumerated() {
           await pacer.pace()
           if let error = refusals[place] {

@@ -8,7 +8,7 @@ extension SupervisorAPI {
     [
       "jobs.create": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let (job, grant) = try acceptJob(params, call)
-        if job.options != nil { try await checkSupport(for: job) }
+        if job.options != nil { try await checkUploads(of: job) }
         // `creating` maps errors and records the key's name as the cause of the job's events.
         try await creating(by: grant, call) { () async throws(SupervisorError) in
           try await registry.submissions.create(job)
@@ -18,7 +18,7 @@ extension SupervisorAPI {
       "job.run": Method<APICall>(parameters: ["params"], tooBigHint: "read the output with job.logs") {
         (params, call) async throws(JSONRPCError) in
         let (job, grant) = try acceptJob(params, call)
-        if job.options != nil { try await checkSupport(for: job) }
+        if job.options != nil { try await checkUploads(of: job) }
         audit?.accepted("job.run", params, call, authenticator)
         let seconds = try params.waitSeconds()
         // A plain echo job does not wait, and would only pay for a further task.
@@ -32,7 +32,7 @@ extension SupervisorAPI {
       // end. Waiting would only delay later responses.
       .notified { (params, call) async throws(JSONRPCError) in
         let (job, grant) = try acceptJob(params, call)
-        if job.options != nil { try await checkSupport(for: job) }
+        if job.options != nil { try await checkUploads(of: job) }
         audit?.accepted("job.run", params, call, authenticator)
         try await start(job, grant, call)
         return .null

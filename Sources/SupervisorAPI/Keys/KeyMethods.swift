@@ -67,10 +67,7 @@ extension SupervisorAPI {
   private func create(_ name: KeyName, _ key: CreatedKey, by grant: Grant) async throws(JSONRPCError) {
     // Until it has joined the cluster, a node does not know which names are taken.
     if let reason = await registry.membership.unreadiness { throw .unavailable(reason, retryAfterMilliseconds: 500) }
-    for template in key.templates ?? [] {
-      _ = try catalog.templates.template(template, grant)
-      try await mapCatalogErrors { try await registry.require(.templates) }
-    }
+    for template in key.templates ?? [] { _ = try catalog.templates.template(template, grant) }
     let droppedAt = key.forgottenAt.map { UInt64(clamping: $0.milliseconds) }
     try await createCredential(CreatedKey.kind, name.rawValue, body: key.body, droppedAt: droppedAt, by: grant) {
       (known, all) throws(JSONRPCError) in

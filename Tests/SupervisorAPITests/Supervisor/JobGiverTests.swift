@@ -15,8 +15,9 @@ import Testing
       let entry = RegisteredRunner(name: job.runner, queue: QueueName(trusted: "away"), epoch: 2, newOwner: owner)
       await giver.begin(ReleasedRunner(entry: entry))
       func offers(to receiver: NodeName, epoch: UInt64) async throws -> [TransferID] {
-        try await giver.release(ReleaseRequest(runner: job.runner, epoch: epoch, receiver: receiver)).offers.map(
-          \.transfer)
+        try await giver.release(ReleaseRequest(runner: job.runner, epoch: epoch, receiver: receiver)).waiting.offers
+          .map(
+            \.transfer)
       }
       await #expect(throws: SupervisorError.self) { try await offers(to: owner, epoch: 1) }
       await #expect(throws: SupervisorError.self) { try await offers(to: NodeName(trusted: "n3"), epoch: 2) }
@@ -29,7 +30,7 @@ import Testing
     }
   }
 
-  @Test func `unmet dependencies are offered only to a receiver that accepts them`() async throws {
+  @Test func `unmet dependencies are offered with their job`() async throws {
     try await TestNode.run { node async throws in
       await node.registry.placement.stop()
       let giver = try #require(node.registry.ownership as? GossipOwnership).giver
@@ -38,10 +39,8 @@ import Testing
       _ = try await node.store.create(record, output: nil)
       let entry = RegisteredRunner(name: job.runner, queue: QueueName(trusted: "away"), epoch: 2, newOwner: owner)
       await giver.begin(ReleasedRunner(entry: entry))
-      for accepts in [false, true] {
-        let request = ReleaseRequest(runner: job.runner, epoch: 2, receiver: owner, acceptsUnmet: accepts)
-        #expect(try await giver.release(request).offers.map(\.record.unmetDependencies) == [accepts ? [] : nil])
-      }
+      let request = ReleaseRequest(runner: job.runner, epoch: 2, receiver: owner)
+      #expect(try await giver.release(request).waiting.offers.map(\.record.unmetDependencies) == [[]])
       await giver.cancel(job.runner)
     }
   }

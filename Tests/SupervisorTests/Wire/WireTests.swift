@@ -60,8 +60,6 @@ import Testing
     try comesBack(request)
     (request.acknowledged, request.refused, request.known) = ([id], [job.id], activity)
     try comesBack(request)
-    request.acceptsUnmet = true
-    #expect(try ReleaseRequest(wireBytes: request.wireBytes) == request)
     // What no giver may offer: a job that runs, one that waits nowhere, an id of another form.
     record.status = .running
     #expect(throws: MalformedWire.self) {

@@ -1,24 +1,20 @@
 import Cluster
-import Gossip
 
 /// The jobs that continue on peers and remote workers while this node stops. No runner holds them any more, so they no
 /// longer change here, and can move to their runner's new owner like waiting jobs.
 struct DetachedJobs: NodeComponent {
   let services: NodeServices
 
-  /// Whether such jobs may exist, and `receiver` could resume their leases.
-  func canMove(to receiver: NodeName) -> Bool {
-    services.lifecycle.phase == .stopping && view.ownership.members[receiver.member]?.supports(.leaseHandover) == true
-  }
+  var mayExist: Bool { services.lifecycle.phase == .stopping }
 
   func contains(_ record: JobRecord) async -> Bool {
     guard record.status == .running, record.lease != nil else { return false }
     return await !local.held.contains(record.job.id)
   }
 
-  /// Returns those of a runner that can move to `receiver`.
-  func ids(of runner: RunnerName, for receiver: NodeName) async throws(SupervisorError) -> [JobID] {
-    guard canMove(to: receiver) else { return [] }
+  /// Returns those of a runner.
+  func ids(of runner: RunnerName) async throws(SupervisorError) -> [JobID] {
+    guard mayExist else { return [] }
     let running: [JobRecord] = try await mappingStoreErrors(await services.store.all(.running, of: runner) { $0 })
     var ids: [JobID] = []
     for record in running where await contains(record) { ids.append(record.job.id) }

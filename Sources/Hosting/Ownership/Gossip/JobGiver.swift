@@ -98,7 +98,7 @@ package actor JobGiver: NodeActor {
     guard !released.isEmpty, let names = try? await store.all(.running, \.job.runner) else { return }
     for name in Set(names) {
       while let owner = newOwner(of: name), view.ownership.takesRunners(owner.member),
-        (try? await detached.ids(of: name, for: owner))?.isEmpty == false
+        (try? await detached.ids(of: name))?.isEmpty == false
       {
         guard deadline > .now, await view.change(within: .milliseconds(20)) else { return }
       }
@@ -267,7 +267,7 @@ package actor JobGiver: NodeActor {
         let seenChangeCount = signals.changes.count
         let isWriting = await former.runner?.isWriting == true
         let hasWaiting = try await !waiting(of: name, limit: 1).isEmpty
-        let hasLeased = try await !detached.ids(of: name, for: former.newOwner).isEmpty
+        let hasLeased = try await !detached.ids(of: name).isEmpty
         let hasBacklog = isWriting || hasWaiting || hasLeased
         guard released[name]?.entry == former.entry else { continue }
         progress[name]?.isIdle = !hasBacklog
@@ -319,12 +319,7 @@ package actor JobGiver: NodeActor {
 
   /// Offers the next batch of waiting jobs to the runner's new owner and reports the jobs that run here. Long-polls
   /// while there is neither an offer nor a change to report.
-  func release(_ request: ReleaseRequest) async throws(SupervisorError) -> Release {
-    try await release(request, movingLeases: false).waiting
-  }
-
-  /// - Parameter movingLeases: whether the offers include `DetachedJobs`.
-  func release(_ request: ReleaseRequest, movingLeases: Bool) async throws(SupervisorError) -> LeaseRelease {
+  func release(_ request: ReleaseRequest) async throws(SupervisorError) -> LeaseRelease {
     // This call has no timeout. After errors, the new owner starts later jobs, as if this node were down.
     if services.lifecycle.hasHungDisk { throw .store(.unavailable("the disk of node \(node) hangs")) }
     try await forgetMoved(request.acknowledged)
@@ -342,8 +337,7 @@ package actor JobGiver: NodeActor {
         Set(request.known?.running ?? []).subtracting(heldBefore), for: request.receiver)
       let ids = try await waiting(of: request.runner, limit: Self.batchJobs)
       let records = await firstRecords(of: ids, former)
-      var moving: [LeasedOffer] = []
-      if movingLeases { moving = try await leasedOffers(for: request) }
+      let moving = try await leasedOffers(for: request)
       guard released[request.runner]?.entry == former.entry, former.isRecorded,
         former.newOwner == request.receiver, former.entry.epoch == request.epoch
       else { throw notReleased(request.runner) }
@@ -373,9 +367,7 @@ package actor JobGiver: NodeActor {
         let offers = records.map { record in
           let id = TransferID.random()
           outgoing.offer(record, to: request.receiver, as: id)
-          var offer = OfferedJob(transfer: id, record: record)
-          if !request.acceptsUnmet { offer.record.unmetDependencies = nil }
-          return offer
+          return OfferedJob(transfer: id, record: record)
         }
         let histories = try? await store.histories(records.map(\.job.id))
         let batch = Release(
@@ -392,7 +384,7 @@ package actor JobGiver: NodeActor {
   /// Reads one batch of the jobs that move with their leases.
   private func leasedOffers(for request: ReleaseRequest) async throws(SupervisorError) -> [LeasedOffer] {
     var (offers, bytes) = ([LeasedOffer](), 0)
-    let ids = try await detached.ids(of: request.runner, for: request.receiver)
+    let ids = try await detached.ids(of: request.runner)
     for id in ids.prefix(Self.batchJobs) where bytes < Self.batchBytes {
       guard let offer = try await mappingStoreErrors(await detached.offer(id, in: store)) else { continue }
       offers.append(offer)
@@ -415,7 +407,7 @@ package actor JobGiver: NodeActor {
       guard let record = try? await store.record(id) else { continue }
       guard newOwner(of: record.job.runner) == receiver else { continue }
       if record.status == .queued { return true }
-      if detached.canMove(to: receiver), await detached.contains(record) { return true }
+      if detached.mayExist, await detached.contains(record) { return true }
     }
     return false
   }

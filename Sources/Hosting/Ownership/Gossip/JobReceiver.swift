@@ -91,7 +91,7 @@ actor JobReceiver: NodeActor {
   private func pull(_ runner: Runner, _ transfer: Backlog.Transfer, hasRates: Bool) async {
     var hasRates = hasRates
     let (giver, queue) = (transfer.giver, runner.queue)
-    var request = ReleaseRequest(runner: runner.name, epoch: runner.epoch, receiver: node, acceptsUnmet: true)
+    var request = ReleaseRequest(runner: runner.name, epoch: runner.epoch, receiver: node)
     var pause = RetryDelay(from: .milliseconds(20), upTo: .seconds(2))
     // Set while calls to the giver fail: the time at which the queue stops waiting for the giver's jobs.
     var deadline: ContinuousClock.Instant?
@@ -148,10 +148,8 @@ actor JobReceiver: NodeActor {
   }
 
   private func send(_ request: ReleaseRequest, to giver: NodeName) async throws(SupervisorError) -> LeaseRelease {
-    let movesLeases = view.ownership.members[giver.member]?.supports(.leaseHandover) == true
-    return try await peers.ask(giver, within: nil, "the jobs of runner \(request.runner)") { peer -> LeaseRelease in
-      if movesLeases { return try await peer.call(Calls.releaseWithLeases, request) }
-      return LeaseRelease(waiting: try await peer.call(Calls.release, request))
+    try await peers.ask(giver, within: nil, "the jobs of runner \(request.runner)") {
+      try await $0.call(Calls.releaseWithLeases, request)
     }
   }
 

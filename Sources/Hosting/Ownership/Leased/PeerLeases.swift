@@ -99,8 +99,7 @@ package actor PeerLeases: NodeActor {
   /// Takes the runners from silent holders. A runner's row fences the starts of its jobs, so this needs no lease to end.
   private func releaseRunners(ofSilent leases: [PeerLease]) async {
     var forfeiting: [PeerLease] = []
-    // An older member would expect a silent node to adopt some of the runners.
-    for lease in leases where lease.forfeitsRunners && view.ownership.allPresentSupport(.earlyTakeover) {
+    for lease in leases where lease.forfeitsRunners {
       let isRestarting = await view.cluster?.isRestarting(lease.node.member, orWasWithin: .seconds(5))
       if isRestarting != true { forfeiting.append(lease) }
     }

@@ -58,8 +58,6 @@ struct ReleaseRequest: Hashable, Sendable {
   /// The giver's activity as last reported to the receiver. The giver delays its response until it has jobs to offer or
   /// its activity differs from this; `nil` asks for an immediate response.
   var known: GiverActivity?
-  /// Whether the offers may have `JobRecord.unmetDependencies`, which an older receiver refuses.
-  var acceptsUnmet = false
 }
 
 extension ReleaseRequest: WireValue {
@@ -70,8 +68,8 @@ extension ReleaseRequest: WireValue {
     writer.add(acknowledged)
     writer.add(refused)
     writer.add(known)
-    // An older giver ignores what follows the arguments of a call.
-    if acceptsUnmet { writer.add(true) }
+    // Without it, a giver of protocol 9 leaves out `JobRecord.unmetDependencies`.
+    writer.add(true)
   }
   init(from reader: inout WireReader) throws(MalformedWire) {
     runner = try reader.value()
@@ -80,7 +78,7 @@ extension ReleaseRequest: WireValue {
     acknowledged = try reader.value()
     refused = try reader.value()
     known = try reader.value()
-    if reader.remaining > 0 { acceptsUnmet = try reader.value() }
+    _ = try reader.value(Bool.self)
   }
 }
 
