@@ -55,7 +55,7 @@ public actor ClusterNode {
   /// Creates a node and reads its peer snapshot. Opens no sockets until `start`.
   /// - Parameters:
   ///   - records: persists the records; if `nil`, they are kept in memory only.
-  ///   - server: executes a peer's distributed call (`ClusterSystem.carryOut`). The message's first byte is its
+  ///   - server: executes a peer's call (`ClusterSystem.carryOut`). The message's first byte is its
   ///     `LinkChannel`; the encoded call follows.
   ///   - onEvent: called on the loop for each event.
   /// - Throws: `Keyring.InvalidKey`.
@@ -245,7 +245,7 @@ public actor ClusterNode {
 
   // MARK: Calls
 
-  /// Sends an encoded distributed call to a peer, dialling it if necessary, and returns the response.
+  /// Sends an encoded call to a peer, dialling it if necessary, and returns the response.
   /// - Parameter limit: the timeout, including the time to connect; `nil` waits as long as the link stays open.
   public func send(_ message: [UInt8], to peer: MemberName, within limit: Duration?) async throws(ClusterError)
     -> [UInt8]

@@ -137,7 +137,7 @@ struct LinkFault: Error {
 
 /// What a request on a link is for.
 public enum LinkChannel: UInt8, Sendable {
-  /// A distributed call.
+  /// A `Call`.
   case invocation = 1
   /// A push or push-pull of membership state.
   case pushPull = 2

@@ -33,7 +33,7 @@ package struct CallTable: Sendable {
 
 /// Runs the handlers of a `CallTable` on the node's loop.
 package actor CallServer {
-  /// The kind of actor to which every release addresses its calls.
+  /// The word by which every request addresses the server.
   static let kind = "NodeSupervisor"
 
   private nonisolated let executor: UnownedSerialExecutor

@@ -1,4 +1,4 @@
-/// A type that can be an argument or result of a distributed call.
+/// A type that can be an argument or result of a `Call`.
 ///
 /// Numbers are big-endian; a string or array is a four-byte count followed by its contents; an optional is one byte
 /// followed by the value, if any.
@@ -206,7 +206,7 @@ extension Array: WireValue where Element: WireValue {
 public struct WireBytes: WireValue, Hashable {
   /// The contents, without the length prefix.
   public var bytes: [UInt8]
-  /// Wraps bytes for use in a distributed call.
+  /// Wraps bytes for use in a `Call`.
   public init(_ bytes: [UInt8]) { self.bytes = bytes }
 
   public func encode(into writer: inout WireWriter) {

@@ -7,17 +7,17 @@ import Testing
 @testable import Wire
 
 @Suite(.timeLimit(.minutes(5))) struct CallTests {
-  @Test func `a call on an actor of another node answers as a local one`() async throws {
-    try await withCluster(["a", "b"]) { nodes, _ in
-      let remote = try nodes[0].greeter(of: nodes[1])
+  @Test func `a call to another node returns what a local one does`() async throws {
+    try await withCluster(["a", "b"]) { nodes, _ async throws in
+      let remote = nodes[0].greeter(of: nodes[1])
       #expect(try await remote.greet("you", times: 2) == "hello you hello you ")
-      #expect(try await nodes[0].greeter.greet("me", times: 1) == "hello me ")
+      #expect(try await nodes[0].greeter(of: nodes[0]).greet("me", times: 1) == "hello me ")
     }
   }
 
   @Test func `an error keeps its type`() async throws {
     try await withCluster(["a", "b"]) { nodes, _ in
-      let remote = try nodes[0].greeter(of: nodes[1])
+      let remote = nodes[0].greeter(of: nodes[1])
       await #expect(throws: TestError(reason: "no")) { try await remote.refuse("no") }
     }
   }
@@ -34,21 +34,20 @@ import Testing
 
   /// How many calls were made and answered while a message was arriving in pieces.
   private func smallCalls(
-    of remote: Greeter, while isArriving: @escaping @Sendable () async -> Bool,
-    during big: @escaping @Sendable (Greeter) async throws -> Int
+    of client: GreeterClient, while isArriving: @escaping @Sendable () async -> Bool,
+    during big: @escaping @Sendable (GreeterClient) async throws -> Int
   ) async throws -> Int {
     // The verdict is the order of the responses. How long 64 MiB take depends on the machine.
-    try await ClusterSystem.$limit.withValue(nil) {
-      let call = Task { try await big(remote) }
-      try await eventually { await isArriving() }
-      var answered = 0
-      repeat {
-        #expect(try await remote.greet("x", times: 1) == "hello x ")
-        if await isArriving() { answered += 1 }
-      } while await isArriving()
-      #expect(try await call.value == 64 << 20)
-      return answered
-    }
+    let remote = client.within(nil)
+    let call = Task { try await big(remote) }
+    try await eventually { await isArriving() }
+    var answered = 0
+    repeat {
+      #expect(try await remote.greet("x", times: 1) == "hello x ")
+      if await isArriving() { answered += 1 }
+    } while await isArriving()
+    #expect(try await call.value == 64 << 20)
+    return answered
   }
 
   @Test func `64 MiB arguments do not stall other calls`() async throws {
@@ -57,7 +56,7 @@ import Testing
     settings.probeInterval = .seconds(3600)
     let limits = LinkLimits.with(\.pingTimeout, .seconds(60)).with(\.stallTimeout, .seconds(60))
     try await withCluster(["a", "b"], limits: limits, settings: settings) { nodes, _ in
-      let remote = try nodes[0].greeter(of: nodes[1])
+      let remote = nodes[0].greeter(of: nodes[1])
       let (here, there) = (try await nodes[0].link(to: nodes[1]), try await nodes[1].link(to: nodes[0]))
       let withArguments = try await smallCalls(of: remote, while: { await !there.inbound.arriving.isEmpty }) {
         try await $0.count(WireBytes([UInt8](repeating: 1, count: 64 << 20)))
@@ -73,8 +72,8 @@ import Testing
   }
 
   @Test func `messages of every size about a piece arrive whole`() async throws {
-    try await withCluster(["a", "b"]) { nodes, _ in
-      let remote = try nodes[0].greeter(of: nodes[1])
+    try await withCluster(["a", "b"]) { nodes, _ async throws in
+      let remote = nodes[0].greeter(of: nodes[1])
       for size in [0, 1, 65_000, 65_400, 65_527, 65_536, 65_537, 131_072, 200_000] {
         // Around the border of a piece, whatever the head of the call takes.
         for more in 0..<(size > 65_000 && size < 66_000 ? 20 : 1) {
@@ -87,8 +86,8 @@ import Testing
 
   @Test func `a cancelled call is cancelled at the other end`() async throws {
     try await withCluster(["a", "b"]) { nodes, _ in
-      let remote = try nodes[0].greeter(of: nodes[1])
-      let call = Task { try await ClusterSystem.$limit.withValue(nil) { try await remote.waitForEver() } }
+      let remote = nodes[0].greeter(of: nodes[1])
+      let call = Task { try await remote.within(nil).waitForEver() }
       try await eventually { await nodes[1].greeter.waitingHere == 1 }
       call.cancel()
       await #expect(throws: ClusterError.cancelled) { try await call.value }
@@ -97,8 +96,8 @@ import Testing
   }
 
   @Test func `a call of a cancelled task is not made`() async throws {
-    try await withCluster(["a", "b"]) { nodes, _ in
-      let remote = try nodes[0].greeter(of: nodes[1])
+    try await withCluster(["a", "b"]) { nodes, _ async throws in
+      let remote = nodes[0].greeter(of: nodes[1])
       let call = Task {
         while !Task.isCancelled { await Task.yield() }
         try await remote.waitForEver()
@@ -111,10 +110,10 @@ import Testing
 
   @Test func `a call that takes longer than its limit fails, and only that`() async throws {
     try await withCluster(["a", "b"]) { nodes, _ in
-      let remote = try nodes[0].greeter(of: nodes[1])
+      let remote = nodes[0].greeter(of: nodes[1])
       let start = ContinuousClock.now
       await #expect(throws: ClusterError.timedOut(MemberName("b"))) {
-        try await ClusterSystem.$limit.withValue(.milliseconds(50)) { try await remote.waitForEver() }
+        try await remote.within(.milliseconds(50)).waitForEver()
       }
       #expect(ContinuousClock.now - start >= .milliseconds(50))
       #expect(try await remote.greet("x", times: 1) == "hello x ")
@@ -124,14 +123,14 @@ import Testing
 
   @Test func `calls with many limits end each in its time`() async throws {
     try await withCluster(["a", "b"]) { nodes, _ in
-      let remote = try nodes[0].greeter(of: nodes[1])
+      let remote = nodes[0].greeter(of: nodes[1])
       try await withThrowingTaskGroup(of: Bool.self) { group in
         for milliseconds in stride(from: 300, through: 10, by: -10) {
           group.addTask {
             let start = ContinuousClock.now
             let limit = Duration.milliseconds(milliseconds)
             await #expect(throws: ClusterError.timedOut(MemberName("b"))) {
-              try await ClusterSystem.$limit.withValue(limit) { try await remote.waitForEver() }
+              try await remote.within(limit).waitForEver()
             }
             return ContinuousClock.now - start >= limit
           }
@@ -143,9 +142,9 @@ import Testing
 
   @Test func `when a peer goes all calls to it fail at once`() async throws {
     try await withCluster(["a", "b"]) { nodes, _ in
-      let remote = try nodes[0].greeter(of: nodes[1])
+      let remote = nodes[0].greeter(of: nodes[1])
       let calls = (0..<10).map { _ in
-        Task { try await ClusterSystem.$limit.withValue(nil) { try await remote.waitForEver() } }
+        Task { try await remote.within(nil).waitForEver() }
       }
       try await eventually { await nodes[1].greeter.waitingHere == 10 }
       await nodes[1].cluster.close()
@@ -155,9 +154,9 @@ import Testing
 
   @Test func `a peer with too much under way refuses, and takes calls again afterwards`() async throws {
     try await withCluster(["a", "b"], limits: .with(\.serving, 8)) { nodes, _ in
-      let remote = try nodes[0].greeter(of: nodes[1])
+      let remote = nodes[0].greeter(of: nodes[1])
       let calls = (0..<8).map { _ in
-        Task { try await ClusterSystem.$limit.withValue(nil) { try await remote.waitForEver() } }
+        Task { try await remote.within(nil).waitForEver() }
       }
       try await eventually { await nodes[1].greeter.waitingHere == 8 }
       await #expect(throws: ClusterError.overloaded(MemberName("b"))) { try await remote.greet("x", times: 1) }
@@ -171,7 +170,7 @@ import Testing
     async throws
   {
     try await withCluster(["a", "b"], limits: .with(\.requestBytes, 4 << 20)) { nodes, _ in
-      let remote = try nodes[0].greeter(of: nodes[1])
+      let remote = nodes[0].greeter(of: nodes[1])
       #expect(try await remote.count(WireBytes([UInt8](repeating: 1, count: 4_000_000))) == 4_000_000)
       await #expect(throws: ClusterError.overloaded(MemberName("b"))) {
         try await remote.count(WireBytes([UInt8](repeating: 1, count: 64 << 20)))
@@ -186,12 +185,11 @@ import Testing
 
   @Test func `nobody is called who is no member, or has left`() async throws {
     try await withCluster(["a", "b"]) { nodes, _ in
-      let nobody = try Greeter.resolve(
-        id: ClusterActorID(node: MemberName("x"), kind: "Greeter"), using: nodes[0].system)
+      let nobody = GreeterClient(node: MemberName("x"), system: nodes[0].system)
       await #expect(throws: ClusterError.unreachable(MemberName("x"), reason: "x is not a member")) {
         try await nobody.greet("x", times: 1)
       }
-      let remote = try nodes[0].greeter(of: nodes[1])
+      let remote = nodes[0].greeter(of: nodes[1])
       await nodes[1].cluster.leave()
       try await nodes[0].sees(nodes[1].name, .left)
       await #expect(throws: ClusterError.unreachable(MemberName("b"), reason: "b has left")) {
@@ -202,8 +200,8 @@ import Testing
 
   @Test func `who leaves still answers what it was asked`() async throws {
     try await withCluster(["a", "b"]) { nodes, _ in
-      let remote = try nodes[0].greeter(of: nodes[1])
-      let call = Task { try await ClusterSystem.$limit.withValue(nil) { try await remote.stubborn() } }
+      let remote = nodes[0].greeter(of: nodes[1])
+      let call = Task { try await remote.within(nil).stubborn() }
       try await eventually { await nodes[1].greeter.waitingHere == 1 }
       await nodes[1].cluster.leave()
       try await nodes[0].sees(nodes[1].name, .left)
@@ -214,11 +212,21 @@ import Testing
     }
   }
 
-  @Test func `an actor that is not there is an error in words`() async throws {
-    try await withCluster(["a", "b"]) { nodes, _ in
-      let id = ClusterActorID(node: nodes[1].name, kind: "Greeter", name: "other")
-      let remote = try Greeter.resolve(id: id, using: nodes[0].system)
-      await #expect(throws: ClusterError.self) { try await remote.greet("x", times: 1) }
+  @Test(arguments: [
+    ClusterActorID(node: MemberName("b"), kind: CallServer.kind, name: "other"),
+    ClusterActorID(node: MemberName("b"), kind: "Other"), ClusterActorID(node: MemberName("c"), kind: CallServer.kind),
+  ])
+  func `a request for another addressee is an error in words`(id: ClusterActorID) async throws {
+    try await withCluster(["a", "b"]) { nodes, _ async throws in
+      let (cluster, own) = (nodes[0].cluster, ClusterActorID(node: nodes[1].name, kind: CallServer.kind))
+      let misaddressing = ClusterSystem(node: nodes[0].name, loop: nodes[0].loop, errors: TestError.self) {
+        (peer, request, limit) async throws(ClusterError) in
+        try await cluster.send(id.wireBytes + request.dropFirst(own.wireBytes.count), to: peer, within: limit)
+      }
+      let error = await #expect(throws: ClusterError.self) {
+        try await GreeterClient(node: own.node, system: misaddressing).greet("x", times: 1)
+      }
+      #expect(error?.description.contains("there is no \(id.kind) at b") == true)
       #expect(try await nodes[0].greeter(of: nodes[1]).greet("x", times: 1) == "hello x ")
     }
   }

@@ -59,8 +59,8 @@ import Testing
   @Test func `a node may be closed while calls are made and answered`() async throws {
     for round in 0..<10 {
       try await withCluster(["a", "b"]) { nodes, _ in
-        let calls = try (0..<20).map { number in
-          let remote = try nodes[number % 2].greeter(of: nodes[1 - number % 2])
+        let calls = (0..<20).map { number in
+          let remote = nodes[number % 2].greeter(of: nodes[1 - number % 2])
           return Task {
             while true {
               if number < 4 { _ = try await remote.make(3 << 20) } else { _ = try await remote.greet("x", times: 1) }

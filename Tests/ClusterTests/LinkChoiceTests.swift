@@ -30,7 +30,7 @@ import Testing
   }
 
   /// Some calls are under way while links change, and some are of many pieces.
-  private func call(_ remote: Greeter, _ kind: Int, until isOver: Flag) async throws -> Int {
+  private func call(_ remote: GreeterClient, _ kind: Int, until isOver: Flag) async throws -> Int {
     var calls = 0
     while !isOver.isRaised {
       switch kind {
@@ -49,7 +49,7 @@ import Testing
       let isOver = Flag()
       let calls = try await withThrowingTaskGroup(of: Int.self) { group in
         for (from, to) in [(a, b), (b, a)] {
-          let remote = try from.greeter(of: to)
+          let remote = from.greeter(of: to)
           for kind in 0..<4 { group.addTask { try await self.call(remote, kind, until: isOver) } }
         }
         for _ in 0..<50 {
@@ -117,9 +117,9 @@ import Testing
 
   @Test func `calls under way on a link that is replaced are answered on it`() async throws {
     try await withCluster(["a", "b"]) { nodes, _ in
-      let remote = try nodes[0].greeter(of: nodes[1])
+      let remote = nodes[0].greeter(of: nodes[1])
       let calls = (0..<5).map { _ in
-        Task { try await ClusterSystem.$limit.withValue(nil) { try await remote.stubborn() } }
+        Task { try await remote.within(nil).stubborn() }
       }
       try await eventually { await nodes[1].greeter.waitingHere == 5 }
       let old = await nodes[0].cluster.links!.link(to: nodes[1].name)!

@@ -115,8 +115,8 @@ import Testing
   @Test func `the lost link of a member that has left is no fault`() async throws {
     try await withCluster(["a", "b"]) { nodes, _ in
       // The call keeps the link open.
-      let remote = try nodes[0].greeter(of: nodes[1])
-      let call = Task { try await ClusterSystem.$limit.withValue(nil) { try await remote.waitForEver() } }
+      let remote = nodes[0].greeter(of: nodes[1])
+      let call = Task { try await remote.within(nil).waitForEver() }
       try await eventually { await nodes[1].greeter.waitingHere == 1 }
       await nodes[1].cluster.leave()
       try await nodes[0].sees(nodes[1].name, .left)
@@ -219,9 +219,9 @@ import Testing
   @Test func `a change of keys moves links to the new key before the old one goes, and loses no call`() async throws {
     try await withCluster(["a", "b"]) { nodes, _ in
       let (old, new) = (testKey(1), testKey(2))
-      let remote = try nodes[0].greeter(of: nodes[1])
+      let remote = nodes[0].greeter(of: nodes[1])
       #expect(try await remote.greet("x", times: 1) == "hello x ")
-      let waiting = Task { try await ClusterSystem.$limit.withValue(nil) { try await remote.stubborn() } }
+      let waiting = Task { try await remote.within(nil).stubborn() }
       try await eventually { await nodes[1].greeter.waitingHere == 1 }
       let first = await nodes[0].cluster.links!.link(to: nodes[1].name)!
       for node in nodes { try await node.cluster.use(keys: [old, new]) }

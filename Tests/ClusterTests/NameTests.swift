@@ -100,8 +100,8 @@ struct NameTests {
     try await withLoneNamesake { nodes, lone in
       let (a, b) = (nodes[0], nodes[1])
       let link = try await a.link(to: b)
-      let remote = try a.greeter(of: b)
-      let call = Task { try await ClusterSystem.$limit.withValue(nil) { try await remote.stubborn() } }
+      let remote = a.greeter(of: b)
+      let call = Task { try await remote.within(nil).stubborn() }
       try await eventually { await b.greeter.waitingHere == 1 }
       // The link may be refused before anything was asked on it.
       try await eventually {

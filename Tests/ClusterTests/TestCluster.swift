@@ -1,4 +1,3 @@
-import Distributed
 import EventLoop
 import Foundation
 import Gossip
@@ -13,62 +12,6 @@ import class TestKit.LogRecorder
 
 // Several nodes in one process, each on a loop and a port of its own, with real sockets between them.
 
-/// What the tests call from afar.
-distributed actor Greeter {
-  typealias ActorSystem = ClusterSystem
-  nonisolated var unownedExecutor: UnownedSerialExecutor { actorSystem.loop.asUnownedSerialExecutor() }
-  private(set) var waiting = 0
-  private(set) var cancelled = 0
-  fileprivate var held: [CheckedContinuation<Void, Never>] = []
-
-  init(actorSystem: ActorSystem) { self.actorSystem = actorSystem }
-
-  distributed func greet(_ name: String, times: Int) -> String {
-    String(repeating: "hello \(name) ", count: times)
-  }
-  distributed func count(_ bytes: WireBytes) -> Int { bytes.bytes.count }
-  distributed func make(_ count: Int) -> WireBytes { WireBytes([UInt8](repeating: 7, count: count)) }
-  distributed func refuse(_ reason: String) throws { throw TestError(reason: reason) }
-  /// Waits until its task is cancelled.
-  distributed func waitForEver() async throws {
-    waiting += 1
-    defer { waiting -= 1 }
-    do { try await actorSystem.loop.sleep(for: .seconds(3600)) } catch {
-      cancelled += 1
-      throw error
-    }
-  }
-  /// Answers after that time.
-  distributed func answer(afterMilliseconds milliseconds: Int) async throws -> Bool {
-    waiting += 1
-    defer { waiting -= 1 }
-    try await actorSystem.loop.sleep(for: .milliseconds(milliseconds))
-    return true
-  }
-  /// Waits until it is released, whoever cancels it.
-  distributed func stubborn() async {
-    waiting += 1
-    await withCheckedContinuation { held.append($0) }
-    waiting -= 1
-  }
-  distributed func cancellations() -> Int { cancelled }
-  distributed func underWay() -> Int { waiting }
-}
-
-extension Greeter {
-  /// How many calls are under way, without a call.
-  nonisolated var waitingHere: Int {
-    get async { await whenLocal { $0.waiting } ?? -1 }
-  }
-  /// Ends all `stubborn` calls.
-  nonisolated func release() async {
-    await whenLocal {
-      for held in $0.held { held.resume() }
-      $0.held = []
-    }
-  }
-}
-
 struct TestError: WireError, Hashable {
   let reason: String
   init(reason: String) { self.reason = reason }
@@ -81,6 +24,7 @@ final class TestNode: Sendable {
   let cluster: ClusterNode
   let system: ClusterSystem
   let greeter: Greeter
+  private let server: CallServer
   let address: String
   let log = LogRecorder()
   let records: RecordKeeper?
@@ -126,7 +70,8 @@ final class TestNode: Sendable {
       return try await cluster.send(message, to: peer, within: limit)
     }
     box.system = system
-    greeter = Greeter(actorSystem: system)
+    greeter = Greeter(on: loop)
+    server = system.serve(greeter.calls)
     do { try await cluster.start() } catch {
       await loop.stop()
       throw error
@@ -149,21 +94,19 @@ final class TestNode: Sendable {
   var stops: [String] { events.compactMap { if case .mustStop(let reason) = $0 { reason } else { nil } } }
 
   /// The greeter of another node, as this one sees it.
-  func greeter(of other: TestNode) throws -> Greeter {
-    try Greeter.resolve(id: other.greeter.id, using: system)
-  }
+  func greeter(of other: TestNode) -> GreeterClient { GreeterClient(node: other.name, system: system) }
 
   func link(to other: TestNode) async throws -> PeerLink { try #require(await cluster.links!.link(to: other.name)) }
 
   /// A request of a call on this node's greeter, as it travels.
-  func request(_ call: (Greeter) async throws -> Void) async throws -> [UInt8] {
+  func request(_ call: (GreeterClient) async throws -> Void) async throws -> [UInt8] {
     let message = Mutex<[UInt8]>([])
     let caller = ClusterSystem(node: MemberName("caller"), loop: loop, errors: TestError.self) {
       (_, bytes, _) async throws(ClusterError) in
       message.withLock { $0 = bytes }
       throw .cancelled
     }
-    try? await call(try Greeter.resolve(id: greeter.id, using: caller))
+    try? await call(GreeterClient(node: name, system: caller))
     return [LinkChannel.invocation.rawValue] + message.withLock { $0 }
   }
 
