@@ -11,7 +11,7 @@ extension SWIM {
     case pushPull(with: MemberAddress)
     /// Another live process has this member's name. The two nodes decide which of them must stop.
     case nameConflict(Member)
-    /// The member shares no protocol version with this one and was not added.
+    /// The member shares no protocol version with this one and does not count as present.
     case incompatible(Member)
     /// A claim was added or overridden, including by a removal.
     case claimed(RunnerClaim)

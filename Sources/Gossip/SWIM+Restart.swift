@@ -24,8 +24,10 @@ extension SWIM {
       if update.isGone, !owners.contains(update.name) {
         update.age = aged(update.age)
       } else {
-        // As a suspect, a member that starts a moment later keeps its runners. A lone member has waited already.
-        (update.state, update.age) = (present > 1 ? .suspect : .failed, 0)
+        // As a suspect, a member that starts a moment later keeps its runners. A lone member has waited already, and
+        // an incompatible one must not count as present.
+        let isAwaited = present > 1 && update.profile.protocols.overlaps(me.profile.protocols)
+        (update.state, update.age) = (isAwaited ? .suspect : .failed, 0)
       }
       restored.updates.append(update)
     }
