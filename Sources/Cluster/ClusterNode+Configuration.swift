@@ -22,6 +22,8 @@ extension ClusterNode {
     public var certificates: LinkCertificates?
     /// How long `join` looks for peers before the node continues alone.
     public var joinTimeout = Duration.seconds(10)
+    /// How long `join` waits for the other seeds and former peers once one has responded.
+    var joinGrace = Duration.seconds(1)
     /// The API address advertised to peers; at most 255 bytes.
     public var api = ""
     /// The zone advertised to peers; at most 64 bytes.

@@ -132,7 +132,7 @@ public actor ClusterNode {
   private func makeParts(_ context: ClusterContext, _ hello: Hello, _ snapshot: PeerSnapshot) {
     let identity = NodeIdentity(context, hello)
     let pushPull = PushPull(context, identity)
-    let snapshots = SnapshotWriter(context, snapshot)
+    let snapshots = SnapshotWriter(context, pushPull, snapshot)
     (gossip, links) = (context.gossip, context.links)
     (self.identity, self.pushPull, self.snapshots) = (identity, pushPull, snapshots)
     discovery = Discovery(context, identity, pushPull, snapshots)
@@ -183,7 +183,8 @@ public actor ClusterNode {
   public var joinFailure: String? {
     get async { await discovery?.joinFailure }
   }
-  /// Like `joinFailure`, but only if a seed or former peer is alive and shares no protocol version with this node.
+  /// Why a joining node must not become ready: a live peer runs a release that is too old, or this node is alone beside
+  /// one that shares no protocol version with it.
   package var versionConflict: String? {
     get async { await discovery?.versionConflict }
   }

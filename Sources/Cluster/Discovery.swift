@@ -56,12 +56,11 @@ actor Discovery {
     }
     let others = await node.peers().count
     await identity.promote(to: others > 0 ? .member : .alone)
-    if others > 0 {
-      node.logger.info("joined", metadata: ["members": "\(others + 1)"])
-    } else if let incompatiblePeer {
+    if let conflict = await versionConflict {
       node.logger.error(
-        "the cluster runs an incompatible version; this node stays unready", metadata: ["reason": "\(incompatiblePeer)"]
-      )
+        "the cluster runs an incompatible version; this node stays unready", metadata: ["reason": "\(conflict)"])
+    } else if others > 0 {
+      node.logger.info("joined", metadata: ["members": "\(others + 1)"])
     } else if await !identity.hasToStop && !isAlone && !node.isClosed {
       node.logger.warning(
         "no seed responded; this node continues alone and keeps trying",
@@ -76,12 +75,16 @@ actor Discovery {
 
   /// Retries discovery while this node is alone, so that it rejoins even after its peers have forgotten it.
   ///
-  /// While the node has peers, this only refreshes the seed addresses. Gossip keeps contacting any seed that is not a
-  /// live member, because that seed may be on the other side of a network partition.
+  /// While the node has peers, this only refreshes the seed addresses and the outdated peers. Gossip keeps contacting any
+  /// seed that is not a live member, because that seed may be on the other side of a network partition.
   private func searchInBackground() async {
     for round in 1... {
       if await !node.peers().isEmpty { failures = JoinFailures() }
       guard (try? await node.loop.sleep(for: .seconds(5))) != nil, !node.isClosed else { return }
+      // Only another attempt shows that an outdated peer has gone.
+      for address in await pushPull.outdatedPeers.addresses {
+        node.tasks.start(on: pushPull) { await $0.run(with: address) }
+      }
       if await node.peers().isEmpty {
         logFailures(await searchOnce(until: MonotonicClock.now + node.configuration.joinTimeout))
       } else if round.isMultiple(of: 12) {
@@ -103,7 +106,11 @@ actor Discovery {
 
   /// See `ClusterNode.versionConflict`.
   var versionConflict: String? {
-    get async { await node.peers().isEmpty ? incompatiblePeer : nil }
+    get async {
+      // Compatible peers are no excuse: they may have skipped the same release, and would make a second cluster.
+      if let reason = await pushPull.outdatedPeers.reason { return reason }
+      return await node.peers().isEmpty ? incompatiblePeer : nil
+    }
   }
 
   private func record(_ search: Search) {
@@ -153,8 +160,8 @@ actor Discovery {
     case timeIsUp
   }
 
-  /// Runs push-pulls with all seeds and former peers concurrently and returns at the first success, so that an
-  /// unresolvable or unresponsive seed does not delay joining.
+  /// Runs push-pulls with all seeds and former peers concurrently. After the first success, the others have only
+  /// `joinGrace`: an outdated peer gets the time to respond, but an unresponsive seed hardly delays joining.
   private func searchOnce(until deadline: Duration) async -> Search {
     var search = Search()
     guard !node.isClosed else { return search }
@@ -169,14 +176,19 @@ actor Discovery {
     }
     for peer in formerPeers { node.tasks.start(on: self) { event.yield(.result(await $0.pushPull.run(with: peer))) } }
     guard pendingResults > 0 else { return search }
-    collecting: for await event in events {
-      switch event {
+    collecting: for await next in events {
+      switch next {
       // The seed was counted as one result, but yields one per address.
       case .lookedUp(let count): pendingResults += count - 1
       case .result(let result, let seed, let isLoopback):
         pendingResults -= 1
         switch result {
-        case .done: search.hasFound = true
+        case .done:
+          if !search.hasFound {
+            let grace = min(node.configuration.joinGrace, max(.zero, deadline - MonotonicClock.now))
+            timer.schedule(after: grace) { event.yield(.timeIsUp) }
+          }
+          search.hasFound = true
         case .isSelf: if let seed { search.ownSeeds.insert(seed) }
         case .incompatible(let reason):
           search.incompatiblePeer = reason
@@ -185,7 +197,7 @@ actor Discovery {
         }
       case .timeIsUp: break collecting
       }
-      if await identity.hasToStop || search.hasFound || pendingResults == 0 { return search }
+      if await identity.hasToStop || pendingResults == 0 { return search }
     }
     // The round timed out, or the task was cancelled.
     search.isCutShort = true

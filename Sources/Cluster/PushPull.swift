@@ -28,6 +28,7 @@ actor PushPull {
   nonisolated var unownedExecutor: UnownedSerialExecutor { node.loop.asUnownedSerialExecutor() }
   private let node: ClusterContext
   private let identity: NodeIdentity
+  private(set) var outdatedPeers = OutdatedPeers()
 
   init(_ node: ClusterContext, _ identity: NodeIdentity) {
     self.node = node
@@ -53,12 +54,16 @@ actor PushPull {
   func run(with address: MemberAddress) async -> PushPullResult {
     if await address == identity.hello.profile.address { return .isSelf }
     switch await node.links.dial(address, orUse: await name(at: address)) {
-    case .failure(.isSelf): return .isSelf
+    case .failure(.isSelf):
+      outdatedPeers.note(.isSelf, at: address)
+      return .isSelf
     case .failure(let refusal):
+      outdatedPeers.note(refusal, at: address)
       node.logger.debug("push-pull failed", metadata: ["address": "\(address)", "reason": "\(refusal)"])
       if case .protocolVersions = refusal { return .incompatible("\(address): \(refusal)") }
       return .failed("\(address): \(refusal)")
     case .success(let link):
+      outdatedPeers.note(nil, at: address)
       if await identity.hello.standing != .member, let refusal = await checkName(link) { return refusal }
       do { try await syncOldRemovals(link) } catch { return .failed("\(address): \(error)") }
       // If the peer's state makes this node raise its incarnation, for example because it lists this node as failed,
@@ -75,6 +80,9 @@ actor PushPull {
         guard let theirs = try? MembershipState(decoding: answer) else {
           return .failed("\(address): invalid push-pull response")
         }
+        let own = await identity.hello.profile
+        // An entry with this node's address is about a process that has ended.
+        outdatedPeers.add(from: theirs.updates.filter { $0.profile.address != own.address }, ours: own.protocols)
         await node.gossip.perform { $0.merge(theirs, at: $1) }
         if await node.gossip.membership.me.incarnation == incarnationBefore { break }
       }

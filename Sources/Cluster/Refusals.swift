@@ -41,8 +41,7 @@ public enum LinkRefusal: Error, Hashable, Sendable, CustomStringConvertible {
     case .notOfThisCluster: "it has another cluster name or key, runs an incompatible version, or is not a node"
     case .protocolVersions(let theirs, let ours):
       "it speaks versions \(theirs.lowerBound) to \(theirs.upperBound) of the protocol, this node \(ours.lowerBound) to \(ours.upperBound)"
-        + (theirs.upperBound < SWIM.supportedProtocols.lowerBound
-          ? "; release 0.1.0 cannot share a cluster with this one, so stop all nodes and then upgrade them" : "")
+        + (OutdatedPeers.isOutdated(theirs) ? "; \(OutdatedPeers.advice)" : "")
     case .isSelf: "it is this node itself"
     case .sameName(let other): "it has the same name as this node, at \(other.profile.address)"
     case .nameTaken(let member): "it has the name of a member, at \(member), that is alive"

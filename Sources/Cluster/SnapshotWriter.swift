@@ -6,6 +6,7 @@ import Logging
 actor SnapshotWriter {
   nonisolated var unownedExecutor: UnownedSerialExecutor { node.loop.asUnownedSerialExecutor() }
   private let node: ClusterContext
+  private let pushPull: PushPull
   private(set) var snapshot: PeerSnapshot
   private var state = State.written
 
@@ -15,8 +16,9 @@ actor SnapshotWriter {
     case stale
   }
 
-  init(_ node: ClusterContext, _ snapshot: PeerSnapshot) {
+  init(_ node: ClusterContext, _ pushPull: PushPull, _ snapshot: PeerSnapshot) {
     self.node = node
+    self.pushPull = pushPull
     self.snapshot = snapshot
   }
 
@@ -54,6 +56,8 @@ actor SnapshotWriter {
       let peers = members.filter { $0.name != node.name && $0.state != .left }.map(\.profile.address)
       // If no peer is known now, as at startup or after a long network outage, keep the saved addresses for rejoining.
       if !peers.isEmpty { snapshot.peers = peers }
+      // Outdated peers may not be members, but the next run must wait for them too.
+      add(await pushPull.outdatedPeers.addresses)
       let path = node.configuration.snapshotPath
       do { try await SideThreads.state.run { [snapshot] in try snapshot.write(to: path) } } catch {
         node.logger.warning("cannot write the peer snapshot", metadata: ["reason": "\(error)"])

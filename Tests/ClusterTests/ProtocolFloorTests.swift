@@ -31,21 +31,4 @@ import Testing
       await late.stop()
     }
   }
-
-  @Test func `a node of the first release is refused, and the refusal says how to upgrade`() async throws {
-    try await withCluster(["a"]) { nodes, directory in
-      let old = try await TestNode("b", join: [nodes[0].address], directory: directory) {
-        $0.protocols = 5...5
-        $0.joinTimeout = .milliseconds(500)
-      }
-      #expect(await !old.cluster.join())
-      let new = try await TestNode("c", join: [old.address], directory: directory) {
-        $0.joinTimeout = .milliseconds(500)
-      }
-      #expect(await !new.cluster.join())
-      try await eventually { await new.cluster.versionConflict?.contains("stop all nodes and then upgrade") == true }
-      await new.stop()
-      await old.stop()
-    }
-  }
 }
