@@ -1,6 +1,7 @@
 import Cluster
 import EventLoop
 import Glibc
+import Gossip
 import JSON
 import JobStoreSupport
 import Logging
@@ -28,6 +29,7 @@ package enum RestartCheck {
     let executors = try configuration.makeExecutors(logger)
     let limit = try loop.runToCompletion {
       await Result.of {
+        try await refuseSkippedRelease(from: "/proc/\(getppid())/exe", configuration, on: loop)
         try await rehearse(configuration, executors, on: loop, logger)
         return try await checkStore(configuration, on: loop, logger)
       }
@@ -39,6 +41,29 @@ package enum RestartCheck {
         hints: ["try again when the machine and the database respond faster"])
     }
     StandardStreams.out(RestartTerms(configuration, executors).json.pretty())
+  }
+
+  /// Throws if the running node or a live member is too old for this program, which would then never become ready.
+  /// - Parameter running: the path of the running node's program.
+  static func refuseSkippedRelease(from running: String, _ configuration: NodeConfiguration, on loop: EventLoop)
+    async throws(CommandFailure)
+  {
+    func refusal(_ node: String, _ version: String) -> CommandFailure {
+      .failed("node \(node) runs \(version), which is too old for \(Program.version)", hints: [OutdatedPeers.advice])
+    }
+    // Several releases write the same handover, so only the program can tell. One that cannot be run is not refused.
+    if let result = try? await run(running, ["version", "--json"], environment: [:], on: loop),
+      let versions = try? JSON.parse(result.stdout), let version = versions["version"]?.stringValue,
+      let newest = versions["peer_protocol"]?.intValue, OutdatedPeers.isOutdated(0...UInt8(clamping: newest))
+    {
+      throw refusal(configuration.nodeName.rawValue, version)
+    }
+    // Only a cluster on SQLite keeps its saved members up to date.
+    guard case .sqlite = configuration.store, configuration.cluster.isConfigured else { return }
+    for member in configuration.cluster.options.savedMembers ?? []
+    where [.alive, .suspect].contains(member.state) && OutdatedPeers.isOutdated(member.profile.protocols) {
+      throw refusal(member.name.rawValue, member.profile.version)
+    }
   }
 
   private static func rehearse(
@@ -105,13 +130,34 @@ package enum RestartCheck {
     var environment = processEnvironment()
     environment[sessionVariable] = store.shared.map { String($0.session) }
     environment[NodeStore.serverVariable] = store.shared?.options.preferredServer
-    let options = ChildProcess.Options(
-      executable: program.path, arguments: CommandLine.arguments.dropFirst() + ["--\(flag)"],
-      environment: environment.map { "\($0)=\($1)" }, stdout: .pipe, stderr: .pipe, newSession: true)
-    let child: ChildProcess
-    do { child = try ChildProcess.spawn(options, on: loop) } catch {
+    let arguments = CommandLine.arguments.dropFirst() + ["--\(flag)"]
+    let result: Run
+    do { result = try await run(program.path, Array(arguments), environment: environment, on: loop) } catch {
       throw RestartRefusal("cannot execute \(program.path): \(error.message)")
     }
+    if result.hasSucceeded, let terms = (try? JSON.parse(result.stdout)).flatMap(RestartTerms.init) { return terms }
+    let message = String(decoding: result.stderr.prefix(4096), as: UTF8.self).trimmingPrefix("hero-supervisor: ")
+    let lines = message.split(separator: "\n").map { String($0.drop(while: \.isWhitespace)) }
+    throw RestartRefusal((["\(program.path) failed its check (\(result.end))"] + lines).joined(separator: "; "))
+  }
+
+  // MARK: Running a program
+
+  private struct Run {
+    let hasSucceeded: Bool
+    /// How it ended, in words.
+    let end: String
+    let stdout: [UInt8]
+    let stderr: [UInt8]
+  }
+
+  private static func run(_ path: String, _ arguments: [String], environment: [String: String], on loop: EventLoop)
+    async throws(UVError) -> Run
+  {
+    let options = ChildProcess.Options(
+      executable: path, arguments: arguments, environment: environment.map { "\($0)=\($1)" }, stdout: .pipe,
+      stderr: .pipe, newSession: true)
+    let child = try ChildProcess.spawn(options, on: loop)
     let (timer, pipes) = (Timer(on: loop), [child.stdout, child.stderr])
     timer.schedule(after: limit) { child.killGroup(SIGKILL) }
     var output: [[UInt8]] = [[], []]
@@ -126,14 +172,9 @@ package enum RestartCheck {
     }
     timer.close()
     child.close()
-    if status.signal == 0, status.code == 0, let terms = (try? JSON.parse(output[0])).flatMap(RestartTerms.init) {
-      return terms
-    }
     let end =
       hasTimedOut
       ? "no response in \(limit)" : status.signal == 0 ? "exit status \(status.code)" : "signal \(status.signal)"
-    let message = String(decoding: output[1].prefix(4096), as: UTF8.self).trimmingPrefix("hero-supervisor: ")
-    let lines = message.split(separator: "\n").map { String($0.drop(while: \.isWhitespace)) }
-    throw RestartRefusal((["\(program.path) failed its check (\(end))"] + lines).joined(separator: "; "))
+    return Run(hasSucceeded: status.signal == 0 && status.code == 0, end: end, stdout: output[0], stderr: output[1])
   }
 }
