@@ -118,7 +118,6 @@ public actor ClusterNode {
     let context = ClusterContext(
       configuration: configuration, loop: loop, logger: logger, tasks: tasks, gossip: gossip, links: links)
     makeParts(context, hello, snapshot)
-    await links.connector.use(OlderPeers(gossip: gossip, snapshots: snapshots))
     // `records` may have changed while this function was suspended after `swim.restore`, so pass them to gossip again.
     for record in await records?.confirmedRecords ?? [] { await gossip.perform { $0.record(record, at: $1) } }
     await gossip.start(socket)

@@ -82,13 +82,15 @@ actor Handshake {
       guard let credential = security.credential(of: stream) else { return end(.failure(.notOfThisCluster)) }
       if let refusal = security.refusal(of: credential, by: peer.name) { return end(.failure(refusal)) }
       if role == .listener { stream.write(hello.framed) }
-      guard case .certificate(let certificate, _) = credential, hello.profile.supports(.keyedLinks),
-        peer.profile.supports(.keyedLinks)
-      else { return end(.success(Outcome(peer: peer, credential: credential, rest: buffer))) }
+      guard case .certificate(let certificate, _) = credential else {
+        return end(.success(Outcome(peer: peer, credential: credential, rest: buffer)))
+      }
       guard let binding = stream.channelBinding else { return end(.failure(.connection("the peer closed it"))) }
       let proof = KeyProof(keyring: security.keyring, channelBinding: binding)
-      unproven = (peer, certificate, proof)
       stream.write(proof.framed(by: role))
+      // A peer of another version may need this proof before it reports the versions, and may never send its own.
+      if let refusal = hello.versionRefusal(of: peer) { return end(.failure(refusal)) }
+      unproven = (peer, certificate, proof)
       checkProof()
     } catch {
       end(.failure(.notOfThisCluster))

@@ -37,8 +37,13 @@ public struct Hello: Hashable, Sendable, WireValue {
     standing == other.standing ? other.profile.address < profile.address : standing > other.standing
   }
 
-  /// On the wire, the standing occupies the top two bits of `profile.startedAt`. Older program versions resolve a name
-  /// conflict by start time, and so see the less established node as the younger one.
+  /// Returns the refusal of a peer that shares no protocol version with this node.
+  func versionRefusal(of peer: Hello) -> LinkRefusal? {
+    let (theirs, ours) = (peer.profile.protocols, profile.protocols)
+    return theirs.overlaps(ours) ? nil : .protocolVersions(theirs: theirs, ours: ours)
+  }
+
+  /// On the wire, the standing occupies the top two bits of `profile.startedAt`.
   private static let standingShift: UInt64 = 62
   private static let timeMask: UInt64 = 1 << standingShift - 1
 

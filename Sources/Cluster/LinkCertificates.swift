@@ -24,7 +24,7 @@ public final class LinkCertificates: Sendable {
 enum LinkCredential: Sendable {
   /// A cluster key, given by its pre-shared key identity.
   case key([UInt8])
-  /// `keys` identifies the cluster keys that both ends have; it is `nil` for a peer too old to send a `KeyProof`.
+  /// `keys` identifies the cluster keys that both ends have; it is `nil` until the peer's `KeyProof` arrives.
   case certificate(PeerCertificate, keys: [[UInt8]]?)
 
   /// Returns an error message if the certificate has expired at `date` (seconds since 1970). Keys never expire.

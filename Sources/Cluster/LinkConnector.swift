@@ -25,7 +25,6 @@ actor LinkConnector {
 
   private var hello: Hello
   private var security: LinkSecurity
-  private var olderPeers: OlderPeers?
   private let limits: LinkLimits
   private let tasks: BackgroundTasks
   private let server: PeerLink.Server
@@ -52,7 +51,6 @@ actor LinkConnector {
 
   func use(_ hello: Hello) { self.hello = hello }
   func use(_ security: LinkSecurity) { self.security = security }
-  func use(_ olderPeers: OlderPeers) { self.olderPeers = olderPeers }
 
   /// Stops listening and aborts all connection attempts and handshakes.
   func close() {
@@ -151,12 +149,6 @@ actor LinkConnector {
     switch await handshake.run(within: limits.handshakeTimeout) {
     case .failure(let refusal): return .failure(refusal)
     case .success(let outcome):
-      if case .certificate(_, keys: nil) = outcome.credential, refusal(of: outcome.peer) == nil,
-        await olderPeers?.admits(outcome.peer) != true
-      {
-        handshake.stream.close()
-        return .failure(.untrusted("it runs an older version, and has another cluster key or is unreachable by UDP"))
-      }
       // Check the credential again: the keyring may have changed during the handshake.
       if let refusal = security.refusal(of: outcome.credential, by: outcome.peer.name) ?? refusal(of: outcome.peer) {
         handshake.stream.close()
@@ -175,9 +167,7 @@ actor LinkConnector {
     if isClosed { return .closed }
     if peer.instance == hello.instance { return .isSelf }
     if peer.name == hello.name { return .sameName(peer) }
-    let (theirs, ours) = (peer.profile.protocols, hello.profile.protocols)
-    if !theirs.overlaps(ours) { return .protocolVersions(theirs: theirs, ours: ours) }
-    return nil
+    return hello.versionRefusal(of: peer)
   }
 
   /// Reports refusals that matter to an operator. Plain connection errors concern only the caller that dialled.

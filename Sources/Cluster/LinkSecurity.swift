@@ -81,7 +81,7 @@ struct LinkSecurity: Sendable {
   func prefers(_ credential: LinkCredential) -> Bool {
     switch credential {
     case .key(let identity): identities[0] == identity
-    case .certificate(_, let keys): keys?.contains(identities[0]) ?? true
+    case .certificate(_, let keys): keys?.contains(identities[0]) == true
     }
   }
 }

@@ -115,7 +115,6 @@ actor PushPull {
 
   /// Precedes the exchange of states, so that neither side offers what the other knows to be deleted.
   private func syncOldRemovals(_ link: PeerLink) async throws {
-    guard link.version >= ClusterFeature.oldRemovals.version else { return }
     let own = await node.gossip.membership.oldRemovals
     let deadline = MonotonicClock.now + .seconds(10)
     let response = try await link.request(.pushPull, [Mode.oldRemovals] + own.digest.wireBytes, until: deadline)

@@ -56,8 +56,6 @@ public actor GossipNode {
   private var lastReceived: [MemberName: Duration] = [:]
   /// A cache of parsed peer addresses, mapped to this socket's address family.
   private var addresses: [MemberAddress: SocketAddress] = [:]
-  /// The pings of `answersPing` that are in flight.
-  private var challenges: [ProbeNumber: Promise<Bool>] = [:]
   private let onDirective: @Sendable (SWIM.Directive) -> Void
   private static let origin = SuspendingClock().now
 
@@ -133,18 +131,6 @@ public actor GossipNode {
     armTimer()
   }
 
-  /// Whether a node, which need not be a member, answers a ping within two seconds. Only one with a cluster key can.
-  package func answersPing(_ name: MemberName, at address: MemberAddress) async -> Bool {
-    let (number, answer) = (ProbeNumber(.random(in: .min ... .max)), Promise<Bool>(on: loop))
-    challenges[number] = answer
-    defer { challenges[number] = nil }
-    for _ in 0..<8 where !Task.isCancelled {
-      send(Packet(.ping(number, target: name)), to: address)
-      if await answer.valueUnlessCancelled(atMost: .milliseconds(250)) != nil { return true }
-    }
-    return false
-  }
-
   /// Closes the socket and the timer without notifying peers.
   public func close() {
     socket?.close()
@@ -188,7 +174,6 @@ public actor GossipNode {
   }
 
   private func receive(_ packet: Packet, from sender: MemberAddress) {
-    if case .acknowledge(let number) = packet.message { challenges[number]?.resolve(true) }
     if let name = namesByAddress[sender], let member = swim[name], member.profile.address == sender {
       if member.isPresent { lastReceived[name] = Self.now }
       return perform { $0.receive(packet, from: sender, at: $1) }

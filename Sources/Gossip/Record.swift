@@ -16,8 +16,7 @@ public struct Record: Hashable, Sendable {
   public static let maximumNameBytes = 128
   /// Longest body that travels in a packet, in bytes.
   public static let maximumBodyBytes = 1024
-  /// Longest body, in bytes. A record above `maximumBodyBytes` is large: it travels by peer link, from protocol 6 on.
-  /// That protocol refuses more than 32 KiB, so only the kinds of a later `ClusterFeature` may have more.
+  /// Longest body, in bytes. A record above `maximumBodyBytes` is large: it travels by peer link.
   package static let maximumLargeBodyBytes = 1 << 20
 
   /// Determines the body's format and the `RecordRule` that applies.

@@ -18,7 +18,7 @@ import ExactText
 public struct SWIM: Sendable {
   /// Versions of the protocol, lowest and highest, that this program speaks. They share their encodings;
   /// `ClusterFeature` lists what each adds.
-  public static let supportedProtocols: ClosedRange<UInt8> = 6...9
+  public static let supportedProtocols: ClosedRange<UInt8> = 9...10
   /// The valid range of `maximumPacketBytes`. The minimum holds a probe with one update and one claim.
   public static let packetBytes = 1300...1400
 

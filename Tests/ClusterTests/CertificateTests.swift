@@ -39,24 +39,46 @@ struct CertificateTests {
     }.value
   }
 
-  @Test("admits a peer of the previous protocol only with the cluster key", arguments: [true, false])
-  func olderPeer(hasKey: Bool) async throws {
+  @Test("admits a peer of the previous release only with the cluster key", arguments: [true, false])
+  func previousRelease(hasKey: Bool) async throws {
     try await withDirectory { directory in
       let issued = try ["a", "b"].map { try certificates(try authority.node($0, names: [$0])) }
       let a = try await TestNode("a", directory: directory) { $0.certificates = issued[0] }
       let b = try await TestNode("b", join: [a.address], directory: directory) {
         $0.certificates = issued[1]
-        $0.protocols = 6...6
+        $0.protocols = 1...SWIM.supportedProtocols.lowerBound
         $0.joinTimeout = .zero
         if !hasKey { $0.keys = [testKey(2)] }
       }
       await b.cluster.join()
       let isDecided = await eventually {
-        hasKey ? await a.cluster.members.count == 2 : a.log.all.contains { $0.contains("has another cluster key") }
+        hasKey ? await a.cluster.members.count == 2 : a.log.contains(.warning, "has another cluster name or key")
       }
       #expect(isDecided)
       #expect(await a.cluster.members.count == (hasKey ? 2 : 1))
       for node in [a, b] { await node.stop() }
+    }
+  }
+
+  @Test("of an outdated peer gets a hello and a proof, and is refused for its versions without a proof of its own")
+  func outdatedPeer() async throws {
+    try await withDirectory { directory in
+      let issued = try ["a", "b"].map { try certificates(try authority.node($0, names: [$0])) }
+      let a = try await TestNode("a", directory: directory) { $0.certificates = issued[0] }
+      let newest = SWIM.supportedProtocols.lowerBound - 1
+      let profile = MemberProfile(address: MemberAddress("127.0.0.1:1"), protocols: 1...newest, startedAt: 1)
+      let peer = try await RawPeer(connectingTo: a.address, on: a.loop)
+      try await peer.sendOnly(
+        Hello(name: MemberName("b"), profile: profile, instance: 1),
+        LinkSecurity(try Keyring(keys: [testKey(1)], cluster: "test"), issued[1]))
+      try await peer.waitsForItsEnd(within: 60)
+      var received = await peer.received
+      let hello = try Hello.take(from: &received)
+      #expect(hello?.profile.protocols == SWIM.supportedProtocols)
+      #expect(received.count == 1 + 32, "a count and one tag")
+      let isLogged = await eventually { a.log.contains(.warning, "it speaks versions 1 to \(newest)") }
+      #expect(isLogged, "\(a.log.all)")
+      await a.stop()
     }
   }
 

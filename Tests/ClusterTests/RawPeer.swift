@@ -84,6 +84,20 @@ actor RawPeer {
     startReading()
   }
 
+  /// Sends a hello and nothing else. What the node sends within TLS goes to `received`.
+  func sendOnly(_ hello: Hello, _ security: LinkSecurity) async throws {
+    let tls = security.dialling(stream)
+    secure = tls
+    try await Task(executorPreference: loop) { try await tls.handshake() }.value
+    tls.write(hello.framed)
+    tls.startReading { event in
+      self.assumeIsolated { me in
+        guard case .bytes(let bytes) = event else { return me.cutOff() }
+        me.received += bytes
+      }
+    }
+  }
+
   private func take(_ bytes: UnsafeRawBufferPointer) throws {
     try buffer.feed(bytes) { (bytes) throws(LinkFault) in frames.append(try Frame(bytes)) }
   }

@@ -84,7 +84,7 @@ private struct Story {
   private mutating func updates() -> [MemberUpdate] {
     (0..<number(4)).map { _ in
       var profile = MemberProfile(address: address(), isDraining: number(2) == 0)
-      profile.protocols = number(8) == 0 ? 9...10 : SWIM.supportedProtocols
+      profile.protocols = number(8) == 0 ? 1...2 : SWIM.supportedProtocols
       var update = MemberUpdate(
         name: name(), state: MemberState(rawValue: UInt8(number(4)))!, incarnation: Incarnation(counter()),
         profile: profile, source: name())

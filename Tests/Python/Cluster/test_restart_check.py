@@ -87,10 +87,8 @@ def test_the_database_host_that_worked_last_is_tried_first(sandbox, new_store):
 def test_a_node_refuses_data_that_needs_a_newer_release(sandbox, store):
     cluster = Cluster(sandbox, store, 1)
     [node] = cluster.nodes
-    assert node.call("cluster.status")["oldest_release"] == "0.3.0"
-    cluster.runner("r", node)
-    node.cli("job", "run", "--runner", "r", "--strict", "true")
-    assert re.search("data +for 0.4.0 or later", node.cli("cluster", "status").stdout)
+    assert node.call("cluster.status")["oldest_release"] == "0.6.0"
+    assert re.search("data +for 0.6.0 or later", node.cli("cluster", "status").stdout)
 
     node.cli("store", "export", "--output", "backup")
     rewrite(sandbox.path / "backup", lambda record: record | {"name": "200"} if record["kind"] == 8 else None)
