@@ -50,9 +50,9 @@ def keeps_work():
     expect_installed_program()
     expect(output("echo new", runner="default") == "new", "a new job has the wrong result")
 
-    script("prerm", "upgrade", "0.4.1")
+    script("prerm", "upgrade", "0.7.0")
     with replaced(SETTINGS, with_jobs(misspelt=1)):
-        warning = script("postinst", "configure", "0.4.0")
+        warning = script("postinst", "configure", "0.6.0")
     expect("warning:" in warning and "misspelt" in warning and pids() == before, warning)
 
     must("systemctl", "stop", UNIT)
@@ -62,25 +62,23 @@ def keeps_work():
 
 
 def explains_full_restarts():
-    def configure(reason, old="0.4.0"):
+    def configure(reason):
         before = pids()
-        text = script("postinst", "configure", old)
+        text = script("postinst", "configure", "0.6.0")
         expect("full restart" in text and reason in text and set(before).isdisjoint(pids()), text)
         return text
 
-    text = script("postinst", "configure", "0.3.0")
+    text = script("postinst", "configure", "0.6.0")
     expect(not text and unit("ActiveState") == "inactive", f"a stopped node: {text}")
     must("systemctl", "start", UNIT)
-    text = script("prerm", "upgrade", "0.3.0")
-    expect("0.3.0 cannot" in text, text)
-    seen = [configure("0.3.0 cannot", old="0.3.0")]
+    seen = []
     service = Path(unit("FragmentPath"))
     for file, text, reason in (
         (service, service.read_text().replace("RestartSec=1", "RestartSec=2"), "unit has changed"),
         (SETTINGS, with_jobs(confine=False), "isolation"),
         (DATA / "admin.secret", "k" * 64, "Unauthorized"),
     ):
-        script("prerm", "upgrade", "0.4.1")
+        script("prerm", "upgrade", "0.7.0")
         with replaced(file, text):
             seen.append(configure(reason))
     return seen

@@ -26,8 +26,8 @@ def test_needrestart_spares_the_node_and_the_workers():
     assert subprocess.check_output(["perl", "-e", SPARED, *ours, *others], input=rules, text=True).split() == ours
 
 
-@pytest.mark.parametrize("old, restart", [("0.4.0", "cluster restart --local"), ("0.3.0", "try-restart")])
-def test_an_upgrade_touches_only_the_node(tmp_path, old, restart):
+@pytest.mark.parametrize("same_unit, restart", [(True, "cluster restart --local"), (False, "try-restart")])
+def test_an_upgrade_touches_only_the_node(tmp_path, same_unit, restart):
     """The scripts run with their absolute paths moved into a directory, where the tools only record their calls."""
     calls = tmp_path / "calls"
     (tmp_path / "run/systemd/system").mkdir(parents=True)
@@ -36,7 +36,9 @@ def test_an_upgrade_touches_only_the_node(tmp_path, old, restart):
         tool.parent.mkdir(parents=True, exist_ok=True)
         tool.write_text(f'#!/bin/sh\necho "$*" >>"{calls}"\n')
         tool.chmod(0o755)
-    for name, *arguments in ("prerm", "upgrade", "9.0"), ("postrm", "upgrade", "9.0"), ("postinst", "configure", old):
+    for name, *arguments in ("prerm", "upgrade", "9.0"), ("postrm", "upgrade", "9.0"), ("postinst", "configure", "8"):
+        if name == "postinst" and not same_unit:
+            (tmp_path / "run/hero-supervisor.old-unit").write_text("RestartSec=2\n")
         script = re.sub(r"(?<![\w/])/(etc|run|usr|var)/", rf"{tmp_path}/\1/", (DEBIAN / name).read_text())
         subprocess.run(["sh", "-c", script, name, *arguments], env={"PATH": f"{tmp_path}/usr/bin:/usr/bin"}, check=True)
     assert restart in calls.read_text() and "worker" not in calls.read_text()
