@@ -5,12 +5,6 @@ extension PostgresJobStore {
   /// Makes all later reads of a read-only store see the present state. They fail once its connection is lost.
   package func pinSnapshot() async throws(JobStoreError) { try await pool.pinSnapshot() }
 
-  public func export(
-    from position: ExportPosition, limit: Int, maximumBytes: Int
-  ) async throws(JobStoreError) -> ExportPage {
-    try await exportPage(wholeJobs(from: position, limit: limit, maximumBytes: maximumBytes))
-  }
-
   package func wholeJobs(
     from position: ExportPosition, limit: Int, maximumBytes: Int
   ) async throws(JobStoreError) -> WholeJobPage {

@@ -32,12 +32,6 @@ extension SQLiteJobStore {
     }
   }
 
-  public func export(
-    from position: ExportPosition, limit: Int, maximumBytes: Int
-  ) async throws(JobStoreError) -> ExportPage {
-    try await exportPage(wholeJobs(from: position, limit: limit, maximumBytes: maximumBytes))
-  }
-
   package func wholeJobs(
     from position: ExportPosition, limit: Int, maximumBytes: Int
   ) async throws(JobStoreError) -> WholeJobPage {

@@ -5,33 +5,12 @@ import JobStoreSupport
 // a lookup on a reader connection, which can reorder concurrent creations.
 
 extension SQLiteJobStore: WholeJobStore {
-  /// Stores jobs exported from another store, in one transaction. Queued jobs enter the backlog in the given order.
-  /// - Returns: the result that `create` would give for each job; `unavailable` for all if the transaction failed.
-  public func importJobs(_ jobs: [ExportedJob]) async -> [Result<JobCreation, JobStoreError>] {
-    let newcomers = jobs.map {
-      let history = JobEvent.creation(of: $0.record, at: options.node).text()
-      return Newcomer(WholeJob(record: $0.record, output: $0.output, history: history))
-    }
-    do throws(JobStoreError) {
-      return zip(jobs, try await store(newcomers)).map { job, creation in
-        guard case .existed(let present) = creation, present.job != job.record.job else { return .success(creation) }
-        return .failure(.conflict(present.job.id))
-      }
-    } catch {
-      return Array(repeating: .failure(error), count: jobs.count)
-    }
-  }
-
   package func insert(_ jobs: [Newcomer]) async throws(JobStoreError) -> [JobRecord?] {
-    try await store(jobs).map { if case .existed(let present) = $0 { present } else { nil } }
-  }
-
-  private func store(_ jobs: [Newcomer]) async throws(JobStoreError) -> [JobCreation] {
     let (first, time) = (reservePositions(jobs.count), clock.read().time)
     let changes = try await transaction(locking: Array(Set(jobs.map(\.job.record.job.id)))) { database in
       try jobs.enumerated().map { try Self.store($1, position: first + Int64($0), at: time, in: database) }
     }
-    return changes.map { $0.before.map(JobCreation.existed) ?? .created($0.after!) }
+    return changes.map(\.before)
   }
 
   private nonisolated static func store(

@@ -71,7 +71,7 @@ extension StoreCheck {
       var position: ExportPosition? = .start
       var sizes: [Int] = []
       while let from = position {
-        let page = try await under.store.export(from: from, limit: 100, maximumBytes: 15_000)
+        let page = try await under.store.whole.wholeJobs(from: from, limit: 100, maximumBytes: 15_000)
         if !page.jobs.isEmpty { sizes.append(page.jobs.count) }
         position = page.next
       }
@@ -87,7 +87,7 @@ extension StoreCheck {
       var random = TestSeed.generator()
       var moved = ids.shuffled(using: &random).map { JobID(trusted: $0) }
       while let from = position {
-        let page = try await store.export(from: from, limit: 3, maximumBytes: .max)
+        let page = try await store.whole.wholeJobs(from: from, limit: 3, maximumBytes: .max)
         found.formUnion(page.jobs.map(\.record.job.id.rawValue))
         position = page.next
         for id in moved.prefix(8) {
@@ -105,7 +105,7 @@ extension StoreCheck {
     StoreCheck("a position of another store is refused") { under in
       let position = ExportPosition(.created, place: [1, 2, 3])
       await expect(.invalidCursor("created:1:2:3")) {
-        _ = try await under.store.export(from: position, limit: 1, maximumBytes: 1)
+        _ = try await under.store.whole.wholeJobs(from: position, limit: 1, maximumBytes: 1)
       }
       #expect(ExportPosition("in-line:-5") == ExportPosition(.queuedOrRunning, place: [-5]))
       for text in ["", "nowhere", "created:", "created:x", "ended:1:"] { #expect(ExportPosition(text) == nil) }
@@ -135,11 +135,13 @@ extension StoreCheck {
 }
 
 extension JobStore {
-  fileprivate func exportAll(limit: Int) async throws -> [ExportedJob] {
-    var jobs: [ExportedJob] = []
+  fileprivate var whole: any WholeJobStore { get throws { try #require(self as? any WholeJobStore) } }
+
+  fileprivate func exportAll(limit: Int) async throws -> [WholeJob] {
+    var jobs: [WholeJob] = []
     var position: ExportPosition? = .start
     while let from = position {
-      let page = try await export(from: from, limit: limit, maximumBytes: 1 << 20)
+      let page = try await whole.wholeJobs(from: from, limit: limit, maximumBytes: 1 << 20)
       #expect(page.jobs.count <= limit)
       jobs += page.jobs
       position = page.next

@@ -19,7 +19,7 @@ struct BacklogTests {
       var found: [String] = []
       var position: ExportPosition? = .start
       while let from = position {
-        let page = try await store.export(from: from, limit: 1, maximumBytes: .max)
+        let page = try await store.wholeJobs(from: from, limit: 1, maximumBytes: .max)
         found += page.jobs.map(\.record.job.id.rawValue)
         position = page.next
       }

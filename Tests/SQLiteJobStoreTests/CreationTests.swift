@@ -16,7 +16,7 @@ struct CreationTests {
       let record = JobRecord(
         job: .sample("old"), status: .failed, createdAt: .at(1), updatedAt: .at(2), completedAt: .at(2),
         result: .error("no"))
-      _ = await store.importJobs([ExportedJob(record: record, output: nil)])
+      _ = try await store.insert([Newcomer(WholeJob(record: record))])
       #expect(try await store.history(record.job.id).last?.kind == .failed)
       #expect(try await store.log(of: Self.node, from: .after(0), limit: 9).events.isEmpty)
     }

@@ -23,7 +23,7 @@ struct ReadingBesideTests {
       let reader = try await openReadOnly(fixture)
       #expect(reader.instance == store.instance)
       _ = try await store.create(.created(.sample("second")))
-      let page = try await reader.export(from: ExportPosition(.created), limit: 10, maximumBytes: .max)
+      let page = try await reader.wholeJobs(from: ExportPosition(.created), limit: 10, maximumBytes: .max)
       #expect(page.jobs.map(\.record) == [.created(.sample("second"))])
       await #expect(throws: JobStoreError.self) { _ = try await reader.create(.queued(.sample("third"))) }
       await reader.close()

@@ -62,32 +62,3 @@ public struct ExportPosition: Hashable, Sendable, CustomStringConvertible {
 
   public var description: String { ([part.rawValue] + place.map { "\($0)" }).joined(separator: ":") }
 }
-
-/// A job's record together with its output.
-public struct ExportedJob: Hashable, Sendable {
-  /// The job and its state.
-  public let record: JobRecord
-  /// The job's output; `nil` until it has ended.
-  public let output: JobOutput?
-
-  /// Pairs a record with its output.
-  public init(record: JobRecord, output: JobOutput?) {
-    self.record = record
-    self.output = output
-  }
-}
-
-/// One page of an export phase.
-public struct ExportPage: Hashable, Sendable {
-  /// The jobs in export order; may be empty even if more pages follow.
-  public let jobs: [ExportedJob]
-  /// Where to continue; `nil` when the export is complete.
-  public let next: ExportPosition?
-
-  /// Creates a page that continues after `lastPlace`, or with the next phase.
-  /// - Parameter isLastOfPart: whether these are the last jobs of `part`.
-  public init(_ jobs: [ExportedJob], of part: ExportPart, isLastOfPart: Bool, lastPlace: [Int64]) {
-    self.jobs = jobs
-    next = isLastOfPart ? part.next.map { ExportPosition($0) } : ExportPosition(part, place: lastPlace)
-  }
-}

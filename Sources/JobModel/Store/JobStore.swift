@@ -86,16 +86,6 @@ public protocol JobStore: Sendable {
   /// Jobs that match, newest first, a page at a time.
   func query(_ query: JobQuery) async throws(JobStoreError) -> JobPage
 
-  /// Every job with its output, a page at a time, in the order of `ExportPart`: for a copy of the store.
-  ///
-  /// - Parameters:
-  ///   - limit: jobs in a page, at least 1.
-  ///   - maximumBytes: a page ends once its payloads, results and outputs exceed this (it holds at least one job).
-  /// - Throws: `invalidCursor` for a position of another kind of store; `unavailable`.
-  func export(
-    from position: ExportPosition, limit: Int, maximumBytes: Int
-  ) async throws(JobStoreError) -> ExportPage
-
   /// Counts the finished jobs still stored for each runner; a runner without any may be omitted.
   ///
   /// No counter is stored, so counting adds no writes to the database. A store may cache the counts: with very many

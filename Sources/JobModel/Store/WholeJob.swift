@@ -62,15 +62,8 @@ package struct WholeJobPage: Hashable, Sendable {
 
   /// Creates a page that continues after `lastPlace`, or with the next part.
   package init(_ jobs: [WholeJob], of part: ExportPart, isLastOfPart: Bool, lastPlace: [Int64]) {
-    self.init(jobs: jobs, next: ExportPage([], of: part, isLastOfPart: isLastOfPart, lastPlace: lastPlace).next)
-  }
-}
-
-extension ExportPage {
-  /// Leaves out the histories and the output of earlier attempts.
-  package init(_ page: WholeJobPage) {
-    jobs = page.jobs.map { ExportedJob(record: $0.record, output: $0.output) }
-    next = page.next
+    let next = isLastOfPart ? part.next.map { ExportPosition($0) } : ExportPosition(part, place: lastPlace)
+    self.init(jobs: jobs, next: next)
   }
 }
 

@@ -3,6 +3,7 @@ import EventLoop
 /// A store whose jobs can be copied to and from another one without loss, while it is in use.
 package protocol WholeJobStore: PagedOutputStore, FileStore {
   /// Reads the jobs after `position`, in the order of `ExportPart`. A page exceeds `maximumBytes` by at most one job.
+  /// - Throws: `invalidCursor` for a position of another kind of store; `unavailable`.
   func wholeJobs(from position: ExportPosition, limit: Int, maximumBytes: Int) async throws(JobStoreError)
     -> WholeJobPage
 
@@ -51,15 +52,6 @@ package enum Adoption: Hashable, Sendable {
 }
 
 extension WholeJobStore {
-  /// Converts a page to the public form, which has each finished job's output in one value.
-  package func exportPage(_ page: WholeJobPage) async throws(JobStoreError) -> ExportPage {
-    var page = page
-    for (index, job) in page.jobs.enumerated() where job.record.status.isFinal && job.output == nil {
-      page.jobs[index].output = try await output(job.record.job.id)
-    }
-    return ExportPage(page)
-  }
-
   /// Stores jobs as `insert` does, and keeps duplicates by the `DuplicateRule`. It is safe to repeat.
   package func adopt(_ jobs: [WholeJob]) async throws(JobStoreError) -> [Adoption] {
     var outcomes = [Adoption](repeating: .added, count: jobs.count)

@@ -31,7 +31,7 @@ struct MovedStore {
   }
 
   /// Opens it as a node does, and closes it.
-  func with<Value>(_ body: (any JobStore) async throws -> Value) async throws -> Value {
+  func with<Value>(_ body: (any WholeJobStore) async throws -> Value) async throws -> Value {
     let loop = try EventLoop()
     loop.start()
     let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
@@ -82,12 +82,12 @@ struct MovedStore {
   /// All that a copy must have, in its order; what ran waits.
   func contents() async throws -> Contents {
     try await with { store in
-      var jobs: [ExportedJob] = []
+      var jobs: [WholeJob] = []
       var position: ExportPosition? = .start
       while let from = position {
-        let page = try await store.export(from: from, limit: 1000, maximumBytes: .max)
+        let page = try await store.wholeJobs(from: from, limit: 1000, maximumBytes: .max)
         jobs += page.jobs.map {
-          ExportedJob(record: WholeJob(record: $0.record).normalized.record.unplaced, output: $0.output)
+          WholeJob(record: WholeJob(record: $0.record).normalized.record.unplaced, output: $0.output)
         }
         position = page.next
       }
@@ -99,7 +99,7 @@ struct MovedStore {
   }
 
   struct Contents: Equatable {
-    let jobs: [ExportedJob]
+    let jobs: [WholeJob]
     let runners: [RegisteredRunner]
     let line: [JobID]
   }

@@ -27,7 +27,7 @@ import Testing
       let supervisor = node.registry.router.own
       // An imported job is not in the store's cache.
       let imported = JobRecord(job: sampleJob("on disk"), createdAt: .now)
-      _ = await node.store.importJobs([ExportedJob(record: imported, output: nil)])
+      _ = try await node.store.insert([Newcomer(WholeJob(record: imported))])
       _ = try await supervisor.call(Calls.run, sampleJob("cached"))
       let ids = ["on disk", "missing", "cached", "on disk"].map { JobID(trusted: $0) }
       let summaries = try await supervisor.call(Calls.summaries, ids)

@@ -134,9 +134,6 @@ actor ScriptedStore: JobStore {
   func output(_ id: JobID, attempt: Int?) async throws(JobStoreError) -> JobOutput { throw .notFound(id) }
   func keep(_ pieces: [OutputPiece], of id: JobID, attempt: Int) async throws(JobStoreError) {}
   func delete(_ id: JobID) async throws(JobStoreError) { throw .notFound(id) }
-  func export(
-    from position: ExportPosition, limit: Int, maximumBytes: Int
-  ) async throws(JobStoreError) -> ExportPage { throw .invalidCursor("none") }
   func endedJobs(of runners: [RunnerName]) async throws(JobStoreError) -> [RunnerName: EndedJobs] { [:] }
   func countWaiting(of runners: [RunnerName]) -> Int { shared.waiting.count { runners.contains($0.runner) } }
   func countWaiting(of runners: [RunnerName], before position: Int64, priority: Int, atMost limit: Int) -> Int { 0 }
