@@ -8,8 +8,6 @@ struct WriterIdentity: Sendable {
   let node: String
   /// Identifies the connection on which this process writes (`hero_nodes.writer`); increases with each reconnect.
   var number: Int64
-  /// Whether creations skip the check of the runner's owner.
-  let skipsOwnerCheck: Bool
   /// Whether jobs keep the times that callers give.
   let keepsTimes: Bool
 }

@@ -310,9 +310,9 @@ final class Committer {
       var isOurs = !step.isForOwner && ours[step.id] ?? true
       if case .create(let record, _) = step.kind {
         // `isMine` is `nil` if the runner has no row. Creating a job on an owner's behalf needs that row; otherwise no
-        // other process may own the runner. An import (`skipsOwnerCheck`) skips both checks.
+        // other process may own the runner.
         let isMine = ownsRunner[record.job.runner]
-        isOurs = context.options.skipsOwnerCheck || (step.isForOwner ? isMine != nil : isMine != false)
+        isOurs = step.isForOwner ? isMine != nil : isMine != false
       }
       switch StepResolution(step, found: found[step.id], isOurs: isOurs) {
       case .done(let record): done(step, record)

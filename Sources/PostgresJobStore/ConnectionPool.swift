@@ -76,7 +76,7 @@ final class ConnectionPool {
     readStarted = Waiters(on: context.loop)
     writerIdentity = WriterIdentity(
       session: context.session, node: context.options.node.rawValue, number: 0,
-      skipsOwnerCheck: context.options.skipsOwnerCheck, keepsTimes: context.options.keepsTimes)
+      keepsTimes: context.options.keepsTimes)
     writer = Connector(
       on: context.loop, open: { [unowned self] () async throws(PostgresError) in try await open() },
       setUp: { [unowned self] (new) async throws(PostgresError) in try await setUpWriter(new) },

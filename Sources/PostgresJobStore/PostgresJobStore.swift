@@ -40,8 +40,6 @@ public actor PostgresJobStore: SharedJobStore {
     public var retention = Retention()
     /// How often to poll for the end of awaited jobs, in case a notification is lost or the database lacks NOTIFY.
     public var pollInterval = Duration.seconds(5)
-    /// Whether jobs may be created for runners that other nodes own, as in an import. Call `notifyOwners` afterwards.
-    public var skipsOwnerCheck = false
     /// Whether opening fails if the schema is too new to be written to; otherwise the store then only reads.
     public var requiresWritableSchema = false
     /// Whether opening waits without a limit for a database that is down.

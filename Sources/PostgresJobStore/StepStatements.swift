@@ -115,7 +115,7 @@ struct StepStatements {
   /// Statements compare `abs(p.attempt)`, so that the planner cannot scan the whole primary key for an attempt.
   private static let piecesOfJob = SQL.lookup("p.job", "j.id")
 
-  /// Creates jobs. `$23` is `skipsOwnerCheck`.
+  /// Creates jobs.
   private var insert: Statement {
     let records = creations.map(\.record)
     let jobs = records.map(\.job)
@@ -135,12 +135,12 @@ struct StepStatements {
         FROM unnest($2::text[], $3::text[], $4::text[], $5::bytea[], $6::bytea[], $7::bytea[], $8::float8[], $9::bytea[],
             $10::bigint[], $11::bigint[], $12::timestamptz[], $13::timestamptz[], $14::timestamptz[],
             $15::timestamptz[], $16::bytea[], $17::bigint[], $18::bytea[], $19::bytea[], $20::bigint[], $21::bigint[],
-            $22::bigint[], $24::text[], $25::timestamptz[], $26::text[], $27::text[], $28::bigint[],
-            $29, $30, $31, $32, $33, $34, $35)
+            $22::bigint[], $23::text[], $24::timestamptz[], $25::text[], $26::text[], $27::bigint[],
+            $28, $29, $30, $31, $32, $33, $34)
           AS x(id, runner, executor, caller_id, context_id, payload, timeout, environment, status, attempt, created_at,
             updated_at, started_at, completed_at, result, step, stdout, stderr, stdout_dropped, stderr_dropped, place,
             events, not_before, options, unmet, interruptions, \(JobColumns.attachments))
-        WHERE $23 OR \(mayQueue("x.runner"))
+        WHERE \(mayQueue("x.runner"))
         ON CONFLICT (id) DO NOTHING
         RETURNING id, queue_order, created_at, updated_at, started_at, completed_at
         """,
@@ -156,7 +156,7 @@ struct StepStatements {
         .datas(zip(records, outputs).map { JobColumns.stdout($1, $0.result) }),
         .datas(outputs.map { $0?.stderr }), .ints(outputs.map { $0?.storedGaps.stdout }),
         .ints(outputs.map { $0?.storedGaps.stderr }), .ints(creations.map { Int64($0.place) }),
-        .bool(writer.skipsOwnerCheck), .texts(creations.map { history($0.record, by: $0.step.who) }),
+        .texts(creations.map { history($0.record, by: $0.step.who) }),
         .times(records.map { $0.notBefore?.milliseconds }), .texts(jobs.map { $0.options?.text }),
         .texts(records.map { $0.unmetDependencies?.text }), .ints(records.map { Int64($0.interruptions) }),
       ] + JobColumns.attachments(of: jobs))

@@ -11,7 +11,7 @@ struct BatchTests {
         id: JobID(trusted: "\(number)"), kind: kind, number: 1, token: 1, caller: StepCaller(nil),
         isForOwner: isForOwner)
     }
-    let writer = WriterIdentity(session: 1, node: "n", number: 1, skipsOwnerCheck: false, keepsTimes: false)
+    let writer = WriterIdentity(session: 1, node: "n", number: 1, keepsTimes: false)
     return Batch(steps, by: writer).statements.compactMap(\.name).joined(separator: ", ")
   }
 

@@ -340,7 +340,7 @@ struct StallTests {
       let batch = Batch(
         [],
         by: WriterIdentity(
-          session: store.session, node: "n1", number: number - 1, skipsOwnerCheck: false, keepsTimes: false))
+          session: store.session, node: "n1", number: number - 1, keepsTimes: false))
       await Task(executorPreference: fixture.loop) {
         let answer = await connection.run(batch.statements)
         connection.close()
