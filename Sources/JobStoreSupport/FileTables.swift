@@ -136,22 +136,6 @@ extension FileTables {
     return sql.isUnused + (ids.isEmpty ? "" : " AND t.id NOT IN (\(ids.joined(separator: ", ")))")
   }
 
-  /// Whether a job has files with times or links, or is yet to collect artifacts by a pattern.
-  package func usesMetadataOrPatterns() async throws(JobStoreError) -> Bool {
-    let sets = "SELECT id FROM @file_sets AS t WHERE id LIKE '%.%' AND NOT (\(sql.isUnused))"
-    // SQLite has an index on the first form of the status, and PostgreSQL on the second. The column begins with "[".
-    let jobs = sql.jobTables.map {
-      """
-      SELECT id FROM @\($0) WHERE status < 3 AND status + 0 < 3
-        AND (artifacts LIKE '%*%' OR artifacts LIKE '%?%' OR artifacts LIKE '_%[%')
-      """
-    }
-    for query in [sets] + jobs where try await !texts(FileStatement("\(query) LIMIT 1").asSearch).isEmpty {
-      return true
-    }
-    return false
-  }
-
   package func retain(_ id: String, of runner: RunnerName) async throws(JobStoreError) -> Bool {
     try await !retain(id, of: runner, selecting: "id") { _ in true }.isEmpty
   }

@@ -9,7 +9,6 @@ final class ClusterSnapshot: ExportSource {
   let identity: StoreIdentity
   private(set) var records: [Record] = []
   private(set) var runners: [RegisteredRunner] = []
-  private(set) var hasNewerFiles = false
   private let registry: RunnerRegistry
   private let loop: EventLoop
   private var id: UInt64 = 0
@@ -50,8 +49,7 @@ final class ClusterSnapshot: ExportSource {
   private func describe() async throws(SupervisorError) -> Bool {
     let outlines: [SnapshotOutline] = try await askAll(.describe)
     guard outlines.allSatisfy({ Set($0.members).isSubset(of: nodes) }) else { return false }
-    let newerFiles: [Bool] = try await askAll(.settle, WirePair(nodes, outlines.flatMap(\.moved)))
-    hasNewerFiles = newerFiles.contains(true)
+    try await confirm(.settle, WirePair(nodes, outlines.flatMap(\.moved)))
     var map = RecordMap(rules: SupervisorAPI.recordRules)
     for record in outlines.flatMap(\.records) { _ = map.merge(record, date: 0) }
     records = map.all

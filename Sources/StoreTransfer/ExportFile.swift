@@ -16,7 +16,6 @@ package struct ExportFile {
 
   /// The valid part of an existing export, up to its last checkpoint.
   package struct Beginning {
-    let header: ExportHeader
     let checkpoint: ExportCheckpoint
     /// The running checksum of the file up to and including the checkpoint's line, from which a resumed export
     /// continues.
@@ -76,9 +75,9 @@ package struct ExportFile {
         case .header(let found): header = found
         case .checkpoint(let checkpoint), .end(let checkpoint):
           // New lines may follow only a whole line, and only a header that this program could have written.
-          guard reader.isAtLineStart, reader.isComplete || header!.version >= ExportHeader.baseVersion else { break }
+          guard reader.isAtLineStart, reader.isComplete || header!.version == ExportHeader.version else { break }
           last = Beginning(
-            header: header!, checkpoint: checkpoint, seal: reader.seal.copy(), byteCount: reader.byteCount,
+            checkpoint: checkpoint, seal: reader.seal.copy(), byteCount: reader.byteCount,
             isComplete: reader.isComplete)
         case .record, .output, .files, .runner, .job, .webhook: break
         }
@@ -92,10 +91,6 @@ package struct ExportFile {
         message: "cannot resume \(path): \(error)", hints: ["the file was not changed"], status: .failed)
     }
     return (header, last)
-  }
-
-  func empty() throws(CommandFailure) {
-    guard ftruncate(descriptor, 0) == 0, lseek(descriptor, 0, SEEK_SET) == 0 else { throw failure("truncate", errno) }
   }
 
   package func write(_ bytes: [UInt8]) throws(CommandFailure) {

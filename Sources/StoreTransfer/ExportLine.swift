@@ -6,7 +6,7 @@ import Terminal
 
 /// One line of an export (docs/reference/storage-layouts.md).
 ///
-///     {"format":"hero-supervisor-export","version":2,…}      the header
+///     {"format":"hero-supervisor-export","version":5,…}      the header
 ///     {"record":{…}}                                         one per key, schedule, setting and the like
 ///     {"runner":{…}}                                         one per runner
 ///     {"job":{…}}                                            one per job, grouped by `ExportPart`
@@ -37,19 +37,13 @@ struct ExportLineError: Error, Equatable {
 struct ExportHeader: Hashable {
   static let format = "hero-supervisor-export"
   /// Readers ignore the members and job options that they do not know, so raise this whenever one is added.
-  /// Version 2 adds records, webhook messages, histories and the output of earlier attempts.
-  /// Version 3 adds templates and their runs, services, stored webhooks, resources, `late_after_seconds`, the times and
-  /// links of files, and patterns of artifacts.
-  /// Version 4 adds the fields that need peer protocol 8; docs/reference/formats.md lists them.
-  /// Version 5 adds `wait_for`.
+  /// docs/reference/formats.md lists what each version adds.
   static let version: Int64 = 5
-  /// The version of an export that has none of the later additions.
-  static let baseVersion: Int64 = 2
 
   /// When the export started.
   let createdAt: Timestamp
   let store: StoreIdentity
-  var version = ExportHeader.baseVersion
+  var version = ExportHeader.version
 }
 
 /// Identifies the source of an export by its kind of store and, for SQLite, its file.
@@ -118,52 +112,6 @@ extension ExportLine {
 }
 
 extension ExportHeader {
-  /// The lowest version whose readers understand all that a source holds.
-  static func lowestVersion(for source: any ExportSource) -> Int64 {
-    if source.records.contains(where: needsVersion5) { return 5 }
-    if source.records.contains(where: needsVersion4) { return 4 }
-    return source.hasNewerFiles || source.records.contains(where: needsVersion3) ? 3 : baseVersion
-  }
-
-  private static func needsVersion5(_ record: Record) -> Bool {
-    if record.kind == .template { return Template(record)?.jobFeatures.contains(.waitFor) == true }
-    if record.kind == .schedule, !record.isRemoved {
-      return Schedule(name: ScheduleName(trusted: record.name.rawValue), body: record.body)?.job.options?.waitFor != nil
-    }
-    return record.subject == .protocolFloor(ClusterFeature.waitFor.version)
-  }
-
-  private static func needsVersion4(_ record: Record) -> Bool {
-    if record.kind == .runnerDefaults { return !record.isRemoved }
-    if record.kind == .runnerSettings {
-      return RunnerOverrides(text: String(decoding: record.body, as: UTF8.self)).maxResources != nil
-    }
-    if record.kind == .template {
-      return Template(record)?.jobFeatures.contains { $0.version >= ClusterFeature.jobNeeds.version } == true
-    }
-    if record.kind == .schedule, !record.isRemoved {
-      let schedule = Schedule(name: ScheduleName(trusted: record.name.rawValue), body: record.body)
-      return schedule?.warnAfterSeconds != nil || schedule?.job.needsExportVersion4 == true
-    }
-    guard record.kind == .service else { return record.subject == .protocolFloor(ClusterFeature.workerRunners.version) }
-    return Service(record)?.features.isEmpty == false
-  }
-
-  private static func needsVersion3(_ record: Record) -> Bool {
-    // The runs of a deleted template may remain.
-    if record.isRemoved { return record.kind == .template }
-    switch record.kind {
-    case .template, .service, .webhook: return true
-    // An older node would give a key the rights that it has lost.
-    case .runnerTenure: return Tenure(record).start > 0
-    case .runnerSettings: return RunnerOverrides(text: String(decoding: record.body, as: UTF8.self)).resources != nil
-    case .schedule:
-      let schedule = Schedule(name: ScheduleName(trusted: record.name.rawValue), body: record.body)
-      return schedule.map { $0.template != nil || $0.lateAfterSeconds != Schedule.defaultLateAfterSeconds } ?? false
-    default: return record.subject == .protocolFloor(ClusterFeature.templates.version)
-    }
-  }
-
   init(_ fields: ExportFields) throws(ExportLineError) {
     guard try fields.text("format").isExactly(Self.format) else {
       throw ExportLineError(reason: "is not the beginning of an export")
@@ -196,8 +144,4 @@ extension ExportCheckpoint {
       try fields.require(key, ExportPosition(fields.text(key)))
     }
   }
-}
-
-extension Job {
-  var needsExportVersion4: Bool { clusterFeatures.contains { $0.version >= ClusterFeature.jobNeeds.version } }
 }

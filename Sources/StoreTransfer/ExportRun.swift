@@ -26,13 +26,6 @@ package struct ExportRun {
   package func write(
     into file: ExportFile, after beginning: ExportFile.Beginning?
   ) async throws(CommandFailure) -> (jobs: Int, runners: Int) {
-    var beginning = beginning
-    // The store has gained content that the header does not cover.
-    if let written = beginning, !written.isComplete, written.header.version < ExportHeader.lowestVersion(for: snapshot)
-    {
-      try file.empty()
-      beginning = nil
-    }
     let writer = ExportWriter(snapshot, after: beginning)
     var progress = ProgressLine()
     defer { progress.clear() }

@@ -120,10 +120,7 @@ package actor ExportService {
         moved: snapshot.moved)
     case .settle:
       let transfers: WirePair<[NodeName], [TransferID]> = try call.value()
-      let snapshot = try existing(snapshots[id])
-      snapshot.settle(among: transfers.first, moved: Set(transfers.second))
-      // Version 0.3.0 ignores this result, and always returns `true`, which is the safe answer.
-      return snapshot.hasNewerFiles
+      try existing(snapshots[id]).settle(among: transfers.first, moved: Set(transfers.second))
     case .jobs:
       let page: WirePair<ExportPosition, Int> = try call.value()
       return try await existing(snapshots[id]).jobs(from: page.first, maximumBytes: page.second)

@@ -6,8 +6,6 @@ protocol ExportSource: AnyObject {
   var identity: StoreIdentity { get }
   var records: [Record] { get }
   var runners: [RegisteredRunner] { get }
-  /// Whether its jobs use files in a way that `ExportHeader.baseVersion` lacks.
-  var hasNewerFiles: Bool { get }
   /// Returns the next line of the files that jobs use; `nil` at the end.
   func nextFiles() async throws(SupervisorError) -> ExportedFiles?
   /// Returns the page after the previous one, whose `next` is `position`.
@@ -63,8 +61,7 @@ final class ExportWriter {
     }
     switch stage {
     case .header:
-      let version = ExportHeader.lowestVersion(for: source)
-      add(.header(ExportHeader(createdAt: .now, store: source.identity, version: version)))
+      add(.header(ExportHeader(createdAt: .now, store: source.identity)))
       for record in source.records { add(.record(record)) }
       for runner in source.runners { add(.runner(runner)) }
       stage = .files(.start)

@@ -15,10 +15,7 @@ enum ExportedFiles: Sendable {
     case .chunks(let chunks, let runner):
       return ["runner": .string(runner.rawValue), "chunks": JSON(strings: chunks.map { Base64.encode($0) })]
     case .set(let set):
-      var object: JSONObject = ["runner": .string(set.runner.rawValue)]
-      // An older program must refuse a set with metadata, since it would store it under another id.
-      object["set"] = set.tree.hasMetadata ? JSON.object(set.tree.fields) : set.files.json
-      return .object(object)
+      return ["runner": .string(set.runner.rawValue), "set": .object(set.tree.fields)]
     }
   }
 
@@ -29,6 +26,7 @@ enum ExportedFiles: Sendable {
         try texts.map { text throws(ExportLineError) in try fields.require("chunks", Base64.decode(text)) }, of: runner)
       return
     }
+    // Stored exports also have a set as a bare list of files.
     guard let set = fields.object["set"], let tree = try? FileTree(json: set.arrayValue == nil ? set : ["files": set]),
       tree.files.flatMap(\.chunks).allSatisfy(Chunk.isName)
     else { throw fields.invalid("set") }

@@ -30,14 +30,7 @@ extension JSON {
       let variables = job.environment.sorted { $0.key < $1.key }
       add("env_vars", .object(JSONObject(members: variables.map { ($0.key.rawValue, .string($0.value)) })))
     }
-    // A reader of version 2 would drop the mark, but refuses a list. A resumed export's header may predate the template.
-    // Likewise, a reader of version 3 refuses an object, and one of version 4 an object without "v4". A node without a
-    // cluster has no record that raises its header.
-    if let text = job.options?.text {
-      let plain = job.runMark == nil ? JSON.string(text) : JSON(strings: [text])
-      let key = job.options?.waitFor == nil ? "v4" : "v5"
-      add("options", job.needsExportVersion4 ? JSON.object(JSONObject(members: [(key, .string(text))])) : plain)
-    }
+    add("options", job.options?.text.map { .string($0) })
     if !job.features.isEmpty { members += job.attachments.storedMembers }
     add("not_before", record.notBefore.map { .string("\($0)") })
     add("unmet", record.unmetDependencies.map { .string($0.text) })
@@ -72,6 +65,7 @@ extension RegisteredRunner {
 
 extension WholeJob {
   init(_ fields: ExportFields) throws(ExportLineError) {
+    // Stored exports also have the text in a list or an object.
     let written = fields.object["options"]
     var options = written?.strings?.joined(separator: " ") ?? (written?["v4"] ?? written?["v5"])?.stringValue
     if options == nil { options = try fields.optional("options", fields.text) }

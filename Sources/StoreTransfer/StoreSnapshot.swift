@@ -14,7 +14,6 @@ final class StoreSnapshot: ExportSource {
   let store: MovableStore
   private(set) var records: [Record]
   private(set) var runners: [RegisteredRunner] = []
-  private(set) var hasNewerFiles = false
   /// The transfers in which this node has given up a job, which the receiver may not have admitted yet.
   private(set) var moved: [TransferID] = []
   private var staged: [TransferID: WholeJob] = [:]
@@ -61,11 +60,9 @@ final class StoreSnapshot: ExportSource {
       moved = transfers.moved.map(\.transfer)
       for job in transfers.incoming { givers[job.transfer] = job.giver }
       staged = try await store.stagedJobs()
-      hasNewerFiles = try await store.usesMetadataOrPatterns()
     case .postgres(let store):
       records = try await store.allRecords()
       logs = try await store.webhookCheckpoints().map { ($0.webhook, $0.node, $0.position) }
-      hasNewerFiles = try await store.usesMetadataOrPatterns()
     }
     records = records.filter { $0.kind.reach == .export }
     includeCode(namedIn: records)

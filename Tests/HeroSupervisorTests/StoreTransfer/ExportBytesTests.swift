@@ -58,6 +58,14 @@ struct ExportBytesTests {
         + #""stdout":"AP8=","stderr":"Cg==","stdout_dropped":1,"stderr_dropped":2,"stdout_end":1}}"#)
   }
 
+  @Test(arguments: [#""priority=3""#, #"["priority=3"]"#, #"{"v4":"priority=3"}"#, #"{"v5":"priority=3"}"#])
+  func `options are read in every form, and written as text`(form: String) throws {
+    func line(_ options: String) -> String {
+      #"{"job":{\#(Self.job),"options":\#(options),"status":"queued","attempt":2,\#(Self.dates)}}"#
+    }
+    #expect(try ExportLine(parsing: ArraySlice(line(form).utf8)).json.text == line(#""priority=3""#))
+  }
+
   @Test("of a runner, of a checkpoint, and of the end")
   func others() throws {
     try isWritten(
@@ -80,7 +88,7 @@ struct ExportBytesTests {
     let store = StoreIdentity(kind: .sqlite, instance: "i")
     try isWritten(
       .header(ExportHeader(createdAt: Timestamp(milliseconds: 1), store: store)),
-      #"{"format":"hero-supervisor-export","version":2,"created_at":"1970-01-01T00:00:00.001Z","#
+      #"{"format":"hero-supervisor-export","version":5,"created_at":"1970-01-01T00:00:00.001Z","#
         + #""program":"\#(Program.version)","store":{"kind":"sqlite","instance":"i"}}"#)
   }
 }

@@ -9,6 +9,7 @@ import pty
 import subprocess
 
 import pytest
+import sealed_exports
 from harness import Cluster, error_code, members, settled
 from hero_supervisor import Client, Unauthorized
 from live_nodes import BINARY, ENVIRONMENT, KEY, PATIENCE, ROOT, Node, job, wait_for
@@ -202,26 +203,27 @@ def test_an_api_that_a_created_key_closed_stays_closed(sandbox):
     assert not is_open(target.start())
 
 
-def test_the_format_version_rises_only_with_new_content(sandbox, new_store):
-    def version():
-        return json.loads(node.call("store.export")["data"].splitlines()[0])["version"]
-
-    node = Node(sandbox, BINARY, "alone", {})
-    node.start()
+def test_a_run_of_a_deleted_template_is_restored(sandbox, new_store):
+    node = Node(sandbox, BINARY, "alone", {}).start()
     node.call("register_runner", name="r", queue="r")
-    node.call("schedule.create", name="s", cron="@yearly", job={"runner": "r", "payload": "true"})
-    assert version() == 2
-    node.call("schedule.update", name="s", late_after_seconds=7)
-    assert version() == 3
-    node.call("schedule.delete", name="s")
     node.call("template.set", name="t", runner="r", job={"payload": "true"})
     node.call("job.result", job_id=node.call("template.run", name="t", id="run")["id"])
     node.call("template.delete", name="t")
-    assert version() == 3
-    text = chunks([node], node.call("store.export"))
-    assert [type(each["options"]) for each in lines(text, "job")] == [list]
-    (sandbox.path / "marked").write_text(text)
+    (sandbox.path / "marked").write_text(chunks([node], node.call("store.export")))
     copy = restored(sandbox, new_store("sqlite"), "copy", "marked")
     assert copy.call("job.get", job_id="run")["run"] == {"template": "t", "id": "run", "role": "job"}
-    node.call("schedule.create", name="w", cron="@yearly", warn_after_seconds=7, job={"runner": "r", "payload": "true"})
-    assert version() == 4
+
+
+def test_an_interrupted_export_of_an_older_version_starts_again(sandbox):
+    node = Node(sandbox, BINARY, "n1", {"runners": [{"name": "r"}]}).start()
+    node.call("jobs.create", job=job("early", "r", "true"))
+    path = sandbox.path / "interrupted"
+    text = node.cli("store", "export").stdout
+    header, *rest, _ = text.splitlines()
+    path.write_text("\n".join([json.dumps(json.loads(header) | {"version": 2}), *rest]))
+    sealed_exports.rewrite(path, lambda record: record)
+    node.call("jobs.create", job=job("late", "r", "true"))
+    node.cli("store", "export", "--resume", "--output", "interrupted")
+    resumed = path.read_text()
+    assert json.loads(resumed.splitlines()[0])["version"] == 5
+    assert [each["id"] for each in lines(resumed, "job")] == ["early", "late"]

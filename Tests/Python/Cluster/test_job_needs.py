@@ -234,9 +234,6 @@ def test_a_lone_node_finds_a_small_job_behind_a_page_of_large_ones(sandbox):
     submit(node, *[job(f"large-{number}", "r", resources={"gpus": 1 + number % 3}) for number in range(1000)])
     submit(node, job("small", "r", "pwd", resources={"cpus": 0.5}, directory="/usr"))
     node.stop()
-    node.cli("store", "export", "--output", "backup")
-    # Release 0.3.0 refuses this form, instead of dropping the options.
-    assert '"options":{"v4":' in (sandbox.path / "backup").read_text()
     node.start()
     node.call("runner.resume", name="r")
     assert output(node, "small") == "/usr"

@@ -210,9 +210,6 @@ def test_a_stored_job_goes_only_to_a_worker_that_can_wait(sandbox, store):
     node = Node(sandbox, BINARY, "n1", {"store": store, "runners": runners}).start()
     submit(node, job("all", "r", wait_for="all"), job("main", "r", wait_for="main"))
     node.stop()
-    node.cli("store", "export", "--output", "backup")
-    # Release 0.5.0 refuses this form, instead of dropping the option.
-    assert (sandbox.path / "backup").read_text().count('"options":{"v5":') == 2
     node.start()
     for features, expected in ([], "main"), (["wait_for"], "all"):
         fetched = settled(node, "work.fetch", runner="r", worker="w", features=features, max=2, wait_seconds=20)

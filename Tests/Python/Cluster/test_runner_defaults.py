@@ -1,6 +1,5 @@
 """The defaults for new runners, and the runner `default` of a node without `cluster init`."""
 
-import json
 import subprocess
 
 import pytest
@@ -102,12 +101,11 @@ def test_the_python_client(node):
         assert change["after"] == {"concurrency": 2}
 
 
-def test_a_backup_has_them_and_names_its_release(sandbox):
+def test_a_backup_has_them(sandbox):
     first, second = (Node(sandbox, BINARY, name, {}) for name in ("n1", "n2"))
     first.start().call("runner.set_defaults", concurrency=6)
     first.stop()
     first.cli("store", "export", "--output", "backup.jsonl")
-    assert json.loads((sandbox.path / "backup.jsonl").read_text().splitlines()[0])["version"] == 4
     second.cli("store", "import", "backup.jsonl")
     assert register(second.start(), "r") == ("local", 6)
 

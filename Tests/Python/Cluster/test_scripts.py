@@ -5,7 +5,7 @@ import re
 
 import pytest
 from harness import Cluster
-from live_nodes import BINARY, ROOT, Node, Sandbox, job
+from live_nodes import ROOT, Sandbox, job
 
 
 @pytest.fixture(scope="module")
@@ -203,11 +203,3 @@ def test_schedules_services_and_secrets_have_the_default_runner(node):
     assert [secret["runner"] for secret in node.call("secret.list")] == ["default"]
     node.cli("secret", "delete", "d")
     assert node.call("secret.list") == []
-
-
-def test_a_strict_template_raises_the_version_of_exports(sandbox):
-    alone = Node(sandbox, BINARY, "alone", {"runners": [{"name": "default"}]})
-    alone.start()
-    for strict, version in (False, 3), (True, 4):
-        alone.call("template.set", name="t", strict=strict, job={"payload": "true"})
-        assert json.loads(alone.cli("store", "export", "--cluster").stdout.splitlines()[0])["version"] == version

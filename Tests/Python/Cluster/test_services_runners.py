@@ -1,7 +1,5 @@
 """A worker service whose key serves further runners."""
 
-import json
-
 from harness import Cluster, error_code, settled
 from live_nodes import BINARY, Node, job, wait_for
 
@@ -51,18 +49,11 @@ def test_every_change_needs_all_of_its_runners(sandbox):
     assert node.call("service.get", name="w")["worker_runners"] == ["b"]
 
 
-def test_a_served_runner_stays_and_older_releases_refuse_the_export(sandbox):
+def test_a_served_runner_stays(sandbox):
     node = Cluster(sandbox, sandbox.store("sqlite"), size=1).running[0]
     for name in "ab":
         settled(node, "register_runner", name=name, queue=name)
-
-    def export_version():
-        return json.loads(node.call("store.export")["data"].partition("\n")[0])["version"]
-
-    node.call("service.create", **SERVICE | {"name": "plain", "worker_runners": [], "count": 0})
-    assert export_version() == 3
     node.call("config.apply", name="f", services=[SERVICE | {"count": 0}])
-    assert export_version() == 4
     assert error_code(node, "remove_runner", actor_id="b") == CONFLICT
     node.cli("service", "update", "w", "--unset", "worker_runners", "--no-wait")
     node.call("remove_runner", actor_id="b")

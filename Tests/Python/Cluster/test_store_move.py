@@ -304,7 +304,6 @@ def test_retried_runs_still_take_turns_after_a_restore(sandbox, new_store):
     s.call("runner.pause", name="here")
     s.node.cli("job", "retry", first, second)
     s.node.cli("store", "export", "--cluster", "--output", "backup")
-    assert json.loads((sandbox.path / "backup").read_text().splitlines()[0])["version"] == 3
     restored = Node(sandbox, BINARY, "restored", {})
     restored.cli("store", "import", "backup")
     waiting = restored.start().call("job.get", job_id=f"{second}.one")["waiting"]

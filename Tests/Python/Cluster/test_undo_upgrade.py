@@ -1,6 +1,5 @@
 """What an operator needs to go back: the old records file, and exports that state their version and restore whole."""
 
-import json
 import tarfile
 
 from live_nodes import BINARY, ROOT, Node, job, wait_for
@@ -24,32 +23,6 @@ def test_the_records_file_of_format_1_is_kept(sandbox):
     assert (sandbox.path / "n1.log").read_text().count(str(node.data / "records.v1")) == 1
     (node.data / "records.v1").rename(node.data / "records")
     assert {name: (node.data / name).read_bytes() for name in old} == old
-
-
-def test_the_version_of_an_export_covers_its_files(sandbox, store):
-    def versions():
-        exports = node.cli("store", "export").stdout, node.call("store.export")["data"]
-        return {json.loads(text.splitlines()[0])["version"] for text in exports}
-
-    node = Node(sandbox, BINARY, "n1", RUNNERS | {"store": store}).start()
-    node.call("jobs.create", job=job("literal", "r", "true", artifacts=["out"]))
-    assert versions() == {2}
-    # The header and the first checkpoint.
-    lines = node.cli("store", "export").stdout.splitlines(keepends=True)
-    (sandbox.path / "interrupted").write_text("".join(lines[:-1]))
-
-    node.call("job.run", job=job("timed", "r", "echo >out", artifacts=["out"]))
-    assert versions() == {3}
-    node.cli("store", "export", "--resume", "--output", "interrupted")
-    resumed = [json.loads(line) for line in (sandbox.path / "interrupted").read_text().splitlines()]
-    assert resumed[0]["version"] == 3 and {each["job"]["id"] for each in resumed if "job" in each} == {
-        "literal",
-        "timed",
-    }
-    node.call("job.delete", job_id="timed")
-    assert versions() == {2}
-    node.call("jobs.create", job=job("pattern", "r", "true", artifacts=["out[12]"]))
-    assert versions() == {3}
 
 
 def test_a_restore_into_postgresql_keeps_a_halt_and_warns_of_nothing(sandbox, new_store, receiver):
