@@ -1,18 +1,15 @@
-import EventLoop
 import Glibc
 import Gossip
 import TLS
 
 // The format up to 0.2.0, which the first write replaces: a header line, the records, and a SHA-256 of both. Each large
 // record has a file of the same format in `records.d`; the main file then has another header and lists their names.
-// The old file stays as `records.v1`, with its parts, so that the node can go back.
 
 extension RecordFile {
   private static let plainHead = Array("hero-supervisor records 1\n".utf8)
   private static let headWithList = Array("hero-supervisor records 1 with records.d\n".utf8)
 
   private var directory: String { "\(path).d" }
-  private var keptPath: String { "\(path).v1" }
 
   func decodeFormat1(_ bytes: [UInt8]) throws(RecordsUnreadable) -> [Record] {
     guard let main = Self.parse(bytes) else { throw damaged }
@@ -29,25 +26,11 @@ extension RecordFile {
     return records
   }
 
-  /// Gives a file of format 1 a second name, and returns that. Blocking.
-  func keepFormat1() throws(UVError) -> String? {
-    guard let file = fopen(path, "re") else { return nil }
-    defer { fclose(file) }
-    var start = [UInt8](repeating: 0, count: Self.headWithList.count)
-    let count = fread(&start, 1, start.count, file)
-    guard [Self.plainHead, Self.headWithList].contains(where: { start.prefix(count).starts(with: $0) }) else {
-      return nil
-    }
-    unlink(keptPath)
-    // A link needs no space, but not every file system has links.
-    if link(path, keptPath) == 0 { return keptPath }
-    guard let bytes = try? contents() else { throw UVError(errno: EIO, operation: "read \(path)") }
-    try DurableFile.write(bytes, to: keptPath)
-    return keptPath
-  }
-
-  func removeUnusedFormat1Parts() {
-    guard access(keptPath, F_OK) != 0, errno == ENOENT, let listing = opendir(directory) else { return }
+  /// Call it only once a snapshot is on the disk. The parts, and the copy `records.v1` that releases 0.4.0 to 0.6.0 made
+  /// when they converted the file, would keep deleted secrets.
+  func removeFormat1Files() {
+    unlink("\(path).v1")
+    guard let listing = opendir(directory) else { return }
     defer { closedir(listing) }
     while let entry = readdir(listing) {
       let name = withUnsafeBytes(of: &entry.pointee.d_name) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }

@@ -18,8 +18,6 @@ package struct RecordFile: Sendable {
   package struct Extent: Sendable {
     fileprivate let snapshotEnd: Int
     fileprivate let end: Int
-    /// Where this write has kept the file that it converted from format 1.
-    package fileprivate(set) var formerFile: String?
 
     /// Whether the changes outweigh the snapshot, so that a new one costs no more than they did.
     var needsSnapshot: Bool { end > 2 * snapshotEnd }
@@ -59,15 +57,14 @@ package struct RecordFile: Sendable {
     let block = Self.block(records)
     let end = Self.headerBytes + block.count
     let bytes = Self.header(end: end) + block
-    let formerFile = try keepFormat1()
     // Room for the changes, and for the next snapshot beside them.
     defer { reserve(4 * end + Self.spareBytes) }
     do throws(UVError) { try DurableFile.write(bytes, to: path) } catch {
       guard releaseReserve() else { throw error }
       try DurableFile.write(bytes, to: path)
     }
-    removeUnusedFormat1Parts()
-    return Extent(snapshotEnd: end, end: end, formerFile: formerFile)
+    removeFormat1Files()
+    return Extent(snapshotEnd: end, end: end)
   }
 
   /// Adds changes atomically and durably. Blocking. It fails if the file is not as the last write left it.

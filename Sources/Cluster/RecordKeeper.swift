@@ -485,9 +485,5 @@ public actor RecordKeeper {
     do { extent = try await SideThreads.state.run { [file] in try file.write(records) } } catch {
       throw RecordsUnwritable(reason: "cannot write to the disk of this node: \(error)")
     }
-    guard let kept = extent?.formerFile else { return }
-    logger.notice(
-      "converted the records file; to go back to 0.2.0, restore the old one, and otherwise delete it",
-      metadata: ["path": "\(file.path)", "old": "\(kept)"])
   }
 }

@@ -5,7 +5,6 @@ import NodeSettings
 import PostgresJobStore
 import Supervisor
 import SupervisorAPI
-import Terminal
 
 extension MovableStore {
   /// Merges records as peers do: the later version stays. A revocation is later than its key, so none is undone.
@@ -43,12 +42,8 @@ extension MovableStore {
     if changes.isEmpty { return outcome }
     switch self {
     case .sqlite:
-      let written: RecordFile.Extent
-      do throws(UVError) { written = try file.write(map.all) } catch {
+      do throws(UVError) { try file.write(map.all) } catch {
         throw .unavailable("cannot write the records: \(error)")
-      }
-      if let kept = written.formerFile {
-        StandardStreams.error("converted the records file; the old one, which 0.2.0 can read, is \(kept)\n")
       }
     case .postgres(let store):
       try await store.mergeRecords(changes, rules: rules)

@@ -58,10 +58,17 @@ final class RecordFileTests {
     try put([1, 2, 3], at: "\(parts)/part")
     #expect(throws: RecordsUnreadable.self) { try self.file.read() }
     try put(sealed("1", Record.encoded([large])), at: "\(parts)/part")
-    let kept = try #require(try file.write(try file.read()).formerFile)
-    #expect(try file.write(try file.read()).formerFile == nil && FileManager.default.fileExists(atPath: parts))
-    try FileManager.default.removeItem(atPath: kept)
     try file.write(try file.read())
-    #expect(try file.read() == [small, large] && !FileManager.default.fileExists(atPath: parts))
+    #expect(try file.read() == [small, large])
+    #expect(try FileManager.default.contentsOfDirectory(atPath: directory.path) == ["records"])
+  }
+
+  @Test func `a snapshot deletes the copy of format 1 that an earlier release has left`() throws {
+    try file.write([record("a")])
+    try FileManager.default.createDirectory(atPath: "\(file.path).d", withIntermediateDirectories: true)
+    for name in ["records.v1", "records.d/part"] { try put([1], at: "\(directory.path)/\(name)") }
+    try file.write(try file.read())
+    #expect(try file.read() == [record("a")])
+    #expect(try FileManager.default.contentsOfDirectory(atPath: directory.path) == ["records"])
   }
 }

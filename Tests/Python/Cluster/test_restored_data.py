@@ -1,4 +1,4 @@
-"""What an operator needs to go back: the old records file, and exports that state their version and restore whole."""
+"""A node starts from an old records file, or from an export of the other kind of store."""
 
 import tarfile
 
@@ -8,7 +8,7 @@ from service_probes import wait_for_state
 RUNNERS = {"runners": [{"name": "r"}]}
 
 
-def test_the_records_file_of_format_1_is_kept(sandbox):
+def test_the_records_file_of_format_1_is_converted_and_leaves_no_copy(sandbox):
     with tarfile.open(ROOT / "Tests/Python/Compatibility/releases/ac63b3cb/sqlite.tar.xz") as archive:
         files = [each for each in archive if each.isfile() and "/records" in f"/{each.name}"]
         old = {each.name[each.name.rindex("records") :]: archive.extractfile(each).read() for each in files}
@@ -20,9 +20,7 @@ def test_the_records_file_of_format_1_is_kept(sandbox):
     for _ in range(2):
         node.start().stop()
     assert (node.data / "records").read_bytes().startswith(b"hero-supervisor records 2\n")
-    assert (sandbox.path / "n1.log").read_text().count(str(node.data / "records.v1")) == 1
-    (node.data / "records.v1").rename(node.data / "records")
-    assert {name: (node.data / name).read_bytes() for name in old} == old
+    assert [path.name for path in node.data.glob("records*")] == ["records"]
 
 
 def test_a_restore_into_postgresql_keeps_a_halt_and_warns_of_nothing(sandbox, new_store, receiver):
