@@ -17,6 +17,7 @@ package struct ImportRun {
   /// The records to store; `nil` before the header, and once they are stored.
   private var records: [Record]?
   private var webhooks: WebhookImport?
+  private var rates: RateImport?
   /// The progress so far, and any error that stopped the import.
   package private(set) var summary = ImportSummary()
   private var runners: [RegisteredRunner] = []
@@ -99,13 +100,16 @@ package struct ImportRun {
 
   private mutating func writeBatch() async throws(JobStoreError) {
     if let records = records.take() {
-      let (stored, outdated) = try await store.merge(records, pauses: pauses, configuration)
+      let (stored, outdated, all) = try await store.merge(records, pauses: pauses, configuration)
       summary.records += stored
       summary.outdatedRecords += outdated.map(\.name.rawValue)
       summary.isPaused = pauses
+      rates = RateImport(
+        registered: runners + (try await store.runners()), configured: configuration.runners, records: all)
     }
     let jobs = batch
     (batch, batchBytes) = ([], 0)
+    try await rates?.countStarts(of: jobs, in: store.jobs)
     for (job, adoption) in zip(jobs, try await store.jobs.adopt(jobs)) {
       let record = job.record
       lastJob = adoption.id(of: job)

@@ -9,10 +9,10 @@ import SupervisorAPI
 extension MovableStore {
   /// Merges records as peers do: the later version stays. A revocation is later than its key, so none is undone.
   /// - Parameter pauses: whether to add the `RestoreHold`.
-  /// - Returns: how many of `records` were stored, and those of which the store has a later version.
+  /// - Returns: how many of `records` were stored, those of which the store has a later version, and all of the store's.
   func merge(
     _ records: [Record], pauses: Bool, _ configuration: NodeConfiguration
-  ) async throws(JobStoreError) -> (stored: Int, outdated: [Record]) {
+  ) async throws(JobStoreError) -> (stored: Int, outdated: [Record], all: [Record]) {
     let (rules, file) = (SupervisorAPI.recordRules, NodeFiles.recordFile(configuration))
     let present: [Record]
     switch self {
@@ -28,7 +28,7 @@ extension MovableStore {
     if let excess = records.first(where: { map[$0.subject] == nil }) {
       throw .unavailable("the store cannot hold more records of kind \(excess.kind.rawValue)")
     }
-    let outcome = (changes.count, records.filter { map[$0.subject] != $0 })
+    let outcome = (changes.count, records.filter { map[$0.subject] != $0 }, map.all)
     if pauses {
       let subject = RestoreHold.subject
       let version = max(GossipNode.date, (map[subject]?.version ?? 0) + 1)

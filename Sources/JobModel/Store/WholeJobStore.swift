@@ -1,7 +1,7 @@
 import EventLoop
 
 /// A store whose jobs can be copied to and from another one without loss, while it is in use.
-package protocol WholeJobStore: PagedOutputStore, FileStore {
+package protocol WholeJobStore: PagedOutputStore, FileStore, RatedStartStore {
   /// Reads the jobs after `position`, in the order of `ExportPart`. A page exceeds `maximumBytes` by at most one job.
   /// - Throws: `invalidCursor` for a position of another kind of store; `unavailable`.
   func wholeJobs(from position: ExportPosition, limit: Int, maximumBytes: Int) async throws(JobStoreError)

@@ -48,11 +48,11 @@ DERIVED = {
     "hero_file_uses": "an index of the chunks in each file set",
     "meta": "the file's identity and clock",
     "moved": "decides which node exports a job in transfer",
-    "rated_starts": "the current windows of rate limits",
+    "rated_starts": "an import rebuilds the windows of rate limits from the histories",
     "sqlite_sequence": "SQLite's own",
     "hero_log_pruned": "positions in logs that are not exported",
     "hero_nodes": "leases of running nodes",
-    "hero_rated_starts": "the current windows of rate limits",
+    "hero_rated_starts": "an import rebuilds the windows of rate limits from the histories",
     "hero_schema": "the schema's version",
     "hero_store": "the database's identity",
 }

@@ -1,9 +1,9 @@
-"""Order, concurrency, limits and rates hold when a queue changes owner."""
+"""Order, concurrency, limits and rates hold when a queue changes owner or is restored."""
 
 import secrets
 
 from harness import Cluster, settled
-from live_nodes import job, wait_for
+from live_nodes import BINARY, Node, job, wait_for
 
 HOURLY = {"starts": 1, "seconds": 3600}
 IMPATIENT = {"jobs": {"drain_seconds": 0}}
@@ -50,6 +50,38 @@ def test_rates_hold_through_moves_restarts_and_a_kill(sandbox, store, gates):
 
     n3.call("runner.update", name="rated", rate=HOURLY | {"starts": 2})
     gates.wait_for_start("r1")
+
+
+def test_rates_hold_through_an_export_and_its_imports(sandbox, store, new_store, gates):
+    twice = HOURLY | {"starts": 2}
+    runners = [{"name": "configured", "rate": twice, "concurrency": 4}, {"name": "keyed"}]
+    origin = Node(sandbox, BINARY, "origin", {"store": new_store("sqlite"), "runners": runners}).start()
+    origin.call("register_runner", name="rated", queue="rated", rate=twice, concurrency=4)
+    # The rate that counts is that of the runner which takes the job.
+    origin.call("register_runner", name="lent", queue="lent")
+    origin.call("register_runner", name="helper", queue="lent", rate=twice, concurrency=4)
+    origin.call("runner.pause", name="lent")
+    options = {"configured": {}, "rated": {}, "lent": {}, "keyed": {"limit": {"key": "k", "rate": twice}}}
+
+    def submit_to_each(node, number):
+        submit(node, *[gates.job(f"{runner}{number}", runner, False, **options[runner]) for runner in options])
+        return [f"{runner}{number}" for runner in options]
+
+    for job_id in submit_to_each(origin, 0):
+        origin.call("job.result", job_id=job_id)
+    origin.stop()
+    origin.cli("store", "export", "--output", "backup")
+
+    copy = Node(sandbox, BINARY, "copy", {"store": store, "runners": runners})
+    # Neither a repeated import nor one into the original store counts a start again.
+    for node in (copy, copy, origin):
+        node.cli("store", "import", "backup")
+    for node in (copy, origin):
+        node.start()
+        allowed, held = submit_to_each(node, 1), submit_to_each(node, 2)
+        wait_for("the last starts", lambda node=node, ids=allowed: set(statuses(node, *ids)) == {"completed"})
+        overtake(node, "keyed")
+        assert statuses(node, *held) == ["queued"] * len(held)
 
 
 def test_the_starts_of_a_killed_owner_count(sandbox, store, gates):

@@ -56,9 +56,6 @@ class RunnerRate(Feature):
         assert self.get("second")["status"] == "queued"
         assert self.starts() == ["first"]
 
-    def check_reset(self):
-        self.wait("second")
-
 
 class KeyRate(RunnerRate):
     title = "Rates by key"
