@@ -9,7 +9,7 @@ extension SupervisorClient {
   /// Uploads files and directories, and returns the value for the field `inputs` of the runner's jobs.
   ///
   /// A relative path without `..` keeps its directories in the workspace; any other is placed under its last name.
-  /// Modification times, and relative links among the files, are kept if every node runs 0.3.0 or later.
+  /// Modification times, and relative links among the files, are kept.
   public func upload(
     inputs paths: [String], relativeTo base: String = ".", runner: String, progress: FileProgress = { _, _ in }
   ) async throws -> String {
@@ -89,6 +89,17 @@ extension SupervisorClient {
     return tree.files.map(\.path)
   }
 
+  /// The limits on a job's files.
+  package func fileLimits() async throws(ClientError) -> FileLimits {
+    if let knownFileLimits { return knownFileLimits }
+    let features = try await plainAnswer(to: "node.features", .object([:]), timeout: nil).result
+    var limits = FileLimits()
+    if let bytes = features["max_file_bytes"]?.intValue { limits.bytes = Int(bytes) }
+    if let count = features["max_files"]?.intValue { limits.count = Int(count) }
+    knownFileLimits = limits
+    return limits
+  }
+
   private func upload(
     for runner: String, excluding patterns: [String] = [], _ progress: FileProgress,
     _ find: @escaping @Sendable (inout FileScan) throws -> Void
@@ -122,8 +133,6 @@ package struct FileCalls: UploadTarget {
   }
 
   package func commit(_ tree: FileTree) async throws -> FileCommit {
-    var tree = tree
-    if tree.hasMetadata, try await !client.keepsFileMetadata() { tree = FileTree(tree.files) }
     let result = try await call("files.commit", tree.fields)
     return result["id"]?.stringValue.map { .stored(id: $0) } ?? .missing(result["missing"]?.strings ?? [])
   }

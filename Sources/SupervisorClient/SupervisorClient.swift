@@ -1,5 +1,6 @@
 import EventLoop
 import JSONRPC
+import JobFiles
 import TLS
 
 /// A JSON-RPC 2.0 client of Hero Supervisor that fails over between the nodes of a cluster.
@@ -48,8 +49,8 @@ public actor SupervisorClient {
   nonisolated let limits: Limits
   nonisolated let onNotice: @Sendable (ClientNotice) -> Void
   private var lastID: Int64 = 0
-  /// The latest result of `node.features`.
-  var support = JSON.null
+  /// The result of the first `fileLimits()`.
+  var knownFileLimits: FileLimits?
   /// Since when each method has been failing, so that a caller's own retries do not multiply the patience.
   var outageStarts: [String: ContinuousClock.Instant] = [:]
 
@@ -115,7 +116,6 @@ public actor SupervisorClient {
   }
 
   func answerOnce(to method: String, _ params: JSON, timeout: Duration?) async throws(ClientError) -> Answer {
-    try await confirmSupport(for: method, params)
     if let (job, secret) = JobWait.subject(of: method, params) {
       return try await answer(waitingFor: job, method, params, secret: secret, timeout: timeout)
     }
@@ -160,7 +160,6 @@ public actor SupervisorClient {
 
   /// Calls a method without asking for its result (JSON-RPC 2.0 §4.1); returns once the node has taken it.
   public func notify(_ method: String, _ params: JSON = .null, timeout: Duration? = nil) async throws(ClientError) {
-    try await confirmSupport(for: method, params)
     let request = request(envelope(method, params, id: nil), [method], timeout)
     try await transport.send(request) { (answer, endpoint) throws(ClientError) in
       guard !(200..<300).contains(answer.status) else { return }
@@ -175,7 +174,6 @@ public actor SupervisorClient {
     _ calls: [(method: String, params: JSON)], timeout: Duration? = nil
   ) async throws(ClientError) -> [Result<JSON, ClientError>] {
     guard !calls.isEmpty else { return [] }
-    for call in calls { try await confirmSupport(for: call.method, call.params) }
     let ids = calls.map { _ in nextID() }
     let envelopes = zip(calls, ids).map { envelope($0.method, $0.params, id: $1) }
     let request = request(.array(envelopes), calls.map(\.method), timeout)

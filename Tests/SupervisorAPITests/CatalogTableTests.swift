@@ -6,7 +6,6 @@ import Testing
 
 @testable import Gossip
 @testable import SupervisorAPI
-@testable import SupervisorClient
 
 /// Holds the catalog's tables against what cannot be derived from them.
 struct CatalogTableTests {
@@ -58,8 +57,6 @@ struct CatalogTableTests {
       let job = try Params(given.withJobDefaults(caller: nil)).asJob()
       let options = try #require(job.options, "\(field.name) needs a sample")
       #expect(JSONObject(members: options.members)[field.name] == samples[field.name])
-      let needed = field.feature == .stepRules ? JobFeatures.strict : job.features
-      #expect(SupervisorClient.featuresByField[field.name] == (options.shape == nil ? needed.names.first : "resources"))
     }
   }
 

@@ -3,10 +3,8 @@ import JobModel
 
 extension Job {
   /// Names the fields in which another definition of this job could give another result.
-  /// - Parameter further: options that count as affecting it, as they do on an older node.
-  package func differences(affectingResultOf other: Job, further: [String] = []) -> [String] {
-    func counts(_ field: JobField) -> Bool { field.affectsResult || further.contains(field.name) }
-    let ignored = JobField.options.filter { !counts($0) }
+  package func differences(affectingResultOf other: Job) -> [String] {
+    let ignored = JobField.options.filter { !$0.affectsResult }
     let (a, b) = (without(ignored), other.without(ignored))
     if a == b { return [] }
     let contract: KeyValuePairs<String, Bool> = [

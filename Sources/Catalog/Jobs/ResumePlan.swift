@@ -60,10 +60,7 @@ package struct ResumePlan: Sendable {
   ///   - wanted: no job precedes one that it depends on.
   ///   - roster: all jobs that the run had, if that is known.
   ///   - requested: the jobs to run again in any case.
-  ///   - further: options whose change also invalidates a result.
-  package init(
-    wanted: [Job], stored: [Stored], roster: Set<JobID>? = nil, requested: Set<JobID> = [], further: [String] = []
-  ) {
+  package init(wanted: [Job], stored: [Stored], roster: Set<JobID>? = nil, requested: Set<JobID> = []) {
     let byID = Dictionary(stored.map { ($0.job.id, $0) }) { first, _ in first }
     let known = roster ?? Set(stored.flatMap { $0.job.options?.after ?? [] })
     var repeated: Set<JobID> = []
@@ -72,7 +69,7 @@ package struct ResumePlan: Sendable {
       let repeatedDependency = dependencies.first { repeated.contains($0) }
       if let old = byID[job.id] {
         let verdicts = dependencies.compactMap { byID[$0] }.map { (id: $0.job.id, isNewer: old.predates($0)) }
-        let changes = old.job.differences(affectingResultOf: job, further: further)
+        let changes = old.job.differences(affectingResultOf: job)
         var reason: Reason?
         if requested.contains(job.id) {
           reason = .requested

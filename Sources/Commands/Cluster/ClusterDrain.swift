@@ -68,7 +68,7 @@ struct ClusterDrain: AsyncParsableCommand {
     StandardStreams.out(client.json ? status.pretty() : "drained \(node)\n")
   }
 
-  /// Tells what has to move, and fails before the drain if it could not be awaited.
+  /// Tells what has to move.
   private func statusBeforeDrain(_ progress: NodeProgress, _ connection: NodeConnection) async throws(CommandFailure)
     -> JSON
   {
@@ -78,16 +78,7 @@ struct ClusterDrain: AsyncParsableCommand {
       let params: JSON = ["node": .string(node), "services": true]
       if let status = try? await connection.silent.call("node.status", params, timeout: limit) { return status }
     }
-    do throws(CommandFailure) {
-      let status = try await progress.call("node.status", with: waitServices ? ["services": true] : [:])
-      if !waitServices || status["services"] != nil { return status }
-    } catch {
-      guard error.code == ErrorCode.methodNotFound || waitServices && error.code == ErrorCode.invalidParams else {
-        throw error
-      }
-    }
-    throw .failed(
-      "\(waitServices ? "--wait-services" : "--wait") needs an upgraded node", hints: ["name one with --endpoint"])
+    return try await progress.call("node.status", with: waitServices ? ["services": true] : [:])
   }
 
   private func require(_ arrivals: [ServiceArrival], _ progress: NodeProgress) async throws(CommandFailure) {

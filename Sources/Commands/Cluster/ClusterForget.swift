@@ -66,7 +66,7 @@ struct ClusterForget: AsyncParsableCommand {
       if dead { warnOfOverlaps(node) }
       return status
     }
-    // An older node lacks the method, and `cluster.forget` reports any other problem.
+    // This is only for a warning. `cluster.forget` reports any problem.
     let status = try? await connection.silent.call("node.status", params, timeout: .seconds(5))
     if dead, status?["state"] != "alive" { warnOfOverlaps(node) }
     let result =

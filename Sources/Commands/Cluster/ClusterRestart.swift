@@ -52,7 +52,7 @@ struct ClusterRestart: AsyncParsableCommand {
       } catch {
         var failure = error
         if error.code == ErrorCode.wrongState { failure.status = .failed }
-        if error.code == ErrorCode.conflict || error.code == ErrorCode.methodNotFound {
+        if error.code == ErrorCode.conflict {
           failure.hints = ["drain it if its jobs must finish, then run there: systemctl restart hero-supervisor"]
         }
         if index + 1 < names.count {

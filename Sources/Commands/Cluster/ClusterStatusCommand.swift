@@ -47,15 +47,15 @@ struct ClusterStatusCommand: AsyncParsableCommand {
     }
   }
 
-  /// - Returns: `nil` from an older node, or for a key that may read only the status.
+  /// - Returns: `nil` for a key that may read only the status.
   private static func problems(_ node: NodeConnection) async throws(CommandFailure) -> JSON? {
     do throws(CommandFailure) {
       let answer = try await node.answer(to: "cluster.problems", .array([]))
       MissingMembers(answer).warn(one: "its problems are missing", several: "their problems are missing")
       return answer.result["problems"]
     } catch {
-      guard error.code == ErrorCode.methodNotFound || error.code == ErrorCode.unauthorized else { throw error }
-      if error.code == ErrorCode.unauthorized { StandardStreams.error("warning: this key may not list the problems\n") }
+      guard error.code == ErrorCode.unauthorized else { throw error }
+      StandardStreams.error("warning: this key may not list the problems\n")
       return nil
     }
   }

@@ -43,8 +43,7 @@ struct ClusterTop: AsyncParsableCommand {
   ) {
     let members = try await node.call("cluster.members", .array([]))
     let runners = try await node.answer(to: "get_all_runner_status", .array([]))
-    // Release 0.1.0 has neither slots nor this method.
-    let slots = (try? await node.silent.call("cluster.slots", .array([]))) ?? .array([])
+    let slots = try await node.silent.call("cluster.slots", .array([]))
     return (
       NodeLoad.list(members: members, runners: runners.result, slots: slots, failures: failures),
       MissingMembers(runners)
@@ -125,7 +124,7 @@ struct NodeLoad: Equatable {
       nodes[name] = node
     }
     for usage in slots.elements where usage["capped"] == .bool(true) {
-      nodes[usage[cell: "node"]]?.slots = Int((usage["limit"] ?? usage["total"])?.intValue ?? 0)
+      nodes[usage[cell: "node"]]?.slots = Int(usage["limit"]?.intValue ?? 0)
       nodes[usage[cell: "node"]]?.running = Int(usage["used"]?.intValue ?? 0)
     }
     for usage in slots.elements {

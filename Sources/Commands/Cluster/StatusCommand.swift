@@ -35,39 +35,13 @@ struct StatusCommand: AsyncParsableCommand {
         "status takes no name, got \(quoted(name)); to see one thing, use one of these:",
         hints: commands.map { Self.command($0, name) })
     }
-    let answer = try await Self.attention(try NodeConnection.open(client))
+    let answer = try await NodeConnection.open(client).answer(to: "cluster.attention", .array([]))
     guard let items = answer.result["items"]?.arrayValue else {
       throw CommandFailure.unexpected("cluster.attention", answer.result)
     }
     if client.json { StandardStreams.out(json: answer.result) } else { StandardStreams.out(Self.text(answer.result)) }
-    answer.missing.warn(one: "the list may be incomplete", several: "the list may be incomplete")
+    MissingMembers(answer).warn(one: "the list may be incomplete", several: "the list may be incomplete")
     if !items.isEmpty { throw ExitCode(ExitStatus.failed.rawValue) }
-  }
-
-  private static func attention(_ node: NodeConnection) async throws(CommandFailure)
-    -> (result: JSON, missing: MissingMembers)
-  {
-    do throws(CommandFailure) {
-      let answer = try await node.answer(to: "cluster.attention", .array([]))
-      return (answer.result, MissingMembers(answer))
-    } catch {
-      guard error.code == ErrorCode.methodNotFound else { throw error }
-    }
-    let answer = try await node.answer(to: "cluster.problems", .array([]))
-    StandardStreams.error(
-      "note: the node is older than 0.5.0, so this lists only its problems; "
-        + "`hero-supervisor schedule list` shows failed runs\n")
-    let items = (answer.result["problems"]?.elements ?? []).map { problem -> JSON in
-      let (kind, subject) = (problem[cell: "kind"], problem[cell: "subject"])
-      let see: JSON = ["type": "cluster", "name": JSON.null]
-      return [
-        "kind": .string(kind), "subject": .string(subject), "severity": "warning",
-        "text": .string("\(subject): \(kind.replacing("_", with: " "))"),
-        "detail": .string("\(problem[cell: "cause"]). Remedy: \(problem[cell: "remedy"])."),
-        "since": problem["since"] ?? JSON.null, "see": see,
-      ]
-    }
-    return (["items": .array(items), "omitted": 0, "restricted": false], MissingMembers(answer))
   }
 
   private static func text(_ result: JSON) -> String {

@@ -22,7 +22,6 @@ extension NodeConnection {
         job["inputs"] = .string(
           try await client.upload(
             inputs: inputs, excluding: excluded, relativeTo: base, runner: runner, progress: progress))
-        try await warnIfMetadataIsLost(on: console)
       }
       if let stdin {
         job["stdin"] = .string(
@@ -39,18 +38,12 @@ extension NodeConnection {
     let console = JobConsole()
     defer { console.clearProgress() }
     do {
-      try await warnIfMetadataIsLost(on: console)
       return try await client.upload(each: paths, beside: files.input, excluding: files.exclude, runner: runner) {
         console.showProgress("uploading: \($0) of \($1) files")
       }
     } catch {
       throw (error as? ClientError).map { failure($0, calling: "files.commit") } ?? .usage("\(error)")
     }
-  }
-
-  private func warnIfMetadataIsLost(on console: JobConsole) async throws {
-    if try await client.keepsFileMetadata() { return }
-    console.notice("warning: the inputs lose their times and links until every node runs 0.3.0 or later\n")
   }
 
   func artifacts(of id: String) async throws(CommandFailure) -> FileTree {

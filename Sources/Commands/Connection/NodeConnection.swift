@@ -135,15 +135,9 @@ struct NodeConnection: Sendable {
     try await call("job.status", ["job_id": .string(id)], timeout: timeout)["status"]?.cell
   }
 
-  /// Returns the result of `job.get`. Older nodes reject the call for a large job, of which only the status is returned.
+  /// Returns the result of `job.get`.
   func details(ofJob id: String) async throws(CommandFailure) -> JSON {
-    do throws(CommandFailure) { return try await call("job.get", ["job_id": .string(id)]) } catch {
-      guard error.code == ErrorCode.responseTooBig else { throw error }
-    }
-    var job = try await call("job.status", ["job_id": .string(id)]).objectValue ?? [:]
-    job["id"] = .string(id)
-    job["omitted"] = ["payload", "env_vars", "result"]
-    return .object(job)
+    try await call("job.get", ["job_id": .string(id)])
   }
 
   /// Translates a client error into a message for the user.

@@ -10,9 +10,6 @@ struct ApplyCall {
   /// The parameters of every call, besides the definitions.
   var options: JSONObject
 
-  /// The flags of the parameters that 0.5.0 refuses.
-  private static let newerFlags = ["adopt": "--adopt", "disown": "--disown", "services_only": "--undo-on-failure"]
-
   /// Sends a call that continues an earlier one. It is repeated through a failover.
   func resend(isServicesOnly: Bool, isDryRun: Bool = false) async throws(CommandFailure) -> JSON {
     var call = self
@@ -27,20 +24,17 @@ struct ApplyCall {
   func send(isServicesOnly: Bool) async throws(CommandFailure) -> JSON {
     var params = definitions.fields.overridden(by: options)
     if isServicesOnly { params["services_only"] = true }
-    do throws(ClientError) { return try await Self.apply(params, at: node) } catch {
+    // A node prunes these kinds only if it gets their lists.
+    for kind in DefinitionKind.all where !kind.isKnownToAllClients && !params.keys.contains(kind.list) {
+      params[kind.list] = kind.isSingle ? JSON.object(JSONObject()) : JSON.array([])
+    }
+    do throws(ClientError) { return try await node.client.call("config.apply", .object(params)) } catch {
       switch error {
       case .rpc(ErrorCode.conflict, _, let data) where data?["owner"] != nil:
         var failure = node.failure(error, calling: "config.apply")
         failure.hints = ["to take it over, add `--adopt \(shellWord(data?["owner"]?.cell ?? ""))`"]
         throw failure
       case .rpc(ErrorCode.invalidParams, let message, let data):
-        let field = String((data?["field"]?.stringValue ?? "").trimmingPrefix("params."))
-        if definitions.hasCode, field == "services_only" {
-          throw CommandFailure(message: "nodes before 0.6.0 do not support code; upgrade them", status: .refused)
-        }
-        if let flag = Self.newerFlags[field] {
-          throw .usage("\(flag): \(message)", hints: ["nodes before 0.6.0 do not support this flag"])
-        }
         let fault = JSONRPCError(code: ErrorCode.invalidParams, message: message, data: data).fault
         if let fault { _ = try definitions.check(after: fault) }
         throw .usage(message)
@@ -51,24 +45,7 @@ struct ApplyCall {
         }
         failure.hints = uses + failure.hints
         throw failure
-      case .rpc(ErrorCode.methodNotFound, _, _):
-        throw CommandFailure(message: "the node does not support apply; upgrade it", status: .refused)
       default: throw node.failure(error, calling: "config.apply")
-      }
-    }
-  }
-
-  /// A node prunes a newer kind only if it gets its list, so empty ones are added, except those that it refuses.
-  private static func apply(_ params: JSONObject, at node: NodeConnection) async throws(ClientError) -> JSON {
-    var empty = DefinitionKind.all.filter { !$0.isKnownToAllClients && !params.keys.contains($0.list) }
-    while true {
-      var full = params
-      for kind in empty { full[kind.list] = kind.isSingle ? JSON.object(JSONObject()) : JSON.array([]) }
-      do throws(ClientError) { return try await node.client.call("config.apply", .object(full)) } catch {
-        guard case .rpc(ErrorCode.invalidParams, _, let data) = error, let field = data?["field"]?.stringValue,
-          let index = empty.map(\.list).firstIndex(of: String(field.trimmingPrefix("params.")))
-        else { throw error }
-        empty.remove(at: index)
       }
     }
   }

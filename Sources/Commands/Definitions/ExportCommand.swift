@@ -30,7 +30,6 @@ struct ExportCommand: AsyncParsableCommand {
       result = try await NodeConnection.open(client).call("config.export", name.map { ["name": .string($0)] } ?? [:])
     } catch {
       var failure = error
-      if error.code == ErrorCode.methodNotFound { failure.hints = ["export needs a node of 0.5.0 or later"] }
       if error.code == ErrorCode.notFound { failure.hints = [] }
       throw failure
     }

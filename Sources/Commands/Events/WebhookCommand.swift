@@ -106,8 +106,7 @@ struct WebhookTest: AsyncParsableCommand {
   func run() async throws {
     let result = try await client.call("webhook.test", ["name": .string(name)])
     if client.json { StandardStreams.out(json: result) }
-    // An older node reports only itself.
-    let trials = result["nodes"]?.elements ?? [result]
+    guard let trials = result["nodes"]?.arrayValue else { throw CommandFailure.unexpected("webhook.test", result) }
     for trial in trials where trial["delivered"]?.boolValue == nil {
       StandardStreams.error("warning: node \(trial[cell: "node"]) was not tested: \(trial[cell: "problem"])\n")
     }

@@ -26,18 +26,11 @@ struct ArrayCheck: Sendable {
     return found
   }
 
-  /// Lists the jobs of a context, with `array_size` if the node has that field.
+  /// Lists the jobs of a context, with `array_size`.
   func list(_ context: String, fields: [String], limit: Int = .max) async throws(CommandFailure) -> JobQueryResults {
-    var query: JSONObject = ["context_id": .string(context), "fields": JSON(strings: fields + ["array_size"])]
+    let query: JSONObject = ["context_id": .string(context), "fields": JSON(strings: fields + ["array_size"])]
     var found = JobQueryResults()
-    do throws(CommandFailure) { try await found.fetch(query, from: node, limit: limit) } catch {
-      guard error.code == ErrorCode.invalidParams else { throw error }
-      (query["fields"], found) = (JSON(strings: fields), JobQueryResults())
-      try await found.fetch(query, from: node, limit: limit)
-      if mustExist, !found.jobs.isEmpty {
-        StandardStreams.error("warning: a node before 0.6.0 cannot tell whether jobs of an array are missing\n")
-      }
-    }
+    try await found.fetch(query, from: node, limit: limit)
     return found
   }
 
@@ -82,7 +75,7 @@ struct ArrayCheck: Sendable {
     if let node = job["env_vars"]?["HERO_STEP"]?.stringValue, id.reversed().starts(with: ".\(node)".utf8.reversed()) {
       return ExactText(String(decoding: id.dropLast(node.utf8.count + 1), as: UTF8.self))
     }
-    // A member that a node of version 0.5.0 has accepted has no size.
+    // A member that was stored before 0.6.0 has no size.
     guard let dot = id.lastIndex(of: UInt8(ascii: ".")),
       hasSize || UInt32(String(decoding: id[dot...].dropFirst(), as: UTF8.self)) != nil
     else { return nil }

@@ -34,15 +34,7 @@ struct JobGroup: Sendable {
   /// Has the node check the jobs without creating any.
   /// - Parameter ids: the jobs that will be deleted first. With them, unique keys and waiting limits are checked too.
   func validate(without ids: JSON? = .none) async throws(CommandFailure) {
-    let refusals: [JSON]
-    do throws(CommandFailure) {
-      refusals = try await send(members.map { .object($0.job) }, isDryRun: true, without: ids)
-    } catch {
-      var failure = error
-      // Invalid jobs have outcomes of their own, so the node does not know `dry_run`.
-      if failure.code == ErrorCode.invalidParams { failure.message = "--resume needs a node of version 0.3.0 or later" }
-      throw failure
-    }
+    let refusals = try await send(members.map { .object($0.job) }, isDryRun: true, without: ids)
     if let refusal = Self.culprit(among: refusals) { throw failure(refusal) }
   }
 

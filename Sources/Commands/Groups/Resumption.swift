@@ -35,12 +35,9 @@ struct Resumption: Sendable {
   {
     let wanted = try jobs.map { (job) throws(CommandFailure) in try comparable(job) }
     let stored = try await storedJobs(beside: wanted)
-    let features: JSON? = template == nil ? .none : try await node.call("node.features", [:])
-    // Before 0.6.0, `template.run` keeps no step whose resources have changed.
-    let further = features != nil && features?["job_options"] == nil ? ["resources"] : []
     let plan = ResumePlan(
       wanted: wanted, stored: stored, roster: roster.map { Set($0.map { JobID(trusted: $0) }) },
-      requested: try requested(among: wanted), further: further)
+      requested: try requested(among: wanted))
     guard plan.running.isEmpty else {
       // A context of the user's choice may hold other jobs.
       let target = run.context == run.prefix ? run.prefix : plan.running[0].rawValue
@@ -48,11 +45,6 @@ struct Resumption: Sendable {
         message: "cannot resume \(quoted(run.prefix)) while a step is running: \(run.names(plan.running))",
         hints: ["wait for it, or stop it with `hero-supervisor job stop \(shellWord(target))`"],
         status: .refused)
-    }
-    // A node of 0.4.0 has this field, whatever its value.
-    if let features, features["retry_timeout"]?.boolValue == nil {
-      let unchanged = Set(Set(wanted).intersection(stored.map(\.job)).map(\.id))
-      try refuseKept(plan.kept.filter { !unchanged.contains($0) })
     }
     let report = ResumeReport(plan: plan, run: run, knowsRoster: roster != nil)
     if !choices.isDryRun { StandardStreams.error(report.text) }
@@ -70,14 +62,6 @@ struct Resumption: Sendable {
     }
     for stage in plan.deletions { try await delete(stage) }
     return Set(plan.kept.map(\.rawValue))
-  }
-
-  /// Before 0.4.0, `template.run` refuses any change of a kept step, and would do so only after the deletions.
-  private func refuseKept(_ changed: [JobID]) throws(CommandFailure) {
-    if changed.isEmpty { return }
-    throw CommandFailure(
-      message: "a node before 0.4.0 cannot keep steps whose options have changed: \(run.names(changed))",
-      hints: ["upgrade it, or rerun these steps with --from"], status: .refused)
   }
 
   /// Returns the jobs that `--from` names.

@@ -2,7 +2,7 @@ import JSONRPC
 import Supervisor
 import Terminal
 
-// Selects and orders jobs without a `PlannedChange`: for a deletion, a node older than 0.5.0, or too many jobs for one plan.
+// Selects and orders jobs without a `PlannedChange`: for a deletion, a restricted key, or too many jobs for one plan.
 
 extension JobCalls {
   /// Returns the matching jobs, grouped by state, and the clean-ups that the node adds to a retry.
@@ -22,15 +22,8 @@ extension JobCalls {
     guard action.order == .dependenciesFirst, let method = action.planMethod, !jobs.isEmpty else {
       return (jobs, found.missing)
     }
-    // The bulk methods of 0.4.0 lack these filters, so their selection is not to be trusted.
-    let isKnown = filter["search"] == nil && filter["ran_on"] == nil && filter["status"]?.arrayValue == nil
-    var result: JSON?
-    if isKnown { result = try? await node.silent.call(method, ["filter": .object(filter), "dry_run": true]) }
-    // Version 0.4.0 recognises a step only by an id that begins with its context.
-    let hasOtherIDs = filter["context_id"]?.stringValue.map { context in
-      jobs.contains { !$0[cell: "id"].hasPrefix("\(context).") }
-    }
-    if result?["more"] != false || hasOtherIDs == true {
+    let result: JSON? = try? await node.silent.call(method, ["filter": .object(filter), "dry_run": true])
+    if result?["more"] != false {
       StandardStreams.error("warning: the node has not planned this retry, so it may leave out jobs with always\n")
     }
     let added = try await lookUp((result?["ids"]?.strings ?? []).filter { !seen.contains($0) })

@@ -120,7 +120,6 @@ struct JobFilter: ParsableArguments {
       var (params, pages) = (query, 0)
       params["status"] = .string(state.rawValue)
       repeat {
-        // A node before 0.6.0 refuses the filter, so the advice would be of no use.
         guard let page = await node.lookUp("jobs.query", .object(params)) else {
           if pages == 0, count == 0 { return }
           isComplete = false

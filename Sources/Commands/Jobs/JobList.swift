@@ -70,21 +70,13 @@ struct JobList: AsyncParsableCommand {
     -> JobQueryResults
   {
     var query = filter.query(in: window)
-    let fields: [JSON] = [
-      "runner", "executor", "status", "attempt", "created_at", "started_at", "completed_at", "command",
-    ]
-    for wanted in [fields + [JSON.string("not_run")], fields] where !lists.isJSON(client) && !lists.isNamesOnly {
-      var (found, columns) = (JobQueryResults(), query)
-      columns["fields"] = .array(wanted)
-      do throws(CommandFailure) {
-        try await found.fetch(columns, from: node, limit: limit)
-        return found
-      } catch {
-        // Version 0.3.0 rejects `not_run`, and 0.1.0 `command`.
-        guard error.code == ErrorCode.invalidParams else { throw error }
-      }
+    if lists.isJSON(client) || lists.isNamesOnly {
+      query["view"] = lists.isJSON(client) && !summary ? "full" : "summary"
+    } else {
+      query["fields"] = [
+        "runner", "executor", "status", "attempt", "created_at", "started_at", "completed_at", "command", "not_run",
+      ]
     }
-    query["view"] = lists.isJSON(client) && !summary ? "full" : "summary"
     var found = JobQueryResults()
     try await found.fetch(query, from: node, limit: limit)
     return found

@@ -33,17 +33,7 @@ struct NewJob {
       _ = try await node.call("jobs.create", params)
       return
     }
-    let result: JSON
-    do throws(CommandFailure) { result = try await node.call("jobs.submit", ["jobs": [.object(fields)]]) } catch {
-      guard error.code == ErrorCode.methodNotFound else { throw error }
-      // The node has only the core methods.
-      _ = try await node.call("jobs.create", params)
-      do throws(CommandFailure) { _ = try await node.call("job.start", ["job_id": .string(id)]) } catch {
-        // `job.start` refuses a job that has ended, but submitting it again is no error.
-        if await EarlierRun.note(ofJob: id, on: node) == nil { throw error }
-      }
-      return
-    }
+    let result = try await node.call("jobs.submit", ["jobs": [.object(fields)]])
     guard result.elements.count == 1 else { throw .unexpected("jobs.submit", result) }
     guard let error = result.elements[0]["error"] else { return }
     throw node.failure(ofSubmitted: error)

@@ -14,22 +14,21 @@ struct PlannedChange {
   /// The most jobs that a node plans at once.
   private static let limit = 100_000
 
-  /// Returns `nil` if the node is older than 0.5.0, the key may not ask, or the selection is too large.
+  /// Returns `nil` if the key may not ask, or the selection is too large or has an invalid id.
   /// - Parameter selector: `filter` or `ids`.
   /// - Throws: in those cases too, if the action has `planFields`.
   init?(_ action: JobAction, _ selector: JSONObject, _ calls: JobCalls) async throws(CommandFailure) {
     guard let method = action.planMethod else { return nil }
     let unplanned = CommandFailure(
-      message: "--skip-stopped needs a node of version 0.5.0 or later, and at most \(Self.limit) selected jobs",
-      status: .refused)
+      message: "--skip-stopped takes at most \(Self.limit) selected jobs", status: .refused)
     var params = JSONObject(members: selector.members + calls.fields.members + action.planFields.members)
     (params["dry_run"], params["limit"]) = (true, .int(Int64(Self.limit)))
     let result: JSON
     do throws(CommandFailure) { result = try await calls.node.silent.call(method, .object(params)) } catch {
-      let codes = [ErrorCode.invalidParams, ErrorCode.methodNotFound, ErrorCode.unauthorized, ErrorCode.responseTooBig]
+      let codes = [ErrorCode.invalidParams, ErrorCode.unauthorized, ErrorCode.responseTooBig]
       guard codes.contains(where: { $0 == error.code }) else { throw error }
       if action.planFields.isEmpty { return nil }
-      throw error.code == ErrorCode.unauthorized ? error : unplanned
+      throw error.code == ErrorCode.responseTooBig ? unplanned : error
     }
     guard let plan = result["plan"]?.elements, result["more"] == false else {
       if action.planFields.isEmpty { return nil }

@@ -218,14 +218,7 @@ struct JobLogStream {
     if waits { request["wait_seconds"] = 10 }
     if let tail { request["tail"] = .int(Int64(tail)) }
     if let wanted { request["attempt"] = .int(wanted) }
-    if wantsTimes {
-      var timed = request
-      timed["times"] = true
-      do throws(CommandFailure) { return try await node.call("job.logs", .object(timed)) } catch {
-        // Version 0.3.0 rejects `times`.
-        guard error.code == ErrorCode.invalidParams else { throw error }
-      }
-    }
+    if wantsTimes { request["times"] = true }
     return try await node.call("job.logs", .object(request))
   }
 }

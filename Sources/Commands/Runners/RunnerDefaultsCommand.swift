@@ -10,7 +10,7 @@ struct RunnerDefaultsCommand: AsyncParsableCommand {
       They apply to each runner that a client or `apply` creates from now on, unless
       it names its own. Existing and configured runners keep their settings; change
       them with `runner set`. Without options, shows the defaults. A change needs an
-      admin key, and 0.4.0 or later on every member.
+      admin key.
 
       EXAMPLES
         hero-supervisor runner defaults --workers cluster

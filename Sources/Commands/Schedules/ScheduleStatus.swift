@@ -26,7 +26,6 @@ struct ScheduleStatus: AsyncParsableCommand {
     let node = try NodeConnection.open(client)
     let schedule = try await node.schedule(named: name)
     if client.json { return StandardStreams.out(json: schedule) }
-    // An older node lacks the method.
     async let attention = try? node.silent.call("cluster.attention", ["schedule": .string(name)], timeout: .seconds(3))
     let work = await Self.work(of: schedule, on: node)
     var rows: [Row] = [["schedule", schedule[cell: "name"]], ["state", schedule[cell: "state"]]]
@@ -103,10 +102,6 @@ struct ScheduleStatus: AsyncParsableCommand {
 extension NodeConnection {
   /// Returns a schedule with its last 20 runs.
   func schedule(named name: String) async throws(CommandFailure) -> JSON {
-    do throws(CommandFailure) { return try await call("schedule.get", ["name": .string(name), "runs": 20]) } catch {
-      // Version 0.1.0 rejects `runs`.
-      guard error.code == ErrorCode.invalidParams else { throw error }
-      return try await call("schedule.get", ["name": .string(name)])
-    }
+    try await call("schedule.get", ["name": .string(name), "runs": 20])
   }
 }

@@ -81,10 +81,6 @@ struct JoinRequest {
     var pauses = Self.retryPauses
     while true {
       do throws(ClientError) { return try await client.call(Self.method, .object(params)) } catch {
-        // Version 0.2.0 rejects `address`.
-        if case .rpc(ErrorCode.invalidParams, _, _) = error, address != nil {
-          return try await call(isDryRun: isDryRun, address: nil)
-        }
         guard case .rpc(ErrorCode.unavailable, _, _) = error, let pause = pauses.popLast() else {
           throw Self.failure(error)
         }
@@ -125,7 +121,7 @@ struct JoinRequest {
     case .notSecured(_, .untrusted(.wrongName)):
       return CommandFailure(
         message: "\(error); the token was not sent",
-        hints: ["a load balancer must pass TCP through to members of 0.5.0 or later"], status: .unreachable)
+        hints: ["a load balancer must pass TCP through to the members"], status: .unreachable)
     case .notSecured: return CommandFailure(message: "\(error)", status: .unreachable)
     case .rpc(ErrorCode.unauthorized, let message, let data):
       return CommandFailure(message: data?["reason"]?.stringValue ?? message, hints: [newToken], status: .refused)

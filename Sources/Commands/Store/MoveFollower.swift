@@ -121,12 +121,7 @@ final class MoveFollower {
   }
 
   private func respond(to params: JSONObject) async throws(CommandFailure) -> MoveStatus {
-    let result: JSON
-    do throws(CommandFailure) { result = try await connection.call("store.move", .object(params)) } catch {
-      guard error.code == ErrorCode.methodNotFound else { throw error }
-      throw CommandFailure(
-        message: "the node's release cannot move its store; upgrade all members first", status: .refused)
-    }
+    let result = try await connection.call("store.move", .object(params))
     guard let status = MoveStatus(result) else { throw .unexpected("store.move", result) }
     return status
   }

@@ -25,7 +25,7 @@ actor RemoteWorker {
   private var stopRequests = 0
   /// Whether a job could not start for lack of resources, which pauses fetching briefly.
   private var lacksResources = false
-  /// Cleared when a node rejects the `next` of `work.finish`, as release 0.1.0 does.
+  /// Cleared once a node has refused `work.fetch` for good, so that the worker ends with its running jobs.
   private var fetchesWithFinish = true
   /// The tasks waiting for a job to end or for a stop request.
   private let changes: Waiters
@@ -87,7 +87,7 @@ actor RemoteWorker {
         // `work.fetch` allows 100 jobs.
         var params = request(for: min(freeSlots, 100))
         params["wait_seconds"] = .int(Int64(Self.pollSeconds))
-        begin(try await call("work.fetch", params, adding: ["features": Self.features]), requestedAt: requestedAt)
+        begin(try await node.client.call("work.fetch", .object(params)), requestedAt: requestedAt)
         hasWarned = false
       } catch {
         // An unknown runner is a mistake at first. Later it may return, as its cluster restarts.
@@ -110,6 +110,7 @@ actor RemoteWorker {
     [
       "runner": .string(runner.rawValue), "worker": .string(worker.rawValue),
       "executors": .array(executors.map { .string($0.rawValue) }), "max": .int(Int64(count)),
+      "features": Self.features,
     ]
   }
 
@@ -146,21 +147,16 @@ actor RemoteWorker {
 
   /// Calls `work.finish` or `work.release`.
   func deliver(_ report: AttemptReport, of lease: WorkLease) async throws(ClientError) {
-    let params: JSONObject = ["lease": .string(lease.text)]
+    let name = JSON.string(lease.text)
     if let fault = report.startFault, case .aborted(let reason) = report.end {
       logger.error("cannot start a job", metadata: ["job": "\(lease.job)", "reason": "\(report.summary ?? reason)"])
-      let failure: JSONObject = ["lease": .string(lease.text), "error": .string(reason)]
-      _ = try await call("work.finish", failure, adding: ["not_started": .string(fault.rawValue)])
+      _ = try await node.client.call(
+        "work.finish", ["lease": name, "error": .string(reason), "not_started": .string(fault.rawValue)])
       return
     }
     switch report.end {
     case .fenced, .expired, .detached:
-      do throws(ClientError) {
-        _ = try await node.client.call("work.release", ["lease": .string(lease.text), "fenced": true])
-      } catch {
-        // Release 0.3.0 knows no fence. The lease then expires, as it would for a lost worker.
-        guard error.has(ErrorCode.invalidParams) else { throw error }
-      }
+      _ = try await node.client.call("work.release", ["lease": name, "fenced": true])
       logger.warning("a job was killed because its lease was not renewed", metadata: ["job": "\(lease.job)"])
     case .released:
       if case .shortage(let error, _)? = report.obstacle {
@@ -168,8 +164,9 @@ actor RemoteWorker {
           "cannot start a job, releasing its lease", metadata: ["job": "\(lease.job)", "reason": "\(error)"])
         lacksResources = true
       }
-      _ = try await node.client.call("work.release", .object(params))
-    case .interrupted where stopRequests > 1: _ = try await call("work.release", params, adding: ["started": true])
+      _ = try await node.client.call("work.release", ["lease": name])
+    case .interrupted where stopRequests > 1:
+      _ = try await node.client.call("work.release", ["lease": name, "started": true])
     case .interrupted(let reason), .aborted(let reason):
       try await finish(lease, WorkOutcome(.error(reason)), report.usage)
     case .finished(let outcome):
@@ -185,47 +182,23 @@ actor RemoteWorker {
   private func finish(_ lease: WorkLease, _ outcome: WorkOutcome, _ usage: ResourceUsage?) async throws(ClientError) {
     var params = outcome.members
     params["lease"] = .string(lease.text)
-    var added: JSONObject = [:]
-    added["cpu_seconds"] = usage?.cpuSeconds.map { .double($0) }
-    added["peak_memory_bytes"] = usage?.peakMemoryBytes.map { .int(Int64($0)) }
-    added["masked"] = usage?.masked?.json
-    added["output_times"] = usage?.times?.json
-    added["leftovers"] = outcome.isSuccess ? usage?.leftovers?.json : nil
-    if fetchesWithFinish, stopRequests == 0, !lacksResources, !held.contains(lease) {
-      let requestedAt = ContinuousClock.now
-      var next = request(for: 1)
-      next["features"] = Self.features
-      added["next"] = .object(next)
-      let response = try await call("work.finish", params, adding: added)
-      if response == .null { fetchesWithFinish = false }
-      begin(response, requestedAt: requestedAt)
-    } else {
-      _ = try await call("work.finish", params, adding: added)
+    params["cpu_seconds"] = usage?.cpuSeconds.map { .double($0) }
+    params["peak_memory_bytes"] = usage?.peakMemoryBytes.map { .int(Int64($0)) }
+    params["masked"] = usage?.masked?.json
+    params["output_times"] = usage?.times?.json
+    params["leftovers"] = outcome.isSuccess ? usage?.leftovers?.json : nil
+    let fetches = fetchesWithFinish && stopRequests == 0 && !lacksResources && !held.contains(lease)
+    if fetches { params["next"] = .object(request(for: 1)) }
+    let requestedAt = ContinuousClock.now
+    let response: JSON
+    do throws(ClientError) { response = try await node.client.call("work.finish", .object(params)) } catch {
+      guard params["output_times"] != nil, !error.isTransient, !error.has(ErrorCode.wrongState) else { throw error }
+      // The times may have made the request too large.
+      params["output_times"] = Optional.none
+      response = try await node.client.call("work.finish", .object(params))
     }
+    if fetches { begin(response, requestedAt: requestedAt) }
     logger.info("job ended", metadata: ["job": "\(lease.job)", "outcome": outcome.isSuccess ? "completed" : "failed"])
-  }
-
-  /// Calls a method with fields that older nodes reject, and then without them.
-  private func call(
-    _ method: String, _ params: JSONObject, adding fields: JSONObject
-  ) async throws(ClientError) -> JSON {
-    let extended = JSONObject(members: params.members + fields.members)
-    do throws(ClientError) { return try await node.client.call(method, .object(extended)) } catch {
-      if fields["leftovers"] != nil, error.has(ErrorCode.invalidParams) {
-        // Release 0.5.0 knows the others.
-        let rest = JSONObject(members: fields.members.filter { $0.key != "leftovers" })
-        return try await call(method, params, adding: rest)
-      }
-      if fields["output_times"] != nil, !error.isTransient, !error.has(ErrorCode.wrongState) {
-        // Release 0.3.0 does not know them, and they may have made the request too large.
-        let rest = JSONObject(members: fields.members.filter { $0.key != "output_times" })
-        return try await call(method, params, adding: rest)
-      }
-      guard error.has(ErrorCode.invalidParams) else { throw error }
-      guard fields["masked"] != nil else { return try await node.client.call(method, .object(params)) }
-      // Release 0.2.0 knows the others.
-      return try await call(method, params, adding: JSONObject(members: fields.members.filter { $0.key != "masked" }))
-    }
   }
 }
 

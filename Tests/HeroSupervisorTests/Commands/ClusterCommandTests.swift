@@ -31,6 +31,7 @@ struct ClusterCommandTests {
       switch call.method {
       case "cluster.members": Self.members
       case "cluster.status": Self.status
+      case "cluster.problems": ["problems": []]
       case "node.drain", "runner.move", "cluster.forget": .null
       case "store.confirm_clock": ["confirmed_seconds": 864_000]
       case "list_runners": ["a", "b"]
@@ -84,7 +85,9 @@ struct ClusterCommandTests {
         """)
     #expect(table.status == 0)
     let json = try await CommandLineTool.run("cluster", "status", "--json", "--endpoint", node.endpoint)
-    #expect(try JSON.parse(json.output) == Self.status)
+    var expected = try #require(Self.status.objectValue)
+    expected["problems"] = .array([])
+    #expect(try JSON.parse(json.output) == .object(expected))
     // A node that knows less is no reason to fail.
     let rows = ClusterStatusCommand.rows(["ready": true, "unreachable": []])
     #expect(rows.map(\.1).contains("yes") && rows.contains { $0 == ("unreachable", "-") })

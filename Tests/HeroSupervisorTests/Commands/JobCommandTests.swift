@@ -261,29 +261,13 @@ struct JobCommandTests {
   @Test("job run --detach prints the id at once")
   func detached() async throws {
     let node = try await FakeNode { call throws(JSONRPCError) in
-      guard ["jobs.create", "job.start"].contains(call.method) else { throw .methodNotFound(call.method) }
-      return call.method == "jobs.create" ? "j1" : .null
+      guard call.method == "jobs.submit" else { throw .notFound("job", "j1") }
+      return [["id": "j1"]]
     }
     let outcome = try await CommandLineTool.run(
       "job", "run", "--detach", "--endpoint", node.endpoint, "-r", "r", "--id", "j1", "sleep 60")
     #expect(outcome.status == 0 && outcome.output == "j1\n", "\(outcome)")
-    #expect(node.calls.map(\.method) == ["job.status", "jobs.submit", "jobs.create", "job.start"])
-    await node.stop()
-  }
-
-  @Test("job submit repeats an ended job's id at a node with only the core methods", arguments: [true, false])
-  func repeatedAtCoreNode(hasEnded: Bool) async throws {
-    let node = try await FakeNode { call throws(JSONRPCError) in
-      switch call.method {
-      case "jobs.create": "j1"
-      case "job.status": ["completed_at": hasEnded ? "2026-01-01T00:00:00Z" : .null]
-      case "job.start": throw JSONRPCError(code: ErrorCode.wrongState, message: "refused")
-      default: throw .methodNotFound(call.method)
-      }
-    }
-    let outcome = try await CommandLineTool.run(
-      "job", "submit", "--endpoint", node.endpoint, "-r", "r", "--id", "j1", "true")
-    #expect((outcome.status == 0) == hasEnded && (outcome.output == "j1\n") == hasEnded, "\(outcome)")
+    #expect(node.calls.map(\.method) == ["job.status", "jobs.submit"])
     await node.stop()
   }
 

@@ -1,11 +1,9 @@
 """What needs attention: `cluster.attention`, `status` and `schedule status`."""
 
-import http.server
 import itertools
 import json
 import re
 import shlex
-import threading
 import time
 
 import pytest
@@ -213,29 +211,6 @@ def test_members_that_are_silent_drained_stopped_or_down(sandbox, new_store):
     wait_for("the failure", lambda: texts(n1)[:1] == ["n2 is down"])
     assert [item["kind"] for item in attention(n1)["items"]].count("node_down") == 1
     assert "failed" in follow(n1, n1.cli("status", check=False).stdout)[0]
-
-
-def test_status_falls_back_on_the_problems_of_an_older_node(node, sandbox):
-    problem = dict(kind="disk_low", subject="n1", since="2026-01-01T00:00:00.000Z", cause="full", remedy="free some")
-
-    class OlderNode(http.server.BaseHTTPRequestHandler):
-        def do_POST(self):
-            call = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-            known = {"cluster.problems": {"result": {"problems": [problem]}}}
-            outcome = known.get(call["method"], {"error": {"code": -32601, "message": "Method not found"}})
-            body = json.dumps({"jsonrpc": "2.0", "id": call["id"], **outcome}).encode()
-            self.send_response(200)
-            self.send_header("Content-Length", str(len(body)))
-            self.end_headers()
-            self.wfile.write(body)
-
-    server = sandbox.enter_context(http.server.HTTPServer(("127.0.0.1", 0), OlderNode))
-    threading.Thread(target=server.serve_forever, args=[0.05]).start()
-    sandbox.callback(server.shutdown)
-    done = node.cli("status", "--endpoint", f"127.0.0.1:{server.server_port}", check=False)
-    assert done.returncode == 1
-    assert "n1: disk low" in done.stdout and "full. Remedy: free some." in done.stdout
-    assert "older than 0.5.0" in done.stderr
 
 
 def test_schedule_status_is_a_table(node):

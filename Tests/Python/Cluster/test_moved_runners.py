@@ -3,7 +3,6 @@
 import contextlib
 import random
 import sqlite3
-import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -41,10 +40,6 @@ def move(cluster, runner, owner, count):
         wait_for("the jobs to arrive", lambda: store.execute(query, [runner]).fetchone() == (count,))
 
 
-def old_cursor(*fields):
-    return f"{len(fields):08x}" + "".join(f"{len(field):08x}{field.encode().hex()}" for field in fields)
-
-
 def pages(entry, **query):
     while True:
         page = entry().call("jobs.query", **query)
@@ -73,24 +68,6 @@ def test_pages_list_each_job_once_across_moves(cluster, per_millisecond):
         set_creation_times(owners[runner], created)
     assert sorted(listed) == sorted(created)
     assert [created[name] for name in listed] == sorted(created.values(), reverse=True)
-
-
-@pytest.mark.parametrize("target", [1, 2])
-def test_a_cursor_of_an_older_release_survives_a_move(cluster, target):
-    n1, name = cluster.nodes[0], f"old{target}"
-    cluster.runner(name, n1, workers="remote")
-    ids = [f"{name}-{index}" for index in range(5)]
-    for job_id in ids:
-        n1.call("jobs.submit", jobs=[job(job_id, name, context_id=name)])
-        time.sleep(0.002)  # Each has a millisecond of its own.
-    with database(n1) as store:
-        [position] = store.execute("SELECT created_at || '-' || seq FROM jobs WHERE id = ?", [ids[3]]).fetchone()
-    cursor = old_cursor("n1", position, "n3", "end")
-    move(cluster, name, cluster.nodes[target], len(ids))
-    assert list(pages(lambda: n1, context_id=name, limit=2, cursor=cursor)) == [[ids[2], ids[1]], [ids[0]]]
-    # An old node has listed all of the target's jobs, and passed on a new node's position for n1.
-    cursor = old_cursor("n1", f"{position.split('-')[0]}-{2**63 - 1}", cluster.nodes[target].name, "end")
-    assert list(pages(lambda: n1, context_id=name, cursor=cursor)) == [[]]
 
 
 def test_a_long_millisecond_keeps_its_order(cluster):
