@@ -53,6 +53,7 @@ extension CommandFailure {
   private init(code: Int, message: String, data: JSON?, hasKey: Bool) {
     var text = "\(message) (\(code))"
     var hints: [String] = data?["outcome"] == "unknown" ? [Self.unknownOutcome] : []
+    if Self.isUnknownToNode(code: code, data: data) { hints.append("the node may be older than this program") }
     switch code {
     case ErrorCode.invalidParams:
       guard let field = data?["field"]?.stringValue, let problem = MessageText.after(field: field, in: message) else {
@@ -73,6 +74,11 @@ extension CommandFailure {
     }
     self.init(message: text, hints: hints, status: .refused, code: code)
     job = data?["job"]?.stringValue
+  }
+
+  /// Whether the node has refused a method or a parameter because it does not know the name.
+  static func isUnknownToNode(code: Int, data: JSON?) -> Bool {
+    code == ErrorCode.methodNotFound || code == ErrorCode.invalidParams && data?["cause"] == "unknown_parameter"
   }
 
   /// Describes an error that the command itself has found in a node's response.

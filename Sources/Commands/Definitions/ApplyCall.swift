@@ -34,6 +34,10 @@ struct ApplyCall {
         var failure = node.failure(error, calling: "config.apply")
         failure.hints = ["to take it over, add `--adopt \(shellWord(data?["owner"]?.cell ?? ""))`"]
         throw failure
+      case .rpc(let code, _, let data) where CommandFailure.isUnknownToNode(code: code, data: data):
+        // A name that this program does not know either is a mistake in a file.
+        _ = try definitions.check()
+        throw node.failure(error, calling: "config.apply")
       case .rpc(ErrorCode.invalidParams, let message, let data):
         let fault = JSONRPCError(code: ErrorCode.invalidParams, message: message, data: data).fault
         if let fault { _ = try definitions.check(after: fault) }

@@ -57,6 +57,7 @@ struct WebhookFields: ParsableArguments {
       return definition
     } catch {
       guard case .rpc(ErrorCode.invalidParams, let message, let data) = error,
+        !CommandFailure.isUnknownToNode(code: ErrorCode.invalidParams, data: data),
         let fault = JSONRPCError(code: ErrorCode.invalidParams, message: message, data: data).fault
       else { throw node.failure(error, calling: method) }
       throw CommandFailure.usage(flag(String(fault.field.trimmingPrefix("params."))) + fault.remark)

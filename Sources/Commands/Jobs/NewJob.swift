@@ -65,7 +65,8 @@ extension NodeConnection {
   func failure(ofSubmitted error: JSON) -> CommandFailure {
     var (message, data) = (error[cell: "message"], error["data"])
     if let (name, remark) = Self.fault(ofSubmitted: error) {
-      (message, data) = ("job\(name)\(remark)", ["field": .string("job\(name)")])
+      let details = (data?.objectValue ?? [:]).overridden(by: ["field": .string("job\(name)")])
+      (message, data) = ("job\(name)\(remark)", .object(details))
     }
     return failure(.rpc(code: Int(error["code"]?.intValue ?? 0), message: message, data: data), calling: "jobs.submit")
   }
