@@ -13,7 +13,7 @@ extension ParsableArguments {
     }
   }
 
-  /// Turns `_contextID` into `--context-id`.
+  /// Turns `_uniqueFor` into `--unique-for`.
   private static func flag(ofProperty label: String) -> String {
     zip(label, label.dropFirst()).reduce("--") {
       $0 + ($1.0.isLowercase && $1.1.isUppercase ? "-" : "") + $1.1.lowercased()

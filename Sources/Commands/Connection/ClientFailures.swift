@@ -116,6 +116,7 @@ extension CommandFailure {
     "env_vars": "--env", "scopes": "--scope", "runners": "--runner", "kinds": "--kind", "worker": "--name",
     "ran_on": "--node", "resources": "--resource", "max_resources": "--max-resource",
     "created_before": "--older-than", "created_from": "--since", "ended_from": "--ended-since",
+    "caller_id": "--caller", "context_id": "--context",
     "job_id": "job id", "actor_id": "runner",
     "name": "name", "node": "node", "payload": "payload", "job": "job", "cursor": "cursor", "params": "arguments",
   ]

@@ -52,14 +52,16 @@ struct KeyCreate: AsyncParsableCommand {
     completion: .runnerName)
   var runner: [String] = []
   @Option(help: "Restrict the key to this caller_id and apply the limits of that caller. (default: any)")
-  var callerID: String?
+  var caller: String?
+  @Option(help: .hidden) private var callerID: String?
   @Option(help: ArgumentHelp("The expiry time, such as 2027-01-01T00:00:00Z. (default: never)", valueName: "time"))
   var expiresAt: String?
   @Option(
     help: ArgumentHelp("The key's lifetime, such as 90d, 12h or 30m, by this machine's clock.", valueName: "duration"))
   var expiresIn: String?
 
-  func validate() throws {
+  mutating func validate() throws {
+    caller = callerID.take() ?? caller
     if scope.isEmpty && template.isEmpty { throw ValidationError("pass --scope, or --template for a trigger-only key") }
     if !template.isEmpty && !(scope.isEmpty && runner.isEmpty) {
       throw ValidationError("--template creates a trigger-only key; omit --scope and --runner")
@@ -84,7 +86,7 @@ struct KeyCreate: AsyncParsableCommand {
     var params: JSONObject = ["name": .string(name), "scopes": .array(scope.map(JSON.string))]
     if !runner.isEmpty { params["runners"] = .array(runner.map(JSON.string)) }
     if !template.isEmpty { params["templates"] = .array(template.map(JSON.string)) }
-    if let callerID { params["caller_id"] = .string(callerID) }
+    if let caller { params["caller_id"] = .string(caller) }
     if let expiresAt { params["expires_at"] = .string(try FlagValue.time("--expires-at", expiresAt).time.description) }
     if let time = expiresIn.flatMap(Self.milliseconds) {
       params["expires_at"] = .string("\(Timestamp(milliseconds: Timestamp.now.milliseconds + time))")

@@ -194,7 +194,7 @@ extension FileSection {
     "step",
     jobKeys(in: .step) + [FileKey("array", "", .listOrText)],
     advice: [
-      "id context_id": "a step's id and context follow from the run's --id",
+      "id context context_id": "a step's id and context follow from the run's --id",
       "if when": "write always: true, or on_failure: run",
       "continue_on_error": "write allow_failure: true",
       "matrix strategy each_line each_file parallel foreach for_each loop with_items":
@@ -209,7 +209,7 @@ extension FileSection {
     "pipeline", [FileKey("name")] + stepsKeys + jobKeys(in: .pipeline),
     advice: [
       "description": "write it as a # comment",
-      "id context_id after on_failure input_from must_exist":
+      "id context context_id after on_failure input_from must_exist":
         "it differs between runs; pass the flag to `job run`, such as --id",
       "unique unique_for array": "set it on a step",
       "jobs tasks stages": "write steps: {NAME: {command: TEXT, after: OTHER}}",

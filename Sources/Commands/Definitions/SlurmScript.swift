@@ -127,7 +127,7 @@ struct SlurmScript {
     case "begin": return "--run-at TIME"
     case "nice": return "--priority NUMBER, where higher starts first"
     case "job-name": return "--id ID, which must be new for each run"
-    case "account": return "--caller-id \(shellWord(value))"
+    case "account": return "--caller \(shellWord(value))"
     case "export": return "--env NAME=VALUE"
     case "input": return "--stdin \(shellWord(value))"
     case "output", "error": return "job logs ID"

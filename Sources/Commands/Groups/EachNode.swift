@@ -16,7 +16,7 @@ struct EachNode {
 
   static func group(_ fields: JobFields, _ client: ClientOptions) async throws(CommandFailure) -> JobGroup {
     let prefix = fields.id ?? "nodes-\([UInt8].random(count: 8).hexadecimal)"
-    let run = JobGraph.Run(prefix: prefix, context: fields.flags.contextID)
+    let run = JobGraph.Run(prefix: prefix, context: fields.flags.context)
     let node = try NodeConnection.open(client)
     var template = try fields.job(id: prefix)
     try await NamedDependencies(fields, on: node).expand(in: &template)

@@ -109,7 +109,7 @@ struct GroupOptions: ParsableArguments {
   func group(_ fields: JobFields, _ client: ClientOptions) async throws(CommandFailure) -> JobGroup? {
     let choices = Resumption.Choices(isConfirmed: yes, isDryRun: dryRun, printsJSON: client.json, from: from)
     if let name = self.template {
-      var call = try TemplateCall(name, parameters: param, id: runID(fields), callerID: fields.flags.callerID, client)
+      var call = try TemplateCall(name, parameters: param, id: runID(fields), callerID: fields.flags.caller, client)
       try await call.setOptions(fields, resumes: resume)
       if resume { try await call.prepareToResume(choices) }
       if dryRun { return nil }
@@ -127,7 +127,7 @@ struct GroupOptions: ParsableArguments {
     let items = try eachFile.isEmpty ? self.items() : files.items
     guard steps != nil || items != nil else { return nil }
     let prefix = runID(fields) ?? "\(steps == nil ? "array" : "pipeline")-\([UInt8].random(count: 8).hexadecimal)"
-    let run = JobGraph.Run(prefix: prefix, context: fields.flags.contextID)
+    let run = JobGraph.Run(prefix: prefix, context: fields.flags.context)
     let node = try NodeConnection.open(client)
     var template = try fields.job(id: prefix)
     try await NamedDependencies(fields, on: node).expand(in: &template)

@@ -6,12 +6,12 @@ import Terminal
 /// Replaces the names of arrays and pipelines in `--after` and `--input-from` with their jobs.
 struct NamedDependencies: Sendable {
   let node: NodeConnection
-  /// The value of `--context-id`, which the dependencies may share.
+  /// The value of `--context`, which the dependencies may share.
   private let context: String?
   private let mustExist: Bool
 
   init(_ fields: JobFields, on node: NodeConnection) {
-    (self.node, context, mustExist) = (node, fields.flags.contextID, fields.timing.mustExist)
+    (self.node, context, mustExist) = (node, fields.flags.context, fields.timing.mustExist)
   }
 
   private enum Target: Sendable {
@@ -106,7 +106,7 @@ struct NamedDependencies: Sendable {
     for candidate in [name] + pipelines.suffix(2) + [context].compactMap({ $0 }) {
       if let group = try await self.group(name, in: candidate) { return group }
     }
-    // An array with a `--context-id` of its own.
+    // An array with a `--context` of its own.
     if let first = try? await node.details(ofJob: "\(name).1"), GraphPosition(of: first, in: name) != nil,
       let group = try await self.group(name, in: first[cell: "context_id"])
     {

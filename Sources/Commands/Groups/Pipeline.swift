@@ -65,7 +65,7 @@ struct Pipeline {
     // These have defaults, which must not hide the file's.
     var given = template.fields
     let flags = [
-      ("executor", options.flags.executor), ("timeout", options.flags.timeout), ("caller_id", options.flags.callerID),
+      ("executor", options.flags.executor), ("timeout", options.flags.timeout), ("caller_id", options.flags.caller),
       ("retry_on", options.flags.retry.retryOn),
     ]
     for (field, flag) in flags where flag == nil { given[field] = nil }

@@ -131,7 +131,7 @@ struct Resumption: Sendable {
       throw .usage("--resume: job \(id) does not belong to a run of this \(template == nil ? "pipeline" : "template")")
     }
     guard template != nil || job[cell: "context_id"] == run.context else {
-      throw .usage("--resume: job \(id) has another context; pass --context-id \(shellWord(job[cell: "context_id"]))")
+      throw .usage("--resume: job \(id) has another context; pass --context \(shellWord(job[cell: "context_id"]))")
     }
   }
 

@@ -90,7 +90,7 @@ struct JobArtifacts: AsyncParsableCommand {
       if let text = found.missing.text() { throw CommandFailure(message: text, status: .unreachable) }
       if found.jobs.isEmpty { throw error }
       let members = found.jobs.reversed().map { $0[cell: "id"] }
-      // With `--context-id`, the ids of a group do not begin with its context.
+      // With `--context`, the ids of a group do not begin with its context.
       let stems = [ids[0][...], members[0].prefix(upTo: members[0].lastIndex(of: ".") ?? members[0].endIndex)]
       let prefix =
         stems.map { "\($0)." }.first { stem in members.allSatisfy { $0.hasPrefix(stem) && $0 != stem } } ?? ""

@@ -45,7 +45,7 @@ struct JobFields {
 
   /// A given flag that sets a field which a template defines.
   var definingFlag: String? {
-    let allowed = ["--caller-id", "--must-exist"] + RunOptions.fields.map { "--\($0.replacing("_", with: "-"))" }
+    let allowed = ["--caller", "--must-exist"] + RunOptions.fields.map { "--\($0.replacing("_", with: "-"))" }
     let given = (basics.runner == nil ? [] : ["--runner"]) + flags.givenFlags + timing.givenFlags + files.givenFlags
     return given.first { !allowed.contains($0) }
   }
@@ -58,7 +58,7 @@ struct JobFields {
     await warn(about: job, on: node)
     try await NamedDependencies(self, on: node).expand(in: &job)
     try await upload(into: &job, on: node)
-    let run = JobGraph.Run(prefix: job.id, context: flags.contextID ?? "cli")
+    let run = JobGraph.Run(prefix: job.id, context: flags.context ?? "cli")
     job.fields = JobGraph.job(job.fields).expanded(as: run, over: [:])[0].job
     return (job, node)
   }

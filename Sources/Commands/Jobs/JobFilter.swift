@@ -13,10 +13,10 @@ struct JobFilter: ParsableArguments {
   var status: String?
 
   @Option(name: .shortAndLong, help: "Only jobs of this runner.", completion: .runnerName) var runner: String?
-  @Option(name: [.customLong("caller"), .customLong("caller-id")], help: "Only jobs of this caller.")
-  var callerID: String?
-  @Option(name: [.customLong("context"), .customLong("context-id")], help: "Only jobs of this context.")
-  var contextID: String?
+  @Option(help: "Only jobs of this caller.") var caller: String?
+  @Option(help: "Only jobs of this context.") var context: String?
+  @Option(help: .hidden) private var callerID: String?
+  @Option(help: .hidden) private var contextID: String?
 
   @Option(
     help: ArgumentHelp("Only jobs older than this, such as 90s, 1h or 7d.", valueName: "duration"))
@@ -41,7 +41,7 @@ struct JobFilter: ParsableArguments {
   /// Whether no filter is set, so that every job matches.
   var isEmpty: Bool {
     minAttempts == nil
-      && [status, runner, callerID, contextID, olderThan, search, since, endedSince, site].allSatisfy { $0 == nil }
+      && [status, runner, caller, context, olderThan, search, since, endedSince, site].allSatisfy { $0 == nil }
   }
 
   /// The states of `--status`, in the order of a job's life; none without it.
@@ -50,7 +50,8 @@ struct JobFilter: ParsableArguments {
     return JobStatus.allCases.filter { words.contains($0.rawValue) }
   }
 
-  func validate() throws {
+  mutating func validate() throws {
+    (caller, context) = (callerID.take() ?? caller, contextID.take() ?? context)
     let (given, words) = (status.map(FlagValue.list), JobStatus.allCases.map(\.rawValue))
     if let unknown = given?.isEmpty == true ? status : given?.first(where: { !words.contains($0) }) {
       let hint = didYouMean(unknown, among: words)
@@ -80,7 +81,7 @@ struct JobFilter: ParsableArguments {
     let states = statuses.map { JSON.string($0.rawValue) }
     if !states.isEmpty { query["status"] = states.count == 1 ? states[0] : .array(states) }
     let texts = [
-      ("runner", runner), ("caller_id", callerID), ("context_id", contextID), ("search", search), ("ran_on", site),
+      ("runner", runner), ("caller_id", caller), ("context_id", context), ("search", search), ("ran_on", site),
     ]
     for case (let key, let value?) in texts { query[key] = .string(value) }
     if let minAttempts { query["min_attempts"] = .int(Int64(minAttempts)) }

@@ -20,8 +20,10 @@ struct JobFlags: ParsableArguments {
   @Option(help: ArgumentHelp("Set an environment variable; may be repeated.", valueName: "name=value"))
   var env: [String] = []
 
-  @Option(help: "The job's caller_id. (default: cli:USER, or schedule:NAME for a schedule)") var callerID: String?
-  @Option(help: "The job's context_id. (default: cli, or empty for a schedule)") var contextID: String?
+  @Option(help: "The job's caller_id. (default: cli:USER, or schedule:NAME for a schedule)") var caller: String?
+  @Option(help: "The job's context_id. (default: cli, or empty for a schedule)") var context: String?
+  @Option(help: .hidden) private var callerID: String?
+  @Option(help: .hidden) private var contextID: String?
 
   @Option(
     help: ArgumentHelp(
@@ -76,7 +78,8 @@ struct JobFlags: ParsableArguments {
 
   var isEmpty: Bool { givenFlags.isEmpty }
 
-  func validate() throws {
+  mutating func validate() throws {
+    (caller, context) = (callerID.take() ?? caller, contextID.take() ?? context)
     if uniqueFor != nil, unique == nil { throw ValidationError("--unique-for requires --unique") }
   }
 
@@ -92,8 +95,8 @@ struct JobFlags: ParsableArguments {
   /// - Parameter payload: the command's argument; `-` reads standard input.
   func apply(to job: inout JSONObject, payload: String?, sendsInput: Bool = false) throws(CommandFailure) {
     if let executor { job["executor"] = .string(executor) }
-    if let callerID { job["caller_id"] = .string(callerID) }
-    if let contextID { job["context_id"] = .string(contextID) }
+    if let caller { job["caller_id"] = .string(caller) }
+    if let context { job["context_id"] = .string(context) }
     if let timeout {
       let seconds = try FlagValue.timeout("--timeout", timeout)
       if seconds == 0 { StandardStreams.error("note: --timeout: \(TimeoutText.zeroNotice)\n") }

@@ -26,7 +26,7 @@ struct JobSelection: ParsableArguments {
   func act(_ action: JobAction, _ client: ClientOptions, fields: JSONObject = [:], arrays: ArrayFlags? = nil)
     async throws
   {
-    if arrays?.mustExist == true, ids.isEmpty, filter.contextID == nil {
+    if arrays?.mustExist == true, ids.isEmpty, filter.context == nil {
       throw CommandFailure.usage("--must-exist needs the name of an array, or --context")
     }
     if filter.endedSince != nil, !action.allowedStates.contains(where: \.isFinal) {
@@ -49,7 +49,7 @@ struct JobSelection: ParsableArguments {
       }
     }
     // A context such as `cli` can be huge, so one that is only a filter is listed only on request.
-    if let arrays, let context = ids.first ?? (arrays.mustExist ? filter.contextID : nil) {
+    if let arrays, let context = ids.first ?? (arrays.mustExist ? filter.context : nil) {
       _ = try await arrays.check(on: calls.node).jobs(in: context)
     }
     await filter.noteTimeouts(beside: query, on: calls.node)

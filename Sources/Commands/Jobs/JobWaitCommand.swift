@@ -20,15 +20,15 @@ struct JobWaitCommand: AsyncParsableCommand {
 
   @OptionGroup var client: ClientOptions
   @Argument(help: "The job ids, or the context of an array or pipeline.", completion: .jobID) var ids: [String] = []
-  @Option(
-    name: [.customLong("context"), .customLong("context-id")], help: "Wait for the present jobs of this context.")
-  var context: String?
+  @Option(help: "Wait for the present jobs of this context.") var context: String?
+  @Option(help: .hidden) private var contextID: String?
   @OptionGroup var arrays: ArrayFlags
 
   /// The maximum number of concurrent calls.
   private static let maxConcurrent = 32
 
-  func validate() throws {
+  mutating func validate() throws {
+    context = contextID.take() ?? context
     if ids.isEmpty == (context == nil) { throw ValidationError("pass either job ids or --context") }
   }
 

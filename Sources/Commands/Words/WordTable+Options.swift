@@ -119,6 +119,7 @@ extension WordTable {
       """,
       "job": """
       --failed --running --queued --pending : `job list --status failed` lists the jobs in one state
+      --context : `job list --context NAME` lists the jobs of a context, and `--profile NAME` selects a cluster
       """,
       "job wait, job result": """
       --timeout -t : the wait has no limit; run the command under timeout(1)

@@ -238,7 +238,7 @@ struct EverydayCommandTests {
       printf '#include <stdlib.h>\n__attribute__((constructor)) void f(void) { setenv("NEW", "1", 1); }\n' >l.c
       $(command -v clang || command -v cc) -shared -fPIC l.c -o l.so
       export LD_PRELOAD=$PWD/l.so
-      hero job run -r r 'echo "a  b"' --context-id ''
+      hero job run -r r 'echo "a  b"' --context ''
       hero job run 2>/dev/null; echo $?
       """#)
     #expect(output == "a  b\n2\n")

@@ -547,7 +547,7 @@ def test_stop_and_retry_without_a_plan(page, node, code):
     name = f"unplanned{-code}"
     submit(node, name, "exec sleep 600", caller_id=name)
     if code == -32602:
-        node.run("job", "submit", "--id", f"{name}-array", "--caller-id", name, "--array", "1-2", "exec sleep 600")
+        node.run("job", "submit", "--id", f"{name}-array", "--caller", name, "--array", "1-2", "exec sleep 600")
     script = """
         const [code] = arguments;
         return import("/dashboard/connection.js").then(({connection, CallError}) => {

@@ -25,7 +25,7 @@ JOB = (
     | RETRY
     | {
         "timeout": "90m",
-        "caller-id": "me",
+        "caller": "me",
         "strict": True,
         "wait-for": "all",
         "priority": "-3",
@@ -45,7 +45,7 @@ TIMING = {
     "catch-up": "all",
     "late-after": "1h",
     "warn-after": "2h",
-    "context-id": "nightly",
+    "context": "nightly",
 }
 # For each command: its list in a file, groups of flags that go together, and the flags that cannot be keys.
 COMMANDS = {
@@ -53,7 +53,7 @@ COMMANDS = {
         "schedules",
         [
             JOB | TIMING,
-            {"every": "7d", "retries": "2", "file": "script.sh"},
+            {"every": "7d", "retries": "2", "file": "script.sh", "caller-id": "me", "context-id": "weekly"},
             {"every": "9d", "template": "t", "param": "A=no"},
         ],
         {"no-strict"},
@@ -133,6 +133,7 @@ STEP = JOB | {
 # They choose the run, or what the command does with it.
 NO_STEP_KEYS = {
     "id",
+    "context",
     "context-id",
     "must-exist",
     "each-line",
@@ -213,7 +214,7 @@ def test_each_flag_is_a_key_with_the_same_effect(node, words):
 
 
 def test_each_job_flag_is_a_key_of_a_step_and_a_default_of_its_pipeline(node):
-    assert flags_of("job submit") == NO_STEP_KEYS | set(STEP) | {"retries"}
+    assert flags_of("job submit") == NO_STEP_KEYS | set(STEP) | {"retries", "caller-id"}
     step = STEP | {"directory": "/"}
     own = ["file", "after", "input-from", "array", "on-failure", "unique", "unique-for"]
     defaults = "".join(f"{flag}: {json.dumps(value)}\n" for flag, value in step.items() if flag not in own)

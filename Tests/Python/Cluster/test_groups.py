@@ -53,7 +53,7 @@ def test_stopping(node):
     for _ in range(2):
         assert node.cli("job", "submit", "--id", "a", *array).stdout == "a.1\na.2\na.3\n"
     assert node.cli("job", "stop", "a").stdout.count("stopped") == 3
-    node.cli("job", "submit", "--context-id", "shared", *array)
+    node.cli("job", "submit", "--context", "shared", *array)
     assert node.cli("job", "stop", "shared", check=False).returncode == 4
 
     command = [node.binary, "job", "run", "--id", "b", "--stop-on-interrupt", *array]
@@ -194,7 +194,7 @@ def test_incomplete_listings_and_unchecked_ids_are_reported(sandbox, new_store):
 
 def test_a_download_continues_after_a_member_and_its_hint_works(node):
     files = [node.sandbox.path / f"{index}/saved" for index in (1, 2, 3)]
-    run(node, "--array", "1-3", "--context-id", "saved", "--artifact", "saved", "echo $HERO_INDEX >saved")
+    run(node, "--array", "1-3", "--context", "saved", "--artifact", "saved", "echo $HERO_INDEX >saved")
     files[1].write_text("x\n")
     files[0].unlink()
     files[2].unlink()
@@ -341,7 +341,7 @@ def test_resume_checks_unique_keys_and_waiting_limits_first(sandbox, new_store, 
     cluster.runner("r", owner, workers="remote")
     node.call("jobs.submit", jobs=[{"id": "holder", "runner": "r", "payload": "", "unique": {"key": "taken"}}])
     for kind in "pipeline", "template":
-        steps, flags = Steps(node, kind), ["--id", kind, "--caller-id", kind, "--detach"]
+        steps, flags = Steps(node, kind), ["--id", kind, "--caller", kind, "--detach"]
         steps.set("old", unique={"key": kind})
         steps.set("other")
         steps.run(*flags)

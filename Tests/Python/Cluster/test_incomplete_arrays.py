@@ -28,7 +28,7 @@ def test_every_command_warns_and_fails_on_request(node):
     # The largest size counts, and another job of the context is no member.
     for ranges in "1-2", "1-4":
         node.cli("job", "run", "-r", "r", "--id", "a", "--array", ranges, "true")
-    node.cli("job", "run", "-r", "r", "--id", "a.merge", "--context-id", "a", "true")
+    node.cli("job", "run", "-r", "r", "--id", "a.merge", "--context", "a", "true")
     for command in READERS + DEPENDENTS:
         done = run(node, command, "a", "--must-exist")
         assert (done.returncode, "missing" in done.stderr) == (0, False), command
@@ -55,7 +55,7 @@ def test_every_kind_of_array_has_a_size(node, kind):
         "node": ("-r r --each-node true", kind, "rack.b.1"),
         "pipeline": ("-r r --pipeline steps", f"{kind}.part", "2"),
         "template": ("--template t", f"{kind}.part", "2"),
-        "context": ("-r r --context-id own --array 1-2 true", kind, "2"),
+        "context": ("-r r --context own --array 1-2 true", kind, "2"),
     }[kind]
     node.cli("job", "run", "--id", kind, *flags.split())
     checks = [("job wait --context", "own" if kind == "context" else kind), (DEPENDENTS[1], array)]

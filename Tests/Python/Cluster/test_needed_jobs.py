@@ -36,7 +36,7 @@ def test_retention_spares_dependencies_and_the_jobs_of_unfinished_runs_and_array
         "report.v1": {"input_from": ["prep", "train"], "payload": f"cat prep/stdout >{report}", "array": "1"},
     }
     (sandbox.path / "steps").write_text(json.dumps({"runner": "late", "steps": steps}))
-    late.cli("job", "submit", "--pipeline", "steps", "--id", "ml.1", "--context-id", "other")
+    late.cli("job", "submit", "--pipeline", "steps", "--id", "ml.1", "--context", "other")
     late.call("jobs.submit", jobs=[job("user", "late", after=["plain", "ml.1.train"]), job("plain", "early")])
     hold = gates.job("member", "early")["payload"]
     early.call("runner.update", name="early", concurrency=2)

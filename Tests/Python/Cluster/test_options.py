@@ -42,7 +42,7 @@ def test_refusals(node, command, text):
 
 def ended_jobs(node, context):
     """Jobs that failed, timed out, and were stopped before and after their start, from the oldest to the newest."""
-    flags = f"--context-id {context} --id {context}"
+    flags = f"--context {context} --id {context}"
     shell(
         node, f"hero job run {flags}-failed 'echo disk >&2; false'; hero job run {flags}-slow -t 0.05 'sleep 9'", False
     )
@@ -72,7 +72,7 @@ def test_filters_select_the_same_jobs_in_every_command(node):
     for command in "list", "retry --dry-run":
         assert "1 more timed out" in shell(node, f"hero job {command} --context f --status failed").stderr
     assert shell(node, "hero job list --context f --status failed --search disk").stderr == ""
-    shell(node, 'for n in 1 2; do hero job create --context-id f --id f-$n "echo word$n"; done')
+    shell(node, 'for n in 1 2; do hero job create --context f --id f-$n "echo word$n"; done')
     assert shell(node, "hero job stop --status created,queued --search word2 --all").stdout == "stopped f-2\n"
 
 

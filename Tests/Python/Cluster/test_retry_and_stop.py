@@ -54,12 +54,12 @@ class Group:
             **({"next": {"payload": "true", "after": ["work"]}} if has_next else {}),
             "clean": {"payload": clean, "always": True},
         }
-        flags = ["--id", self.name, "--caller-id", self.caller]
+        flags = ["--id", self.name, "--caller", self.caller]
         if kind == "array":
             s.node.cli("job", "submit", *flags, "-r", "there", "--array", "1-3", f"[ $HERO_INDEX = 1 ] || {work}")
         elif kind in ("pipeline", "context"):
             (s.node.sandbox.path / self.name).write_text(json.dumps({"runner": "here", "steps": steps}))
-            flags += ["--context-id", self.context] if kind == "context" else []
+            flags += ["--context", self.context] if kind == "context" else []
             s.node.cli("job", "submit", *flags, "--pipeline", self.name)
         elif kind == "linked":
             steps["clean"]["after"] = [name for name in steps if name != "clean"]

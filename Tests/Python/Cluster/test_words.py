@@ -176,6 +176,8 @@ def test_each_hint_for_an_option_is_shown(commands):
         ("template new t", "apply -f FILE", "available"),
         ("get jobs", "`hero-supervisor job list`", "available"),
         ("delete key ci", "`hero-supervisor key revoke`", "available"),
+        ("job show j --context c", "`hero-supervisor job list --context NAME`", "did you mean"),
+        ("run --template t --context-id c", "--context", "--context-id"),
         ("-n prod ps", "--profile NAME", "did you mean"),
         ("lgos", 'did you mean "logs"?', "usage"),
     ],
@@ -224,6 +226,33 @@ def test_definitions_take_words_after_the_terminator(node):
     for verb in ["submit", "create"]:
         output(node, f"job {verb} --id {verb} -- echo a")
         assert node.call("job.get", job_id=verb)["payload"] == "echo a"
+
+
+@pytest.mark.parametrize("suffix", ["", "-id"])
+def test_caller_and_context_have_hidden_aliases(node, suffix):
+    name = f"labelled{suffix}"
+    caller, context = f"--caller{suffix} {name}", f"--context{suffix}={name}"
+    expected = {"caller_id": name, "context_id": name}.items()
+    output(node, f"job submit true --id {name} {caller} {context}")
+    assert node.call("job.get", job_id=name).items() >= expected
+    assert output(node, f"job wait {context}") == f"{name}  completed\n"
+    output(node, "job submit true")
+    for option in caller, context:
+        assert output(node, f"job list --quiet {option}") == f"{name}\n"
+    output(node, f"schedule create {name} --cron @yearly true")
+    output(node, f"schedule update {name} {caller} {context}")
+    assert node.call("schedule.get", name=name)["job"].items() >= expected
+    output(node, f"key create {name} --scope user {caller}")
+    assert [key["caller_id"] for key in node.call("key.list") if key["name"] == name] == [name]
+
+
+def test_help_shows_only_caller_and_context(commands):
+    for option in "--caller", "--context":
+        paths = [path for path, options in commands.items() if f"{option}-id" in options]
+        assert {"job submit", "job list", "schedule create"} <= set(paths)
+        for path in paths:
+            text = offline(*path.split(), "--help").stdout
+            assert f"{option} <" in text and f"{option}-id" not in text + summary(*path.split()), path
 
 
 def test_the_front_page_and_options_in_front(node):

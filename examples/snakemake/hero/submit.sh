@@ -9,5 +9,5 @@ script="export XDG_CACHE_HOME=\$PWD; umask 002
 $(cat "$1")"
 # During an outage, the command repeats its call with the same id, which creates no second job.
 # With one attempt, only Snakemake decides whether a rule runs again.
-printf '%s\n' "$script" | hero-supervisor job submit --context-id "${JOB_CONTEXT:?start Snakemake with run.sh}" \
+printf '%s\n' "$script" | hero-supervisor job submit --context "${JOB_CONTEXT:?start Snakemake with run.sh}" \
   --max-attempts 1 --timeout none --resource "cpus=${threads:-1}" -
