@@ -30,7 +30,7 @@ struct StatusCommand: AsyncParsableCommand {
 
   func run() async throws {
     if let name = names.first {
-      let commands = ["service show", "schedule status", "job show", "runner status"]
+      let commands = ["service show", "schedule show", "job show", "runner status"]
       throw CommandFailure.usage(
         "status takes no name, got \(quoted(name)); to see one thing, use one of these:",
         hints: commands.map { Self.command($0, name) })
@@ -70,7 +70,7 @@ struct StatusCommand: AsyncParsableCommand {
     return switch item["see"]?["type"]?.stringValue {
     case "job" where item["kind"] == "last_run_failed": [command("job show", name), command("job logs", name)]
     case "job": [command("job show", name)]
-    case "schedule": [command("schedule status", name)]
+    case "schedule": [command("schedule show", name)]
     case "service": [command("service show", name)]
     case "runner": [command("runner status", name)]
     case "failures": [command("job overview --runner=\(shellWord(name ?? ""))")]

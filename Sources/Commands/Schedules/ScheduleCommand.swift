@@ -15,8 +15,7 @@ struct ScheduleCommand: ParsableCommand {
       """,
     subcommands: [
       ScheduleCreate.self, ScheduleUpdate.self, ScheduleList.self, ScheduleShow.self, ScheduleLogs.self,
-      ScheduleStatus.self, SchedulePause.self,
-      ScheduleResume.self, ScheduleTrigger.self, ScheduleDelete.self, ScheduleImportCrontab.self,
+      SchedulePause.self, ScheduleResume.self, ScheduleTrigger.self, ScheduleDelete.self, ScheduleImportCrontab.self,
     ])
 
   /// Prints a schedule's problem and warnings on stderr.
@@ -206,24 +205,6 @@ struct ScheduleList: AsyncParsableCommand {
       StandardStreams.error("warning: \(nodes) cannot be reached; LAST may be out of date\n")
     }
     for schedule in schedules.elements { ScheduleCommand.printWarnings(of: schedule) }
-  }
-}
-
-struct ScheduleShow: AsyncParsableCommand {
-  static let configuration = CommandConfiguration(
-    commandName: "show", abstract: "Show a schedule, its last 20 outcomes and next times as JSON.",
-    discussion: """
-      `schedule status` prints a table.
-
-      EXAMPLES
-        hero-supervisor schedule show nightly
-      """)
-
-  @OptionGroup var client: ClientOptions
-  @Argument(help: "The schedule.", completion: .scheduleName) var name: String
-
-  func run() async throws {
-    StandardStreams.out(json: try await NodeConnection.open(client).schedule(named: name))
   }
 }
 

@@ -26,7 +26,7 @@ extension WordTable {
       workers = runner workers
       completion completions = --generate-completion-script
       ls list get list-units list-timers pods sacct : list with `ps`, `service list`, `schedule list` or `node list`
-      show inspect describe view cat is-active : use `job show ID`, `service show NAME` or `schedule status NAME`
+      show inspect describe view cat is-active : use `job show ID`, `service show NAME` or `schedule show NAME`
       create new : use `job submit COMMAND`, `service create NAME COMMAND` or `schedule create NAME --cron EXPR COMMAND`
       add enqueue call batch : `job submit COMMAND` queues a job
       sbatch : `job submit --file SCRIPT` queues a script; see docs/guides/slurm.md
@@ -58,7 +58,7 @@ extension WordTable {
       tail follow attach journal : use `logs ID --follow` or `service logs NAME --follow`
       watch monitor : use `ps --watch`, `events --follow` or `cluster top`
       top stats : use `cluster top` for the nodes, or `job overview` for the jobs
-      history : use `ps`, `events` or `schedule status NAME`
+      history : use `ps`, `events` or `schedule show NAME`
       cp download : `run --input PATH COMMAND` sends files, and `job artifacts ID` fetches them
       queue queues group parallel : a runner has a queue: `runner status`, `runner create NAME`, \
       `runner set NAME --concurrency N`, `runner pause NAME`
@@ -146,7 +146,7 @@ extension WordTable {
       `schedule create NAME --cron EXPR COMMAND` creates one
       start : `schedule trigger NAME` runs it now, and `schedule resume NAME` ends a pause
       stop cancel kill : `schedule pause NAME` prevents further runs, and `job stop ID` stops one that has started
-      history runs next : `schedule status NAME` shows the last runs and the next times
+      history runs next : `schedule show NAME` shows the last runs and the next times
       import crontab : `schedule import-crontab FILE` converts a crontab
       export apply : `export` prints the definitions, and `apply -f FILE` sets them
       """,

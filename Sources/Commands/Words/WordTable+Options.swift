@@ -32,7 +32,7 @@ extension WordTable {
       `--search TEXT`
       --name --grep --id : use `--search TEXT`
       -u --user : use `--caller cli:USER`
-      --schedule : `schedule status NAME` lists a schedule's runs
+      --schedule : `schedule show NAME` lists a schedule's runs
       --no-trunc = --wide
       ARGUMENT : select with `--status STATE` or `--search TEXT`; `job show ID` shows one job
       """,

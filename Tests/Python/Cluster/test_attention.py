@@ -1,4 +1,4 @@
-"""What needs attention: `cluster.attention`, `status` and `schedule status`."""
+"""What needs attention: `cluster.attention`, `status` and `schedule show`."""
 
 import itertools
 import json
@@ -99,7 +99,7 @@ def test_status_lists_a_failed_run_until_it_is_repaired(node, tmp_path):
 def test_status_refuses_a_name_and_keeps_the_usual_exit_codes(node, tmp_path):
     done = node.cli("status", "my web", check=False)
     assert (done.returncode, done.stdout) == (2, "")
-    assert "hero-supervisor service show 'my web'\n  hero-supervisor schedule status 'my web'" in done.stderr
+    assert "hero-supervisor service show 'my web'\n  hero-supervisor schedule show 'my web'" in done.stderr
     assert node.cli("status", "--endpoint", f"unix:{tmp_path}/none", check=False).returncode == 3
     file = tmp_path / "key"
     file.touch(0o600)
@@ -213,9 +213,10 @@ def test_members_that_are_silent_drained_stopped_or_down(sandbox, new_store):
     assert "failed" in follow(n1, n1.cli("status", check=False).stdout)[0]
 
 
-def test_schedule_status_is_a_table(node):
+@pytest.mark.parametrize("verb", ["show", "status"])
+def test_schedule_show_is_a_table(node, verb):
     def shown(name):
-        done = node.cli("schedule", "status", name)
+        done = node.cli("schedule", verb, name)
         assert done.stderr == ""
         return re.sub(" +", " ", done.stdout)
 
@@ -225,7 +226,8 @@ def test_schedule_status_is_a_table(node):
         assert f"\n{row}\n" in text
     assert "\nenv vars TOKEN\n" in text and "hush" not in text
     assert re.search(rf"\nnext \d+-02-29T.*\nSCHEDULED FOR OUTCOME TOOK JOB\n\S+ failed \S+ {run}\n$", text, re.S)
-    assert node.cli("schedule", "status", "nightly", "--json").stdout == node.cli("schedule", "show", "nightly").stdout
+    whole = node.call("schedule.get", name="nightly", runs=20)
+    assert json.loads(node.cli("schedule", verb, "nightly", "--json").stdout) == whole
 
     for _ in range(2):
         node.respond("job.result", {"job_id": node.call("schedule.trigger", name="nightly")})
@@ -240,7 +242,7 @@ def test_schedule_status_is_a_table(node):
     assert text.endswith("\nno runs yet\n")
     for row in "state paused", "every 3600 s", "template report", "parameter WHO=me", "applied from shop":
         assert f"\n{row}\n" in text
-    assert node.cli("schedule", "status", "missing", check=False).returncode == 4
+    assert node.cli("schedule", verb, "missing", check=False).returncode == 4
 
 
 def test_status_responds_while_the_database_is_down(sandbox, new_store):

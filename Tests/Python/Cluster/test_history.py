@@ -139,7 +139,7 @@ def test_durations_and_hints(sandbox, new_store):
         sandbox.spawn(name, command, HERO_SECRET=KEY, HERO_ENDPOINTS=node.address)
     node.call("schedule.create", name="s", cron="@yearly", job=dict(runner="default", payload="sleep 0.1"))
     node.call("job.result", job_id=node.call("schedule.trigger", name="s"))
-    shown = json.loads(node.cli("schedule", "show", "s").stdout)
+    shown = json.loads(node.cli("schedule", "show", "s", "--json").stdout)
     seconds = shown["runs"][0]["seconds"]
     assert shown["durations"] == dict(runs=1, last_seconds=seconds, median_seconds=seconds, max_seconds=seconds)
     sample = r'hero_schedule_duration_seconds\{schedule="s",run="median"\} (\S+)'

@@ -3,16 +3,17 @@ import JSONRPC
 import Supervisor
 import Terminal
 
-/// `hero-supervisor schedule status`: one schedule for people; `schedule show` prints the same as JSON.
-struct ScheduleStatus: AsyncParsableCommand {
+/// `hero-supervisor schedule show`
+struct ScheduleShow: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "status", abstract: "Show a schedule, its next times and recent runs as a table.",
+    commandName: "show", abstract: "Show a schedule, its next times and its last 20 runs.",
     discussion: """
       Shows the names of the job's variables, but not their values. --json prints
-      everything, as `schedule show` does.
+      everything. `schedule status` is the same command.
 
       EXAMPLES
-        hero-supervisor schedule status nightly
+        hero-supervisor schedule show nightly
+        hero-supervisor schedule show nightly --json | jq -r '.next[0]'
       """)
 
   @OptionGroup var client: ClientOptions
@@ -24,7 +25,7 @@ struct ScheduleStatus: AsyncParsableCommand {
 
   func run() async throws {
     let node = try NodeConnection.open(client)
-    let schedule = try await node.schedule(named: name)
+    let schedule = try await node.call("schedule.get", ["name": .string(name), "runs": 20])
     if client.json { return StandardStreams.out(json: schedule) }
     async let attention = try? node.silent.call("cluster.attention", ["schedule": .string(name)], timeout: .seconds(3))
     let work = await Self.work(of: schedule, on: node)
@@ -96,12 +97,5 @@ struct ScheduleStatus: AsyncParsableCommand {
     }
     if rows.isEmpty { return "no runs yet\n" }
     return Table(["SCHEDULED FOR", "OUTCOME", "TOOK", "JOB"], rightAligned: ["TOOK"], rows: rows).rendered
-  }
-}
-
-extension NodeConnection {
-  /// Returns a schedule with its last 20 runs.
-  func schedule(named name: String) async throws(CommandFailure) -> JSON {
-    try await call("schedule.get", ["name": .string(name), "runs": 20])
   }
 }
