@@ -7,40 +7,6 @@ import Testing
 struct ClusterTests {
   private let names = ["n1", "n2", "n3"]
 
-  @Test("answers the same at every node, and the owner does the work wherever the call arrives")
-  func anyNode() async throws {
-    try await ClusterScene.run { scene async throws in
-      try await scene.start(names)
-      for name in names { try await scene.register("at-\(name)", at: name) }
-      for name in names {
-        // Known everywhere before the registration was answered.
-        #expect(try await scene.call(name, "list_runners") == ["at-n1", "at-n2", "at-n3"])
-        for owner in names {
-          let id = "\(owner) asked at \(name)"
-          #expect(
-            try await scene.run(id, on: "at-\(owner)", "echo $HERO_NODE", at: name) == [
-              "success": .string("\(owner)\n")
-            ])
-        }
-      }
-      for name in names {
-        #expect(
-          try await scene.call(name, "get_all_status") == [
-            ["at-n1", "running"], ["at-n2", "running"], ["at-n3", "running"],
-          ])
-        #expect(try await scene.call(name, "jobs.list").arrayValue?.count == 9)
-        for owner in names {
-          let id = JSON.string("\(owner) asked at n1")
-          #expect(try await scene.call(name, "job.status", [id])["status"] == "completed")
-          #expect(try await scene.call(name, "job.result", [id]) == ["success": .string("\(owner)\n")])
-          let logs = try await scene.call(name, "job.logs", ["params": ["job_id": id]])
-          #expect(logs["data"]?.stringValue == "\(owner)\n")
-        }
-        #expect(try await scene.unreachable(name, "jobs.list") == [])
-      }
-    }
-  }
-
   @Test("answers concurrent status requests at a non-owner with fewer calls to the owner, each with its own job")
   func statusBatches() async throws {
     try await ClusterScene.run { scene async throws in
@@ -69,32 +35,6 @@ struct ClusterTests {
           continue
         }
         #expect(data?["nodes"] == ["n1"])
-      }
-    }
-  }
-
-  @Test("pages through the jobs of all nodes, newest first, each once")
-  func pages() async throws {
-    try await ClusterScene.run { scene async throws in
-      try await scene.start(names)
-      for name in names { try await scene.register(name, at: name) }
-      for number in 0..<20 {
-        _ = try await scene.run("job-\(number)", on: names[number % 3], "x", executor: "echo", at: "n1")
-      }
-      for limit in [1, 3, 7, 100] as [Int64] {
-        var ids: [String] = []
-        var cursor: JSON?
-        repeat {
-          var query: JSONObject = ["limit": .int(limit)]
-          query["cursor"] = cursor
-          let page = try await scene.call("n2", "jobs.query", ["params": .object(query)])
-          ids += page["jobs"]?.arrayValue?.compactMap { $0["id"]?.stringValue } ?? []
-          cursor = page["next"]
-        } while cursor != .null
-        #expect(ids == (0..<20).reversed().map { "job-\($0)" }, "limit \(limit)")
-      }
-      await #expect(throws: ClientError.self) {
-        try await scene.call("n2", "jobs.query", ["params": ["cursor": "00ff"]])
       }
     }
   }
@@ -147,79 +87,6 @@ struct ClusterTests {
       #expect(try await scene.call("n2", "start_runner", ["r"]) == .null)
       #expect(try await scene.call("n3", "remove_runner", ["r"]) == .null)
       for name in names { #expect(try await scene.call(name, "list_runners") == []) }
-    }
-  }
-
-  @Test("takes over the runners of a node that is killed; its queued jobs run once each when it is back")
-  func takeover() async throws {
-    try await ClusterScene.run { scene async throws in
-      try await scene.start(names)
-      try await scene.register("r", at: "n3")
-      for number in 0..<5 {
-        try await scene.start(
-          job: "job-\(number)", on: "r",
-          "echo $HERO_JOB_ID >>$RUNS; until [ -e \(scene.runs).gate ]; do sleep 0.02; done; echo done", at: "n1")
-      }
-      await scene.kill("n3")
-      // A new job runs at a peer at once, and the call waits for that by itself.
-      let answer = try await scene.run("new", on: "r", "echo $HERO_NODE", at: "n1")
-      let owner = answer["success"]?.stringValue ?? ""
-      #expect(["n1\n", "n2\n"].contains(owner), "\(answer.text)")
-      for name in ["n1", "n2"] { try await scene.sees(name, ["n3": "failed"]) }
-      // What is on its disk cannot be told, and that is said.
-      await #expect { try await scene.call("n2", "job.status", ["job-4"]) } throws: {
-        ($0 as? ClientError)?.code == -32005 && ($0 as? ClientError)?.data?["node"] == "n3"
-      }
-      #expect(try await scene.unreachable("n1", "jobs.list") == ["n3"])
-      _ = scene.write("", to: "runs.gate")
-      try await scene.start("n3")
-      try await scene.connected(names)
-      for number in 0..<5 {
-        #expect(try await scene.call("n1", "job.result", [.string("job-\(number)")]) == ["success": "done\n"])
-      }
-      try await scene.agree(names)
-      // It does not take its runner back by itself.
-      #expect(try await scene.owners("n3") == ["r": owner.trimmingSuffix("\n")])
-      let page = try await scene.call("n2", "jobs.query", ["params": ["runner": "r"]])
-      let runs = scene.countRuns()
-      for job in page["jobs"]?.arrayValue ?? [] where job["id"] != "new" {
-        let attempts = job["attempt"]?.intValue ?? 0
-        let count = runs[job["id"]?.stringValue ?? ""] ?? 0
-        #expect(count >= 1 && count <= Int(attempts), "\(job.text) ran \(count) times")
-        if job["id"] != "job-0" { #expect(attempts == 1, "\(job.text)") }
-      }
-    }
-  }
-
-  @Test("hands jobs over in the order in which they were queued")
-  func orderAfterMove() async throws {
-    try await ClusterScene.run { scene async throws in
-      try await scene.start(names)
-      try await scene.register("r", at: "n1")
-      let count = 100
-      for number in 0..<count {
-        let wait = number == 0 ? "until [ -e \(scene.runs).gate ]; do sleep 0.02; done;" : ""
-        try await scene.start(job: "job-\(number)", on: "r", "\(wait) echo $HERO_JOB_ID >>$RUNS", at: "n1")
-      }
-      _ = try await scene.admin("runner.move", ["name": "r", "node": "n2"], at: "n1")
-      _ = scene.write("", to: "runs.gate")
-      for number in 0..<count { _ = try await scene.call("n3", "job.result", [.string("job-\(number)")]) }
-      // What ran at the former owner when the runner moved ends there, beside what waited.
-      let runs = try String(contentsOfFile: scene.runs, encoding: .utf8).split(separator: "\n")
-      #expect(runs.filter { $0 != "job-0" } == (1..<count).map { "job-\($0)" })
-    }
-  }
-
-  @Test("ends a job that a removed runner's former owner still runs", arguments: [false, true])
-  func removalAfterMove(isShared: Bool) async throws {
-    try await ClusterScene.run(store: try ClusterScene.store(isShared: isShared)) { scene async throws in
-      try await scene.start(["n1", "n2"])
-      try await scene.register("r", at: "n1")
-      try await scene.start(job: "long", on: "r", "echo begins >>$RUNS; sleep 600", at: "n1")
-      try await scene.eventually("it runs") { scene.countRuns()["begins"] == 1 }
-      _ = try await scene.admin("runner.move", ["name": "r", "node": "n2"], at: "n1")
-      _ = try await scene.call("n2", "remove_runner", ["r"])
-      #expect(try await scene.call("n2", "job.result", ["long"]) == ["error": "its runner r was removed"])
     }
   }
 
@@ -339,10 +206,4 @@ struct ClusterTests {
 extension ClientError {
   var code: Int? { if case .rpc(let code, _, _) = self { code } else { nil } }
   var data: JSON? { if case .rpc(_, _, let data) = self { data } else { nil } }
-}
-
-extension String {
-  fileprivate func trimmingSuffix(_ suffix: String) -> String {
-    hasSuffix(suffix) ? String(dropLast(suffix.count)) : self
-  }
 }

@@ -7,7 +7,7 @@ import itertools
 import json
 
 import pytest
-from harness import Gates, error_code, settled, wait_until_linked
+from harness import Gates, members, settled, wait_until_linked
 from live_nodes import ROOT, RPCError, Sandbox, job, wait_for
 from test_join import Machine
 
@@ -101,6 +101,7 @@ def register_runner(s):
     assert s.error("register_runner", runner | {"secret": "wrong"}) == UNAUTHORIZED
     assert s.error("get_runner_status", "second") == NOT_FOUND
     assert s.call("register_runner", runner) is None
+    assert "second" in s.call("list_runners")
     assert s.call("get_runner_status", "second").items() >= {"queue": "another", "state": "running"}.items()
 
 
@@ -280,15 +281,22 @@ def test_a_peer_takes_over_from_a_killed_owner_and_no_job_is_lost(sandbox, gates
     n2.process.kill()
     n2.process.wait()
 
+    # The command needs no retries from its caller.
+    assert n1.run("job", "run", "--runner", "r", "echo $HERO_NODE") in ("n1\n", "n3\n")
     for node in n1, n3:
         result = settled(node, "job.run", **s.job(f"through-{node.name}", "echo $HERO_NODE"))
         heir = settled(node, "get_runner_status", actor_id="r")["node"]
         assert heir != "n2" and result == {"success": f"{heir}\n"}
         # With SQLite, the jobs of the killed node are on its disk.
-        assert error_code(node, "job.status", job_id=finished) == UNREACHABLE
+        error = node.respond("job.status", [finished])["error"]
+        assert (error["code"], error["data"]["node"]) == (UNREACHABLE, "n2")
+    wait_for("n2 to fail", lambda: members(n1)["n2"] == members(n3)["n2"] == "failed")
 
     wait_until_linked([n1, n2.start(), n3])
     gates.wait_for_start(running, times=2)
     gates.open(running)
     results = [settled(n1, "job.result", job_id=job_id) for job_id in (finished, running, waiting)]
     assert results == [{"success": "n2\n"}, {"success": f"{running}\n"}, {"success": "b\n"}]
+    assert [settled(n3, "job.get", job_id=job_id)["attempt"] for job_id in (finished, running, waiting)] == [1, 2, 1]
+    assert gates.starts() == [running] * 2
+    wait_until_equal(lambda: {settled(node, "get_runner_status", actor_id="r")["node"] for node in nodes}, {heir})

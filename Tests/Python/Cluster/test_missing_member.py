@@ -3,7 +3,7 @@
 import sys
 
 import pytest
-from harness import WITH_CLIENT, Cluster, error_code, members, settled
+from harness import WITH_CLIENT, Cluster, error_code, exchange, members, settled
 from live_nodes import KEY, job, wait_for
 
 # Two slots: if the response to a report is lost, that job keeps its slot until its lease expires.
@@ -76,11 +76,13 @@ def test_results_name_the_node_whose_part_they_lack(cluster):
     }
     for method, params in calls.items():
         assert "unreachable" not in n1.call(method, **params), method
+    wait_for("a whole list", lambda: exchange(n1, "jobs.list")[1] is None)
 
     cluster.kill(n3)
     wait_for("n3 to fail", lambda: members(n1)["n3"] == "failed")
     for method, params in calls.items():
         assert settled(n1, method, **params)["unreachable"] == ["n3"], method
+    assert exchange(n1, "jobs.list")[1] == "n3"
     assert [runner.get("unreachable") for runner in n1.call("get_all_runner_status")] == [None, ["n3"]]
     for command in ("runner status", "runner status r", "webhook list", "job logs --runner r", "cluster top"):
         assert "n3 cannot be reached" in n1.cli(*command.split()).stderr, command

@@ -6,7 +6,7 @@ import sqlite3
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from harness import Cluster, settled
+from harness import Cluster, error_code, settled
 from live_nodes import Sandbox, job, wait_for
 
 
@@ -68,6 +68,11 @@ def test_pages_list_each_job_once_across_moves(cluster, per_millisecond):
         set_creation_times(owners[runner], created)
     assert sorted(listed) == sorted(created)
     assert [created[name] for name in listed] == sorted(created.values(), reverse=True)
+    for limit in 1, 7, 100:
+        listed = sum(pages(lambda: cluster.nodes[1], context_id=context, limit=limit), [])
+        assert sorted(listed) == sorted(created)
+        assert [created[name] for name in listed] == sorted(created.values(), reverse=True)
+    assert error_code(cluster.nodes[1], "jobs.query", cursor="00ff") == -32602
 
 
 def test_a_long_millisecond_keeps_its_order(cluster):

@@ -74,6 +74,13 @@ def test_endings_have_a_cause(cluster):
     node.call("remove_runner", actor_id="r")
     assert cause(node, "running") == cause(node, "queued") == "runner_removed"
 
+    cluster.runner("moved", cluster.owner)
+    submit(node, cluster.gates.job("left-behind", "moved"))
+    cluster.gates.wait_for_start("left-behind")
+    cluster.move("moved", node)
+    node.call("remove_runner", actor_id="moved")
+    assert node.call("job.result", job_id="left-behind") == {"error": "its runner moved was removed"}
+
 
 def test_a_workers_words_do_not_decide_the_cause(cluster):
     cluster.entry.call("work.finish", lease=lease(cluster, "words"), error="stopped")

@@ -111,6 +111,10 @@ def test_limits_count_a_job_that_outlasts_its_next_owners(sandbox, store, gates)
         gates.job("same-caller", "r", False, caller_id="a"),
     )
     gates.wait_for_start("long")
+    for undo in False, True:
+        settled(n1, "node.drain", node="n1", undo=undo)
+        overtake(n1, "r")
+        assert gates.starts() == ["long"]
     for owner in (n2, n1, n2, n3):
         cluster.move("r", owner)
         overtake(owner, "r")
@@ -121,8 +125,8 @@ def test_limits_count_a_job_that_outlasts_its_next_owners(sandbox, store, gates)
     assert statuses(n3, "same-key", "same-caller") == ["queued", "queued"]
 
     gates.open("long")
-    gates.wait_for_start("same-key")
-    gates.wait_for_start("same-caller")
+    for job_id in "same-key", "same-caller":
+        assert settled(n3, "job.result", job_id=job_id) == {"success": f"{job_id}\n"}
 
 
 def test_an_interrupted_job_keeps_its_place(sandbox, store, gates):
@@ -135,7 +139,7 @@ def test_an_interrupted_job_keeps_its_place(sandbox, store, gates):
     n1.call("runner.pause", name="lent")
     runners = ("own", "lent")
     for runner in runners:
-        submit(n1, *[gates.job(f"{runner}{number}", runner, held=number == 0) for number in range(3)])
+        submit(n1, *[gates.job(f"{runner}{number}", runner, held=number == 0) for number in range(100)])
         gates.wait_for_start(f"{runner}0")
         cluster.move(runner, n2)
     for times, node in enumerate((n1, n2), start=2):
@@ -145,8 +149,8 @@ def test_an_interrupted_job_keeps_its_place(sandbox, store, gates):
             assert gates.starts(runner) == [f"{runner}0"] * times
     for runner in runners:
         gates.open(f"{runner}0")
-        settled(n3, "job.result", job_id=f"{runner}2")
-        assert gates.starts(runner)[3:] == [f"{runner}1", f"{runner}2"]
+        settled(n3, "job.result", job_id=f"{runner}99")
+        assert gates.starts(runner)[3:] == [f"{runner}{number}" for number in range(1, 100)]
 
 
 def test_a_leased_job_counts_while_its_node_restarts(sandbox, store):
