@@ -45,7 +45,7 @@ SWIFT_PARTS = {
     "fuzz": r"FuzzTests\.",
     "shared": r"PostgresJobStoreTests\.|HeroSupervisorTests\.SharedStoreChaosTests/",
     "nodes": r"HeroSupervisorTests\.Cluster(Membership|Chaos|Transfer)?Tests/",
-    "faults": r"HeroSupervisorTests\.(Crash|Pause|FullDisk|SharedStore)Tests/",
+    "faults": r"HeroSupervisorTests\.(Crash|Pause|SharedStore)Tests/",
     "programs": r"HeroSupervisorTests\.",
     "api": "",
 }

@@ -56,22 +56,6 @@ struct DrainTests {
     }
   }
 
-  @Test("a job that ends before the time is over has ended as ever")
-  func waited() async throws {
-    let scene = Scene(drainSeconds: 3600, policy: "requeue")
-    let node = try await scene.start()
-    try await scene.begin("j", "until [ -e \(scene.files.path)/go ]; do sleep 0.02; done; echo whole")
-    node.terminate()
-    #expect(await node.said("node stopping"))
-    scene.files.write("", to: "go")
-    #expect(await node.outcome().status == 0)
-    let again = try await scene.start()
-    #expect(try await scene.run("result", "j") == "whole\n")
-    again.terminate()
-    #expect(await again.outcome().status == 0)
-    #expect(scene.runs("j") == 1)
-  }
-
   @Test(
     "a job that ignores SIGTERM is killed then, and queued again as its runner says, without using up its attempts",
     arguments: ["requeue", "fail"])

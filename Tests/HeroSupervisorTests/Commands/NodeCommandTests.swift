@@ -44,25 +44,6 @@ struct NodeCommandTests {
     #expect(await node.outcome().status == 0)
   }
 
-  @Test("delete expired jobs after a start, without waiting for the interval of retention")
-  func firstRetentionPass() async throws {
-    let (node, environment) = try await startNode()
-    #expect(try await CommandLineTool.run("runner", "register", "r", environment: environment).status == 0)
-    for _ in 0..<2 {
-      #expect(try await CommandLineTool.run("job", "run", "-r", "r", "true", environment: environment).status == 0)
-    }
-    node.terminate()
-    #expect(await node.outcome().status == 0)
-    let again = try CommandLineTool(
-      ["node", "--api", "127.0.0.1:0", "--name", "n1"],
-      environment: environment.merging(["HERO_RETENTION_MAX_JOBS": "1"]) { $1 })
-    try again.start()
-    #expect(await again.said("deleted finished jobs"), "\(again.errorSoFar)")
-    again.terminate()
-    #expect(await again.outcome().status == 0)
-    withExtendedLifetime(node) {}
-  }
-
   @Test("run a job with the node's own key, and end as the job ends")
   func jobs() async throws {
     let (node, environment) = try await startNode()

@@ -30,31 +30,6 @@ struct WorkerTests {
     _ = try await scene.admin("runner.update", settings, at: node)
   }
 
-  @Test func `a worker executes jobs as a node does, and lets them end when it is stopped`() async throws {
-    try await ClusterScene.run { scene async throws in
-      try await scene.start(["n1"])
-      try await register(scene, at: "n1", ["default_timeout_seconds": 0.5])
-      let worker = try await start("w", of: scene, at: ["n1"])
-      let payload = "echo $HERO_NODE $HERO_RUNNER; pwd >&2"
-      #expect(try await scene.run("a", on: "work", payload, at: "n1") == ["success": "w work\n"])
-      #expect(try await scene.run("b", on: "work", "echo why >&2; exit 3", at: "n1") == ["error": "exit status 3: why"])
-      let waits = "touch $RUNS; until [ -e $RUNS.gate ]; do sleep 0.02; done"
-      try await scene.start(job: "slow", on: "work", waits, at: "n1")
-      try await scene.eventually("it runs") { FileManager.default.fileExists(atPath: scene.runs) }
-      worker.terminate()
-      #expect(await worker.said("worker stopping"))
-      // Nobody takes this one.
-      try await scene.start(job: "late", on: "work", "true", at: "n1")
-      _ = scene.write("", to: "runs.gate")
-      let outcome = await worker.outcome()
-      #expect(outcome.status == 0, "\(outcome.error)")
-      #expect(try await scene.call("n1", "job.result", ["slow"]) == ["success": ""])
-      #expect(try await scene.call("n1", "job.status", ["late"])["status"] == "queued")
-      let left = try FileManager.default.contentsOfDirectory(atPath: scene.dataDirectory("n1"))
-      #expect(!left.contains { $0.hasPrefix("hero-worker") }, "\(left)")
-    }
-  }
-
   @Test func `the output of a job that ends while its owner is away arrives with its result`() async throws {
     try await ClusterScene.run { scene async throws in
       try await scene.start(["n1", "n2"])

@@ -7,7 +7,7 @@ import signal
 
 import pytest
 from harness import QUICK_DETECTION, Cluster, settled, submit
-from live_nodes import BINARY, KEY, job, wait_for
+from live_nodes import BINARY, KEY, PATIENCE, job, wait_for
 
 SQLITE = {"sqlite": {}}
 
@@ -184,10 +184,11 @@ def test_planned_stops_use_up_no_attempts(sandbox, store, gates, workers):
 
 def test_a_worker_awaits_its_runner_and_interrupts_like_a_node(sandbox, gates):
     _, n1 = start(sandbox, SQLITE, 0, workers="remote")
-    command = [BINARY, "worker", "--runner", "r", "--concurrency", "2", "--endpoint", n1.address]
+    command = [BINARY, "worker", "--runner", "r", "--name", "w", "--concurrency", "2", "--endpoint", n1.address]
     worker = sandbox.spawn("worker", command, HERO_SECRET=KEY, TMPDIR=str(sandbox.path))
-    submit(n1, *[job(f"j{n}", "r", f"echo {n}") for n in range(5)])
-    assert [result(n1, f"j{n}") for n in range(5)] == [{"success": f"{n}\n"} for n in range(5)]
+    submit(n1, *[job(f"j{n}", "r", f"echo {n} $HERO_NODE $HERO_RUNNER") for n in range(5)])
+    assert [result(n1, f"j{n}") for n in range(5)] == [{"success": f"{n} w r\n"} for n in range(5)]
+    [directory] = sandbox.path.glob("hero-worker-*")
     n1.call("remove_runner", actor_id="r")
     wait_for("the worker to miss its runner", lambda: "No runner" in (sandbox.path / "worker.log").read_text())
     n1.call("register_runner", name="r", queue="r", workers="remote", concurrency=2)
@@ -198,6 +199,7 @@ def test_a_worker_awaits_its_runner_and_interrupts_like_a_node(sandbox, gates):
     worker.terminate()
     assert result(n1, "once") == {"error": "the worker was stopped"}
     wait_for("the other job to be requeued", lambda: get(n1, "long")["status"] == "queued")
+    assert worker.wait(PATIENCE) == 0 and not directory.exists()
 
 
 @pytest.mark.timing

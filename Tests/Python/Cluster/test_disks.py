@@ -104,6 +104,8 @@ def test_the_reserve_records_ends_and_deletions_when_others_fill_the_disk(sandbo
 
     volume.fill()
     wait_for("the refusal", lambda: disk(node)["full"])
+    refusal = node.cli("job", "create", "--runner", "r", "true", check=False).stderr
+    assert "the disk is full" in refusal and "(-32009)" in refusal
     assert submit(node, job("new", "r"))["code"] == -32009
     assert submit(node, jobs["small"]) is None, "a repeated call is no new work"
     gates.open("small")
@@ -111,9 +113,15 @@ def test_the_reserve_records_ends_and_deletions_when_others_fill_the_disk(sandbo
     end_without_room(node, gates, "file", "large")
     node.call("job.delete", job_id="old")
     assert status(node, "file") == status(node, "large") == "running"
-    volume.free()
+    with ThreadPoolExecutor() as pool:
+        waiting = pool.submit(node.cli, "job", "result", "file")
+        volume.free()
+        assert waiting.result().stdout == "file\n"
     wait_for("the results", lambda: status(node, "file") == status(node, "large") == "completed")
     assert sorted(gates.starts()) == sorted(jobs)
+    wait_for("the end of the refusal", lambda: not disk(node)["full"])
+    complete(node, job("again", "r", "true"))
+    node.stop()
 
 
 def test_a_node_stops_although_an_end_does_not_fit(sandbox, gates):

@@ -72,6 +72,7 @@ def test_handed_over_jobs_keep_their_age_for_retention(sandbox, new_store):
     cluster.start(n1)
     wait_for("retention", lambda: len(n1.jobs()) == 1)
     assert n1.jobs()[0]["id"] == "new"
+    wait_for("the log line", lambda: "deleted finished jobs" in (sandbox.path / "n1.log").read_text())
     assert n1.call("cluster.status")["alone"] is None
 
 

@@ -64,3 +64,8 @@ def test_health_follows_the_node(sandbox, gates):
     status, _, error = health("--ready")
     assert status == 1 and "503" in error
     assert health()[:2] == (0, "alive\n")
+
+    gates.open("held")
+    assert node.process.wait(PATIENCE) == 0 and "node stopping" in (sandbox.path / "n1.log").read_text()
+    assert (node.start().cli("job", "result", "held").stdout, gates.starts()) == ("held\n", ["held"])
+    node.stop()
