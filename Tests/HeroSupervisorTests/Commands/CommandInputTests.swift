@@ -81,20 +81,6 @@ struct CommandInputTests {
   }
 
   @Test(
-    "names a word that is no command, in each group",
-    arguments: [
-      (["jb", "list"], #"hero-supervisor has no command "jb""#, #"did you mean "job"?"#),
-      (["job", "lst"], #"hero-supervisor job has no command "lst""#, #"did you mean "list"?"#),
-      (["cluster", "certs", "frobnicate", "x"], #"has no command "frobnicate""#, "available commands: "),
-    ])
-  func unknownCommand(words: [String], message: String, hint: String) async throws {
-    let tool = try CommandLineTool(words)
-    try tool.start()
-    let outcome = await tool.outcome()
-    #expect(outcome.status == 2 && outcome.error.contains(message) && outcome.error.contains(hint), "\(outcome.error)")
-  }
-
-  @Test(
     "takes times as people write them",
     arguments: [
       ("90", 90.0), ("2.5", 2.5), ("30s", 30), ("5m", 300), ("1.5h", 5400), ("2d", 172_800), ("0", 0), ("1e-3", 0.001),

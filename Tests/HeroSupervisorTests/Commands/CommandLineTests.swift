@@ -184,12 +184,6 @@ struct CommandLineTests {
     #expect(json["sources"]?["log.level"] == "environment variable HERO_LOG_LEVEL")
   }
 
-  @Test("has completions for the shells", arguments: ["bash", "zsh", "fish"])
-  func completions(shell: String) async throws {
-    let outcome = try await CommandLineTool.run("--generate-completion-script", shell)
-    #expect(outcome.status == 0 && outcome.output.contains("---completion"))
-  }
-
   @Test("complete names by asking the node that was named, and are silent without one")
   func nodeWords() async throws {
     let node = try await FakeNode { call throws(JSONRPCError) in

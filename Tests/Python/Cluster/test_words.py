@@ -179,7 +179,9 @@ def test_each_hint_for_an_option_is_shown(commands):
         ("job show j --context c", "`hero-supervisor job list --context NAME`", "did you mean"),
         ("run --template t --context-id c", "--context", "--context-id"),
         ("-n prod ps", "--profile NAME", "did you mean"),
-        ("lgos", 'did you mean "logs"?', "usage"),
+        ("lgos", 'hero-supervisor has no command "lgos"\n  did you mean "logs"?', "usage"),
+        ("job lst", 'hero-supervisor job has no command "lst"\n  did you mean "list"?', "usage"),
+        ("cluster certs frobnicate x", 'has no command "frobnicate"\n  available commands: ', "did you mean"),
     ],
 )
 def test_a_wrong_guess_leads_to_the_right_form(guess, expected, unexpected):
