@@ -4,7 +4,7 @@
 write_files:
   - path: /etc/hero-supervisor/machine
     content: |
-      PACKAGE_URL=https://packages.example/hero-supervisor_0.6.0_amd64.deb
+      PACKAGE_URL=https://packages.example/hero-supervisor_0.7.0_amd64.deb
       PACKAGE_SHA256=copy-it-from-SHA256SUMS
       # A load balancer that passes TCP through to the nodes' API.
       JOIN_ENDPOINT=hero.internal:8082
