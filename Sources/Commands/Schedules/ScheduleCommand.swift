@@ -193,6 +193,11 @@ struct ScheduleList: AsyncParsableCommand {
 
   func run() async throws {
     let schedules = try await client.call("schedule.list", .array([]))
+    if lists.isNamesOnly, CompletionText.shell != nil {
+      // The completion scripts of 0.2.0 and earlier run this command.
+      let lines = CompletionText.lines(schedules.elements.map { $0[cell: "name"] })
+      return StandardStreams.out(lines.map { $0 + "\n" }.joined())
+    }
     if lists.print(schedules, client) { return }
     let rows = schedules.elements.map { schedule in
       let timing = schedule["cron"]?.cell ?? "every \(schedule[cell: "every_seconds"]) s"

@@ -6,10 +6,12 @@ import Terminal
 ///
 /// This is done here and not in the scripts, because installed scripts outlive an upgrade.
 enum CompletionText {
+  /// The shell whose completion script started this process, if any.
+  static var shell: CompletionShell? { processEnvironment()["SAP_SHELL"].flatMap(CompletionShell.init(rawValue:)) }
+
   /// Returns a line for each name that can be offered safely. The others must be typed.
   static func lines(_ names: [String]) -> [String] {
-    // The shell whose completion script started this process, if any.
-    let shell = processEnvironment()["SAP_SHELL"].flatMap(CompletionShell.init(rawValue:))
+    let shell = shell
     return names.compactMap { name in
       let scalars = name.unicodeScalars
       // These would become an option or a home directory, or control the terminal.

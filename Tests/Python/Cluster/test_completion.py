@@ -3,6 +3,7 @@
 import contextlib
 import os
 import pty
+import re
 import subprocess
 
 import pytest
@@ -76,6 +77,17 @@ def test_completions_are_text(node, tmp_path, shell):
     words = complete(node, tmp_path, shell, script, "job show", "abcde")
     assert not (tmp_path / "marker").exists()
     assert words == [name[0] if name[0] in WITHHELD[shell] else name for name in NAMES]
+
+
+def test_an_installed_script_that_lists_schedules_is_safe(node, tmp_path):
+    script, count = re.subn(
+        r"\$\(\S+ ---completion schedule show -- positional.*",
+        "$(eval 'hero-supervisor schedule list --quiet 2>/dev/null')\"",
+        node.cli("--generate-completion-script", "bash").stdout,
+    )
+    assert count == 1
+    assert complete(node, tmp_path, "bash", script, "schedule show", "ae") == ["a", "e<(touch marker)"]
+    assert not (tmp_path / "marker").exists()
 
 
 def test_no_name_becomes_an_option_or_a_command_to_paste(node):
