@@ -68,6 +68,7 @@ package protocol CatalogHost: Actor {
   nonisolated func shedsExecutors(of name: RunnerName, queue: QueueName) -> Bool
   func exemptExecutors() async -> ExemptExecutors?
   nonisolated func requireJoined() throws(SupervisorError)
+  func members(lacking feature: ClusterFeature) async throws(SupervisorError) -> [Member]
   func register(_ name: RunnerName, queue: QueueName, overrides: RunnerOverrides) async throws(SupervisorError)
   func remove(_ name: RunnerName) async throws(SupervisorError)
   func changeDeployment(of name: RunnerName, _ edit: @Sendable (inout Deployment) throws(JSONRPCError) -> Void)

@@ -1,11 +1,11 @@
 import ExactText
 
-// Once a cluster has used a feature that an older protocol would misread, a permanent record says so, and members stop
+// Once a node has used a feature that an older protocol would misread, a permanent record says so, and members stop
 // offering that protocol. Each version has its own record, so no conflict can lower the floor.
 
 extension RecordKind {
   /// The name is the lowest protocol version that the cluster accepts; the body is empty.
-  static let protocolFloor = RecordKind(rawValue: 8)
+  package static let protocolFloor = RecordKind(rawValue: 8)
 }
 
 extension Record.Subject {

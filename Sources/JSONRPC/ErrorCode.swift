@@ -33,6 +33,9 @@ public enum ErrorCode {
   /// The work did not end within the caller's timeout.
   public static let notFinished = -32011
 
+  /// The `data.cause` of `invalidParams` for a name that the method does not have.
+  package static let unknownParameterCause = "unknown_parameter"
+
   /// The `data.cause` of an error that has no more specific one. The other codes have only one meaning.
   static let generalCauses = [
     invalidParams: "invalid_params", unauthorized: "unauthorized", notFound: "not_found", wrongState: "wrong_state",

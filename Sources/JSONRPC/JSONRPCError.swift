@@ -142,6 +142,9 @@ public struct JSONRPCError: Error, Hashable, Sendable {
     return bytes
   }
 
+  /// Lets a client that is newer than this node say so.
+  var asUnknownParameter: JSONRPCError { adding(cause: ErrorCode.unknownParameterCause) }
+
   /// Sets `data.cause`, unless the error has one.
   package func adding(cause: String) -> JSONRPCError {
     guard case .object(var details)? = data, details["cause"] == nil else { return self }

@@ -148,8 +148,9 @@ public struct Method<Context: Sendable>: Sendable {
           ? try Params(object).params("params") : Params(object, path: "params")
       }
       for key in object.keys where !names.containsExactly(key) {
-        throw .invalidParams(
-          field: key, expected: names.isEmpty ? "no parameters" : "one of \(names.joined(separator: ", "))")
+        throw JSONRPCError.invalidParams(
+          field: key, expected: names.isEmpty ? "no parameters" : "one of \(names.joined(separator: ", "))"
+        ).asUnknownParameter
       }
       return Params(object)
     case let other?: throw .invalidRequest("params must be an array or an object, got \(other.kind)")

@@ -23,7 +23,9 @@ public struct Params: Sendable {
   public func refuseOthers(than names: [String]) throws(JSONRPCError) {
     for key in object.keys where !names.containsExactly(key) {
       let known = names.joined(separator: ", ")
-      throw .invalidParams(field: field(key), expected: "one of \(known)", problem: "unknown field (allowed: \(known))")
+      throw JSONRPCError.invalidParams(
+        field: field(key), expected: "one of \(known)", problem: "unknown field (allowed: \(known))"
+      ).asUnknownParameter
     }
   }
 

@@ -2,7 +2,7 @@ import ExactText
 
 /// The only place that reads meaning from the wording of our own messages.
 ///
-/// That is needed for the responses and rows of versions before 0.3.0, and for released types that have room for
+/// That is needed for the rows of versions before 0.3.0, and for types that have room for
 /// nothing but text: `JobResult`, `JobStoreError.unavailable` and `SupervisorError.invalidJob`.
 package enum MessageText {
   // MARK: Errors

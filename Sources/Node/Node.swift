@@ -218,6 +218,7 @@ package actor Node {
       }
       if system == nil {
         await records.keeper.confirmDatabase()
+        await records.excludeOutdatedReleases()
         await registry.open()
       }
       let renewal = CertificateRenewal(configuration, on: loop, logger: logger)
@@ -243,6 +244,7 @@ package actor Node {
           registry, system, records: records.keeper, store: store, api: url,
           isDrained: handover?.work.isDrained == true || afterMove?.isDrained == true,
           mustStop: eventHandler { $0.mustStop($1) })
+        if lifecycle?.phase == .open { await records.excludeOutdatedReleases() }
       }
       let scheduler = Scheduler(registry, records.schedules, records.keeper, logger: logger)
       let alerts = AlertMonitor(

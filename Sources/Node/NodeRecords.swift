@@ -86,6 +86,16 @@ struct NodeRecords {
       hints: ["install the newer release again, or restore a backup from before the upgrade"])
   }
 
+  /// Makes the releases that cannot share a cluster with this one refuse the data. Members that learn of it drop such
+  /// peers, so the node must have joined. `RecordUpkeep` repeats a write that fails.
+  func excludeOutdatedReleases() async {
+    do throws(RecordsUnwritable) {
+      try await keeper.raiseProtocolFloor(to: ClusterVersions.peerProtocols.lowerBound)
+    } catch {
+      logger.warning("cannot save the protocol floor, trying again", metadata: ["reason": "\(error.reason)"])
+    }
+  }
+
   /// Publishes a node's labels, for runner placement to match against.
   func publishLabels(of node: NodeName, _ cluster: ClusterConfiguration) async {
     await publish(LabelDirectory.body(cluster.labels(of: node)), as: LabelDirectory.kind, of: node)

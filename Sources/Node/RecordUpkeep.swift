@@ -16,6 +16,7 @@ struct RecordUpkeep {
   mutating func run(in cluster: ClusterNode?, on loop: EventLoop, logger: Logger) async {
     let interval = Duration.seconds(TestDelays.capped(30))
     await loop.repeating("tidy the cluster's records", every: interval, first: .seconds(1), logger: logger) {
+      try await keeper.raiseProtocolFloor(to: ClusterVersions.peerProtocols.lowerBound)
       let members = await cluster?.members.map { ($0.name, $0.isPresent) }
       try await tidy(presence: members.map { Dictionary($0) { $1 } })
     }

@@ -93,14 +93,6 @@ package actor Membership: NodeActor {
     }
   }
 
-  /// The oldest release that may use this node's data. Without a cluster, nothing records which features were used.
-  package var oldestRelease: String {
-    get async {
-      let floor = await view.cluster?.member(node.member)?.profile.protocols.lowerBound
-      return ClusterVersions.oldestRelease(floor: floor ?? ClusterVersions.peerProtocols.upperBound)
-    }
-  }
-
   /// Gives the runners of a node to its peers; the node stays, and takes none until this is undone.
   package func drainNode(_ target: NodeName, undo: Bool) async throws(SupervisorError) {
     try services.lifecycle.requireOpen()

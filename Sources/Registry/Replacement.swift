@@ -42,7 +42,7 @@ package struct Replacement {
 
   /// Returns the member whose record must name this node from now on; `nil` if no record needs to change.
   package mutating func choose(among vacancies: [Vacancy]) -> Member? {
-    // A node of 0.4.0 writes the record too. One that names a predecessor is not about this node.
+    // A record that names a predecessor is not about this node.
     let isPlaced = vacancies.contains { $0.successor == me.name && ($0.member.name == chosen || !hasPredecessor) }
     if isPlaced { return nil }
     let candidates = vacancies.filter { $0.isSuitable && isOpen($0) && isReplaceable($0.member) }.map(\.member)

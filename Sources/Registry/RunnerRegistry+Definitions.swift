@@ -126,6 +126,12 @@ extension RunnerRegistry: CatalogHost {
     try await releases.change(of: name, edit)
   }
 
+  /// The members that would misread a feature, sorted by name.
+  package func members(lacking feature: ClusterFeature) async throws(SupervisorError) -> [Member] {
+    let older = view.ownership.members.values.filter { !$0.supports(feature) }.sorted { $0.name < $1.name }
+    return older.isEmpty ? [] : try await ownership.dataUsers(among: older)
+  }
+
   /// Throws while this node joins its cluster, and so may lack records that its peers have.
   package nonisolated func requireJoined() throws(SupervisorError) {
     if context.lifecycle.phase == .joining, router.isClustered { throw .joining }

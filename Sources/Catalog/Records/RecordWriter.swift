@@ -2,6 +2,7 @@ import Cluster
 import ExactText
 import Gossip
 import JSONRPC
+import JobModel
 
 /// Changes records for a caller. A change returns once it is durable and known to all reachable peers.
 package struct RecordWriter: Sendable {
@@ -30,6 +31,28 @@ package struct RecordWriter: Sendable {
       throw .unavailable("the change cannot be saved: \(error.reason)", retryAfterMilliseconds: 1000)
     }
     _ = try result.get()
+  }
+
+  /// The oldest release that may use this node's data.
+  package var oldestRelease: String {
+    get async { ClusterVersions.oldestRelease(floor: await keeper?.protocolFloor ?? 0) }
+  }
+
+  /// Call this before storing something that the previous release would misread, with or without a cluster. It throws
+  /// while a member runs that release, and otherwise ends the way back to it.
+  package func require(_ feature: ClusterFeature, of host: any CatalogHost) async throws(SupervisorError) {
+    guard let keeper, await keeper.protocolFloor < feature.version else { return }
+    try host.requireJoined()
+    let older = try await host.members(lacking: feature)
+    guard older.isEmpty else {
+      let names = older.map { "\($0.name) (\($0.profile.version))" }.joined(separator: ", ")
+      let shortcut = older.allSatisfy(\.isPresent) ? "" : " (`cluster forget --gone` forgets all that are down)"
+      throw .nodeUnavailable(
+        nil, "\(feature) is not supported by \(names); upgrade or forget these members first\(shortcut)")
+    }
+    do throws(RecordsUnwritable) { try await keeper.raiseProtocolFloor(to: feature.version) } catch {
+      throw .store(.unavailable("cannot write to disk: \(error.reason)"))
+    }
   }
 
   /// Removes those of the records that exist.

@@ -78,7 +78,8 @@ extension CommandFailure {
 
   /// Whether the node has refused a method or a parameter because it does not know the name.
   static func isUnknownToNode(code: Int, data: JSON?) -> Bool {
-    code == ErrorCode.methodNotFound || code == ErrorCode.invalidParams && data?["cause"] == "unknown_parameter"
+    code == ErrorCode.methodNotFound
+      || code == ErrorCode.invalidParams && data?["cause"]?.stringValue == ErrorCode.unknownParameterCause
   }
 
   /// Describes an error that the command itself has found in a node's response.

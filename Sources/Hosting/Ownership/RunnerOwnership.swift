@@ -1,4 +1,5 @@
 import Cluster
+import Gossip
 
 /// How a node acquires and releases runners, and how their jobs reach the next owner.
 ///
@@ -71,6 +72,9 @@ package protocol RunnerOwnership: Sendable {
 
   // MARK: Status
 
+  /// Those of the members that may run with what they have stored, now or on their return. One that has lost its lease on
+  /// a shared store must first read that store again.
+  func dataUsers(among members: [Member]) async throws(SupervisorError) -> [Member]
   func status() async -> OwnershipStatus
   /// What happens to this node's runners when no peer can call it for long (`ClusterView.lastingIsolation`), as text
   /// for operators; `nil` if there is nothing to report.

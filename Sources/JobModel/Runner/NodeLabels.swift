@@ -3,7 +3,7 @@ import ExactText
 /// The labels that a node advertises for runner placement: `gpu`, `arch=arm64`.
 public struct NodeLabels: Hashable, Sendable {
   private let values: [ExactText: ExactText]
-  /// All that the node has for jobs; empty if it is too old to tell.
+  /// All that the node has for jobs.
   package var resources = ResourceAmounts()
 
   /// Parses labels of the form `key` or `key=value`. If a key repeats, the last value wins.

@@ -188,7 +188,7 @@ public struct JobQuery: Hashable, Sendable {
   public var contextID: String?
   /// Matches jobs with at least this many attempts.
   public var minimumAttempts: Int?
-  /// Lets the store leave out jobs without dependencies. A 0.4.0 node returns them too.
+  /// Lets the store leave out jobs without dependencies.
   package var needsOnlyDependents = false
   /// Created at or after this instant.
   public var createdFrom: Timestamp?

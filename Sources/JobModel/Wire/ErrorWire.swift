@@ -13,7 +13,7 @@ extension SupervisorError: WireError {
     case .stopping: writer.addCase(6)
     case .joining: writer.addCase(7)
     case .ownerUnreachable(let nodes, let reason): writer.addCase(8, nodes, reason)
-    // `callLost` is sent as `ownerUnreachable`, the only form that older members know. Also, the lost call was one that
+    // `callLost` is sent as `ownerUnreachable`, because the lost call was one that
     // this node made to a third node; `callLost` would tell the peer that its own call to this node was lost.
     case .callLost(let node, let reason): writer.addCase(8, [node], reason)
     case .moving(let id, let node): writer.addCase(9, id, node)

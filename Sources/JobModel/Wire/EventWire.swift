@@ -1,6 +1,6 @@
 import Wire
 
-// Wire encodings of job histories and event logs for distributed calls.
+// Wire encodings of job histories and event logs for peer calls.
 
 extension JobEvent: WireValue {
   public func encode(into writer: inout WireWriter) { writer.add(text()) }

@@ -1,7 +1,7 @@
 import ExactText
 import Wire
 
-// Wire encodings of jobs for distributed calls.
+// Wire encodings of jobs for peer calls.
 
 /// A name is encoded as text. The sender validated it on input, and decoding validates it again.
 extension WireValue where Self: Name {

@@ -1,6 +1,6 @@
 import Wire
 
-// Wire encodings of runners for distributed calls.
+// Wire encodings of runners for peer calls.
 
 extension RunnerStatus: WireValue {
   public func encode(into writer: inout WireWriter) {

@@ -13,8 +13,8 @@ struct RestartTerms: Sendable {
   private let settings: JSONObject
   /// How each executor isolates its processes, which cannot change while they run.
   private let executors: JSONObject
-  /// Digests of the cluster keys; `nil` from 0.4.0.
-  private let keys: [String]?
+  /// Digests of the cluster keys.
+  private let keys: [String]
 
   init(_ configuration: NodeConfiguration, _ executors: Executors) {
     (version, handovers) = (Program.version, Handover.readableVersions)
@@ -57,7 +57,7 @@ struct RestartTerms: Sendable {
 
   /// Throws if a program with these terms could not talk to peers that accept `running`.
   func requireCommonKey(with running: [[UInt8]]) throws(RestartRefusal) {
-    guard let keys, Set(keys).isDisjoint(with: Self.digests(of: running)) else { return }
+    guard Set(keys).isDisjoint(with: Self.digests(of: running)) else { return }
     throw RestartRefusal(
       "cluster.keys has none of the keys in use, so the node would lose its peers; add the new key on every node before "
         + "you remove the old one")
@@ -65,17 +65,18 @@ struct RestartTerms: Sendable {
 
   init?(_ json: JSON) {
     guard let version = json["version"]?.stringValue, let handovers = json["handovers"]?.arrayValue,
-      let settings = json["settings"]?.objectValue, let executors = json["executors"]?.objectValue
+      let settings = json["settings"]?.objectValue, let executors = json["executors"]?.objectValue,
+      let keys = json["keys"]?.strings
     else { return nil }
     (self.version, self.settings, self.executors) = (version, settings, executors)
-    keys = json["keys"]?.strings
+    self.keys = keys
     self.handovers = handovers.compactMap { $0.intValue.map { Int($0) } }
   }
 
   var json: JSON {
     [
       "version": .string(version), "handovers": .array(handovers.map { .int(Int64($0)) }),
-      "settings": .object(settings), "executors": .object(executors), "keys": JSON(strings: keys ?? []),
+      "settings": .object(settings), "executors": .object(executors), "keys": JSON(strings: keys),
     ]
   }
 

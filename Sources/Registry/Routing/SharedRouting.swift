@@ -188,7 +188,7 @@ actor SharedRouting: NodeActor, JobRouting {
       guard error.deniesHolding, let store = services.store.asShared,
         let row = try await mappingStoreErrors(await store.runningRow(id)), let named = row.node
       else { throw error }
-      // A node of 0.4.0 does not notice that it lacks a job whose row names it. Its second denial is about this very row.
+      // The node lacks a job whose row names it, and has not noticed yet. Its second denial is about this very row.
       do throws(SupervisorError) { return try await router.ask(named, within: nil, "job \(id)", stop) } catch {
         guard error.deniesHolding,
           try await router.ask(named, "job \(id)", { try await $0.call(Calls.leaseState, Int(row.session)) })

@@ -20,7 +20,7 @@ extension SupervisorAPI {
           isPaused: registry.overrides.isHeld,
           draining: await registry.membership.members().filter { $0.isDraining && $0.state == "alive" }.map(\.name),
           replaced: await registry.membership.replacedMembers().map(\.nodeName).sorted(),
-          oldestRelease: await registry.membership.oldestRelease)
+          oldestRelease: await catalog.records.oldestRelease)
       },
       "cluster.problems": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(params, call)

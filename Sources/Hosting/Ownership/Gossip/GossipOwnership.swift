@@ -206,6 +206,8 @@ package final class GossipOwnership: NodeComponent, RunnerOwnership {
     return OwnershipStatus(jobsToTransfer: waiting, jobsInDoubt: await staged.incoming.count)
   }
 
+  package func dataUsers(among members: [Member]) -> [Member] { members }
+
   package var isolationOutcome: String? {
     view.ownership.hasRunners ? "its runners stay, since their jobs are in its own store" : nil
   }

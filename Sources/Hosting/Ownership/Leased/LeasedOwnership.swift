@@ -344,6 +344,11 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
 
   // MARK: Status
 
+  package func dataUsers(among members: [Member]) async throws(SupervisorError) -> [Member] {
+    let leaseholders = try await mappingStoreErrors(await shared.leaseholders())
+    return members.filter { $0.isPresent || leaseholders.contains($0.nodeName) }
+  }
+
   package func status() async -> OwnershipStatus { OwnershipStatus(sharedStore: await shared.sharedStatus()) }
   package nonisolated var isolationOutcome: String? { "its runners have moved to other nodes" }
 }
