@@ -11,10 +11,13 @@ enum PlainCommand {
   static func withExec(_ script: String) -> String {
     let bytes = Array(script.utf8)
     guard !bytes.starts(with: "#!".utf8), let program = words(of: bytes)?.first(where: { !isAssignment(bytes[$0]) }),
-      !shellWords.contains(String(decoding: bytes[program], as: UTF8.self))
+      !shellWords.contains(String(decoding: bytes[program], as: UTF8.self)), !mayBecomeBuiltIn(bytes[program])
     else { return script }
     return String(decoding: bytes[..<program.lowerBound] + "exec ".utf8 + bytes[program.lowerBound...], as: UTF8.self)
   }
+
+  /// An expansion can yield a built-in command such as `.`, which `exec` would not find.
+  private static func mayBecomeBuiltIn(_ word: ArraySlice<UInt8>) -> Bool { word.contains(where: "$`".utf8.contains) }
 
   private static func isAssignment(_ word: ArraySlice<UInt8>) -> Bool {
     let name = word.prefix { $0 != UInt8(ascii: "=") }.map { Character(Unicode.Scalar($0)) }

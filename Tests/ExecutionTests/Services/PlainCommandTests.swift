@@ -20,4 +20,9 @@ struct PlainCommandTests {
   func `any other script stays as it is`(script: String) {
     #expect(PlainCommand.withExec(script) == script)
   }
+
+  @Test(arguments: ["$CMD", #""$CMD" run.sh"#, "A=b ${CMD} c", "${CMD:-/bin/run}", "$(cat /srv/cmd)", "`cat /srv/cmd`"])
+  func `a command that is expanded may be built in, so the shell runs it`(script: String) {
+    #expect(PlainCommand.withExec(script) == script)
+  }
 }
