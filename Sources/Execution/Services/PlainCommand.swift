@@ -16,8 +16,12 @@ enum PlainCommand {
     return String(decoding: bytes[..<program.lowerBound] + "exec ".utf8 + bytes[program.lowerBound...], as: UTF8.self)
   }
 
-  /// An expansion can yield a built-in command such as `.`, which `exec` would not find.
-  private static func mayBecomeBuiltIn(_ word: ArraySlice<UInt8>) -> Bool { word.contains(where: "$`".utf8.contains) }
+  /// An expansion can yield a built-in command such as `.`, which `exec` would not find. A path such as
+  /// `$HOME/bin/server` names a program, which must still receive the signals.
+  private static func mayBecomeBuiltIn(_ word: ArraySlice<UInt8>) -> Bool {
+    let parts = word.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
+    return [parts[0], parts[parts.count - 1]].allSatisfy { $0.contains(where: "$`})".utf8.contains) }
+  }
 
   private static func isAssignment(_ word: ArraySlice<UInt8>) -> Bool {
     let name = word.prefix { $0 != UInt8(ascii: "=") }.map { Character(Unicode.Scalar($0)) }

@@ -7,6 +7,7 @@ struct PlainCommandTests {
   @Test(arguments: [
     "@gunicorn shop.wsgi", "  @./run\n\n", "@nginx -g 'daemon off;'", #"A="x; y" B=$(a | b) @run "it's" \; 2>&1"#,
     "# why\n@run \\\n  --flag # how; what\n# end", "@run ${A:-a b} `a; b` $((1 + (2)))", #"@run "$(a "b")" 'é\'"#,
+    "@$HOME/bin/server", #"@"${VENV}/bin/gunicorn" $APP"#, "@/opt/$NAME",
   ])
   func `a plain command replaces the shell`(marked: String) {
     #expect(PlainCommand.withExec(marked.replacing("@", with: "")) == marked.replacing("@", with: "exec "))
