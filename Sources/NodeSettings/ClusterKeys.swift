@@ -1,3 +1,4 @@
+import ExactText
 import JobModel
 
 /// The keys of `cluster.keys`, in order and without duplicates. A node encrypts with the first key and accepts traffic

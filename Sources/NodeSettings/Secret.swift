@@ -1,3 +1,4 @@
+import ExactText
 import Glibc
 import JobModel
 
@@ -162,13 +163,6 @@ package enum SecretReference: Hashable, Sendable, CustomStringConvertible {
     guard case .file(let path) = self else { return self }
     return .file(absolutePath(path, relativeTo: directory))
   }
-}
-
-/// `text` without the white space at its ends.
-package func trimmed(_ text: some StringProtocol) -> String {
-  let rest = text.drop(while: \.isWhitespace)
-  guard let last = rest.lastIndex(where: { !$0.isWhitespace }) else { return "" }
-  return String(rest[...last])
 }
 
 /// `path`, made absolute; `.` and `..` stay as they are.

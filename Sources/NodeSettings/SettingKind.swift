@@ -1,3 +1,4 @@
+import ExactText
 import JSONRPC
 import JobModel
 import Terminal

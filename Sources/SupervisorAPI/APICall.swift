@@ -109,15 +109,7 @@ public final class APICall: Sendable {
     guard let notes = notes.withLock({ $0 }) else { return [] }
     return [("Hero-Unreachable", notes.unreachable.sorted().map(\.rawValue)), ("Hero-Ignored", notes.ignored)]
       .compactMap { header, names in
-        names.isEmpty ? nil : (header, names.map(Self.percentEncoded).joined(separator: ", "))
+        names.isEmpty ? nil : (header, names.map { name in name.percentEncoded { $0 != "," } }.joined(separator: ", "))
       }
-  }
-
-  private static func percentEncoded(_ name: String) -> String {
-    String(
-      decoding: name.utf8.flatMap { byte -> [UInt8] in
-        let isPlain = byte > 0x20 && byte < 0x7F && byte != UInt8(ascii: ",") && byte != UInt8(ascii: "%")
-        return isPlain ? [byte] : Array("%\([byte].hexadecimal.uppercased())".utf8)
-      }, as: UTF8.self)
   }
 }

@@ -1,3 +1,5 @@
+import ExactText
+
 /// Builds the addresses of the dashboard's pages, for messages.
 package struct DashboardLink: Sendable {
   private let base: String
@@ -13,10 +15,6 @@ package struct DashboardLink: Sendable {
   package func toJobs(of runner: String) -> String { "\(to("jobs"))?runner=\(Self.percentEncoded(runner))" }
 
   private static func percentEncoded(_ text: String) -> String {
-    text.utf8.map { byte -> String in
-      let character = Character(Unicode.Scalar(byte))
-      if byte < 0x80, character.isLetter || character.isNumber || "-_.".contains(character) { return String(character) }
-      return (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
-    }.joined()
+    text.percentEncoded { $0.isLetter || $0.isNumber || "-_.".contains($0) }
   }
 }

@@ -1,3 +1,4 @@
+import ExactText
 import NodeSettings
 import Supervisor
 import Terminal

@@ -1,4 +1,5 @@
 import ArgumentParser
+import ExactText
 import Glibc
 import NodeSettings
 import Supervisor

@@ -1,4 +1,5 @@
 import EventLoop
+import ExactText
 import Glibc
 import NodeSettings
 import PostgresJobStore

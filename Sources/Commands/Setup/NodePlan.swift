@@ -1,4 +1,5 @@
 import EventLoop
+import ExactText
 import JSONRPC
 import NodeSettings
 import Supervisor

@@ -55,7 +55,7 @@ extension StartRate {
   /// Parses `10/m` or `100/5m`. The caller checks the ranges.
   package init?(typed text: String) {
     let parts = text.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
-      .map { KeyText.trimmed(String(Substring($0))) }
+      .map { trimmed(Substring($0)) }
     guard parts.count == 2, let starts = Int(parts[0]), !parts[1].isEmpty else { return nil }
     let isUnitOnly = parts[1].unicodeScalars.allSatisfy { $0.properties.isAlphabetic }
     guard let seconds = DurationText.seconds(isUnitOnly ? "1\(parts[1])" : parts[1]) else { return nil }

@@ -1,3 +1,5 @@
+import ExactText
+
 /// Text that is not a valid value of its kind.
 package struct InvalidInput: Error, Hashable, Sendable {
   /// Completes "expected …". The caller adds the name of the flag or field.
@@ -9,7 +11,7 @@ struct InputScanner {
   private var rest: ArraySlice<UInt8>
 
   init(_ text: String) {
-    rest = KeyText.trimmed(text).utf8.map { (0x41...0x5A).contains($0) ? $0 | 0x20 : $0 }[...]
+    rest = trimmed(text).utf8.map { (0x41...0x5A).contains($0) ? $0 | 0x20 : $0 }[...]
   }
 
   var isAtEnd: Bool { rest.isEmpty }

@@ -1,3 +1,5 @@
+import ExactText
+
 /// The keys in a file, a variable or a setting: the one reader for API keys, cluster keys and webhook secrets.
 package struct KeyText: Sendable {
   /// The keys in order, each with its line number.
@@ -22,7 +24,7 @@ package struct KeyText: Sendable {
   /// Reads a variable or a literal as one key, which may begin with `#`. Several lines with a comment among them are
   /// the contents of a file, as after `KEY=$(cat file)`.
   package init(value text: String) {
-    let key = Self.trimmed(text)
+    let key = trimmed(text)
     let lines = Self.lines(key)
     if lines.count > 1, lines.contains(where: Self.isComment) {
       self = KeyText(file: text)
@@ -31,20 +33,8 @@ package struct KeyText: Sendable {
     }
   }
 
-  /// Removes whitespace and byte order marks from both ends.
-  package static func trimmed(_ text: String) -> String {
-    func isContent(_ scalar: Unicode.Scalar) -> Bool {
-      (0x21...0x7E).contains(scalar.value) || !(scalar.properties.isWhitespace || scalar == "\u{FEFF}")
-    }
-    let scalars = text.unicodeScalars
-    guard let first = scalars.firstIndex(where: isContent), let last = scalars.lastIndex(where: isContent) else {
-      return ""
-    }
-    return String(scalars[first...last])
-  }
-
   private static func lines(_ text: String) -> [String] {
-    text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).map { trimmed(String($0)) }
+    text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).map { trimmed($0) }
   }
 
   private static func isComment(_ line: String) -> Bool { line.utf8.first == UInt8(ascii: "#") }

@@ -28,7 +28,7 @@ package struct TimeText: Hashable, Sendable {
     _ text: String, now: Timestamp = .now, localOffset: (Int64) -> Int64 = TimeText.systemOffset
   ) throws(InvalidInput) {
     let milliseconds: Int64
-    if let seconds = Self.distance(KeyText.trimmed(text)) {
+    if let seconds = Self.distance(trimmed(text)) {
       milliseconds = now.milliseconds + Int64((seconds * 1000).rounded())
       form = .relative
     } else if let written = WrittenTime(text) {

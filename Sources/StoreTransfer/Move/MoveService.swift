@@ -1,5 +1,6 @@
 import Cluster
 import EventLoop
+import ExactText
 import JSONRPC
 import Logging
 import NodeSettings
