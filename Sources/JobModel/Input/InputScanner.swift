@@ -23,9 +23,9 @@ struct InputScanner {
     return true
   }
 
-  /// Consumes the longest run of `characters`, up to `limit` of them.
-  mutating func run(of characters: String, limit: Int = .max) -> String {
-    let run = rest.prefix(limit).prefix(while: characters.utf8.contains)
+  /// Consumes the longest run of `characters`.
+  mutating func run(of characters: String) -> String {
+    let run = rest.prefix(while: characters.utf8.contains)
     rest.removeFirst(run.count)
     return String(decoding: run, as: UTF8.self)
   }
@@ -34,7 +34,22 @@ struct InputScanner {
 
   /// Consumes a decimal number; returns `nil` if it has too few digits.
   mutating func number(digits: ClosedRange<Int>) -> Int64? {
-    let text = run(of: "0123456789", limit: digits.upperBound)
-    return digits.contains(text.utf8.count) ? Int64(text) : nil
+    var (value, count): (Int64, Int) = (0, 0)
+    while count < digits.upperBound, let digit = takeDigit() { (value, count) = (value * 10 + digit, count + 1) }
+    return digits.contains(count) ? value : nil
+  }
+
+  /// Consumes the digits after a decimal point, and returns the first three as thousandths; `nil` if there is none.
+  mutating func thousandths() -> Int64? {
+    guard let first = takeDigit() else { return nil }
+    var (value, scale): (Int64, Int64) = (first * 100, 10)
+    while let digit = takeDigit() { (value, scale) = (value + digit * scale, scale / 10) }
+    return value
+  }
+
+  private mutating func takeDigit() -> Int64? {
+    guard let byte = rest.first, (0x30...0x39).contains(byte) else { return nil }
+    rest.removeFirst()
+    return Int64(byte - 0x30)
   }
 }

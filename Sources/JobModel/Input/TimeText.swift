@@ -16,6 +16,9 @@ package struct TimeText: Hashable, Sendable {
   /// Completes "expected …".
   package static let expectation = "a time such as now, +5m, \"2027-01-05 09:00\" or 2027-01-05T09:00:00Z"
 
+  /// The years 0000 to 9999, in milliseconds since 1970.
+  private static let range: Range<Int64> = -62_167_219_200_000..<253_402_300_800_000
+
   /// The instant that the text names.
   package let time: Timestamp
   /// How the text names it.
@@ -39,7 +42,7 @@ package struct TimeText: Hashable, Sendable {
     } else {
       throw InvalidInput(expected: Self.expectation)
     }
-    guard (-62_167_219_200_000..<253_402_300_800_000).contains(milliseconds) else {
+    guard Self.range.contains(milliseconds) else {
       throw InvalidInput(expected: "a time in the years 0000 to 9999")
     }
     time = Timestamp(milliseconds: milliseconds)
@@ -47,9 +50,9 @@ package struct TimeText: Hashable, Sendable {
 
   /// Parses only the forms that mean the same on every machine and at every moment.
   package static func absolute(_ text: String) -> Timestamp? {
-    if let time = Timestamp(rfc3339: text) { return time }
-    guard let parsed = try? TimeText(text, localOffset: { _ in 0 }), parsed.form == .absolute else { return nil }
-    return parsed.time
+    guard let written = WrittenTime(text), let offset = written.offset else { return nil }
+    let milliseconds = written.milliseconds - offset * 1000
+    return range.contains(milliseconds) ? Timestamp(milliseconds: milliseconds) : nil
   }
 
   /// Returns the offset of this process's time zone (`TZ`, or else /etc/localtime).
@@ -112,9 +115,7 @@ private struct WrittenTime {
     guard let second = scanner.number(digits: 2...2), second <= 60 else { return nil }
     let whole = minute * 60_000 + second * 1000
     guard scanner.take(".") || scanner.take(",") else { return whole }
-    let digits = scanner.run(of: "0123456789")
-    guard !digits.isEmpty, let fraction = Int64("\(digits)00".prefix(3)) else { return nil }
-    return whole + fraction
+    return scanner.thousandths().map { whole + $0 }
   }
 
   private static func zone(_ scanner: inout InputScanner) -> Int64? {
