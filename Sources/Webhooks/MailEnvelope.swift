@@ -14,8 +14,8 @@ struct MailEnvelope: Sendable {
     let lines = [
       "From: \(sender)", "To: \(recipients.joined(separator: ",\r\n "))", "Subject: \(Self.header(notice.subject))",
       "Date: \(Self.date())", "Message-ID: <\(digest)\(domain)>", "Auto-Submitted: auto-generated", "MIME-Version: 1.0",
-      "Content-Type: text/plain; charset=utf-8", "Content-Transfer-Encoding: quoted-printable", "",
-      Self.quotedPrintable(notice.text), "",
+      "Content-Type: text/plain; charset=utf-8", "Content-Transfer-Encoding: base64", "",
+      Self.body(notice.text), "",
     ]
     return Array(lines.joined(separator: "\r\n").utf8)
   }
@@ -40,21 +40,10 @@ struct MailEnvelope: Sendable {
     return words.map { "=?utf-8?B?\(Base64.encode($0))?=" }.joined(separator: "\r\n ")
   }
 
-  private static func quotedPrintable(_ text: String) -> String {
-    var lines: [String] = []
-    for bytes in Array(text.utf8).split(separator: 0x0A, omittingEmptySubsequences: false) {
-      var line = ""
-      for (index, byte) in bytes.enumerated() {
-        if line.utf8.count > 72 {
-          lines.append(line + "=")
-          line = ""
-        }
-        let isVisible = (0x21..<0x7F).contains(byte) && byte != UInt8(ascii: "=")
-        let isInnerSpace = byte == 0x20 && index + 1 < bytes.count
-        line += isVisible || isInnerSpace ? String(Unicode.Scalar(byte)) : "=\([byte].hexadecimal.uppercased())"
-      }
-      lines.append(line)
-    }
-    return lines.joined(separator: "\r\n")
+  /// RFC 2045, section 6.8: the text has CRLF line endings, and 57 bytes fill a line of 76 characters.
+  private static func body(_ text: String) -> String {
+    let bytes: [UInt8] = "\(text)\n".utf8.flatMap { $0 == 0x0A ? [0x0D, 0x0A] : [$0] }
+    return stride(from: 0, to: bytes.count, by: 57).map { Base64.encode(bytes[$0...].prefix(57)) }
+      .joined(separator: "\r\n")
   }
 }

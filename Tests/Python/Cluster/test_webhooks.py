@@ -279,6 +279,8 @@ def test_mail_with_tls_and_a_login(node, scheme, tls_option):
     message = email.message_from_bytes(envelope.content, policy=email.policy.strict)
     assert (envelope.mail_from, envelope.rcpt_tos, message["Bcc"]) == ("hero@shop", ["a@shop", "b@shop"], None)
     assert job_id in message["Subject"] and "voilà =41" in message.get_content() and message["Date"].datetime
+    assert max(map(len, message.get_payload().splitlines())) == 76
+    assert "\n" not in message.get_content().replace("\r\n", "")
     assert "535" in mail_problem(node, url=url.replace("p%2Fw", "wrong"))
 
 
