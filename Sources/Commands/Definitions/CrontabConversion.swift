@@ -33,11 +33,11 @@ struct CrontabConversion {
     variables = ["LOGNAME": .string(user), "SHELL": "/bin/sh"]
     variables["HOME"] = home.map { .string($0) }
     output = [
-      "name: \(Self.scalar(name))", "runners:", "  - name: \(Self.scalar(name))", "    concurrency: 1000",
+      "name: \(YAMLWriter.scalar(name))", "runners:", "  - name: \(YAMLWriter.scalar(name))", "    concurrency: 1000",
       "    default_timeout_seconds: 0", "    on_node_loss: fail",
     ]
     if let node {
-      output.append("    require: [\(Self.scalar("node=\(node)"))]")
+      output.append("    require: [\(YAMLWriter.scalar("node=\(node)", inFlow: true))]")
     } else {
       output.append("    # In a cluster, the jobs may run on any node. To pin them, import with --node.")
     }
@@ -72,7 +72,7 @@ struct CrontabConversion {
       }
     } catch {
       problems.append("line \(number): \(error.reason)")
-      output += ["  # Not converted: \(error.reason.printable())", "  #   \(Self.scalar(text))"]
+      output += ["  # Not converted: \(error.reason.printable())", "  #   \(YAMLWriter.scalar(text))"]
     }
   }
 
@@ -144,21 +144,9 @@ struct CrontabConversion {
 
   private static func lines(_ object: JSON) -> [String] {
     (object.objectValue?.members ?? []).flatMap { key, value -> [String] in
-      if let text = value.stringValue { return ["\(scalar(key)): \(scalar(text))"] }
+      if let text = value.stringValue { return ["\(YAMLWriter.scalar(key)): \(YAMLWriter.scalar(text))"] }
       return ["\(key):"] + lines(value).map { "  " + $0 }
     }
   }
 
-  private static func scalar(_ text: String) -> String {
-    if text.first?.isLetter == true || text.first == "/", text != "null", text.allSatisfy(isWordCharacter) {
-      return text
-    }
-    let escaped = text.unicodeScalars.map { scalar -> String in
-      if scalar == "\t" { return "\\t" }
-      if scalar == "\"" || scalar == "\\" { return "\\\(scalar)" }
-      if scalar.properties.isGraphemeBase { return String(scalar) }
-      return "\\U" + ("0000000" + String(scalar.value, radix: 16)).suffix(8)
-    }
-    return "\"\(escaped.joined())\""
-  }
 }

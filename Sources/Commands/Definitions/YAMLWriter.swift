@@ -53,7 +53,9 @@ enum YAMLWriter {
     return (endsInNewline ? "|" : "|-", lines)
   }
 
-  private static func scalar(_ text: String, inFlow: Bool) -> String {
+  /// Returns a text on one line, in quotes if it needs them.
+  /// - Parameter inFlow: whether it stands between brackets or braces.
+  static func scalar(_ text: String, inFlow: Bool = false) -> String {
     if isPlain(text, inFlow: inFlow) { return text }
     let escaped = text.unicodeScalars.map { scalar -> String in
       switch scalar {

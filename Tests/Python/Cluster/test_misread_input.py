@@ -25,6 +25,12 @@ def test_a_crontab_warns_that_its_user_is_not_kept():
     assert [line.partition(",")[0] for line in done.stderr.splitlines()] == ["note: unlike cron"]
 
 
+def test_values_that_yaml_would_misread_are_quoted():
+    done = convert("A=no\nB=NULL\n@daily true\n@daily echo a: b #c\n")
+    for line in 'A: "no"', 'B: "NULL"', 'payload: "true"', 'payload: "echo a: b #c"':
+        assert line in done.stdout
+
+
 def test_doubtful_crontab_lines_are_named():
     refused = ["1 cmd", "MON-FRI cmd", "6#3 cmd", "2027 cmd", "-n cmd", "-q cmd"]
     doubtful = ["no-such-user cmd", "no.such.user cd /srv && make"]
