@@ -87,6 +87,8 @@ let package = Package(
     .systemLibrary(
       name: "COpenSSL", path: "Sources/C/COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"])]),
     .systemLibrary(name: "CYAML", path: "Sources/C/CYAML", pkgConfig: "yaml-0.1", providers: [.apt(["libyaml-dev"])]),
+    // Its file for pkg-config has a flag that SwiftPM does not take.
+    .systemLibrary(name: "CUTF8Proc", path: "Sources/C/CUTF8Proc", providers: [.apt(["libutf8proc-dev"])]),
     .target(name: "CLLHTTP", path: "Sources/C/CLLHTTP"),
     // Debian's libsimdjson-dev. Its file for pkg-config has flags that SwiftPM does not take.
     .target(
@@ -250,7 +252,7 @@ let package = Package(
       name: "SupervisorClient", dependencies: ["EventLoop", "CLLHTTP", "ExactText", "JobFiles", "JSONRPC", "TLS"],
       swiftSettings: swift),
     // Terminal output and command failures.
-    .target(name: "Terminal", swiftSettings: swift),
+    .target(name: "Terminal", dependencies: ["CUTF8Proc"], swiftSettings: swift),
     .target(
       name: "NodeSettings",
       dependencies: [

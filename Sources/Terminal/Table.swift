@@ -1,3 +1,5 @@
+import CUTF8Proc
+
 /// A text table with a header, aligned columns two spaces apart, and no trailing spaces. Cells are escaped, so they
 /// cannot break the layout or inject terminal commands.
 package struct Table {
@@ -54,13 +56,6 @@ package struct Table {
   /// Terminal columns that a text takes, near enough: wide East Asian characters and emoji take two, combining ones
   /// none (Unicode Standard Annex 11).
   static func width(_ text: String) -> Int {
-    text.reduce(0) { sum, character in
-      let first = character.unicodeScalars.first?.value ?? 0
-      let isWide =
-        (0x1100...0x115F).contains(first) || (0x2E80...0xA4CF).contains(first) || (0xAC00...0xD7A3).contains(first)
-        || (0xF900...0xFAFF).contains(first) || (0xFE30...0xFE6F).contains(first) || (0xFF00...0xFF60).contains(first)
-        || (0x1F300...0x1FAFF).contains(first) || (0x20000...0x3FFFD).contains(first)
-      return sum + (isWide ? 2 : 1)
-    }
+    text.reduce(0) { $0 + max(1, Int(utf8proc_charwidth(Int32($1.unicodeScalars.first?.value ?? 0)))) }
   }
 }

@@ -35,6 +35,7 @@ struct TableTests {
   @Test("gives wide characters two columns")
   func wide() {
     #expect(Table.width("日本") == 4 && Table.width("e\u{301}") == 1 && Table.width("ab") == 2)
+    #expect(Table.width("✅❌⭐") == 6 && Table.width("👍🏽") == 2)
   }
 
   @Test("tells elapsed time in a fitting unit")

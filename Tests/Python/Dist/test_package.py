@@ -95,7 +95,7 @@ def test_package_runs_a_job_and_keeps_it(engine, suite):
         ls man/man1/hero-supervisor.1.gz zsh/vendor-completions/_hero-supervisor fish/*/hero-supervisor.fish
         . bash-completion/completions/hero-supervisor && complete -p hero-supervisor
         for name in Swift swift-log swift-collections swift-argument-parser musl llhttp libcctz libsimdjson \\
-            libjansson; do
+            libutf8proc libjansson; do
           grep "^======== $name" doc/hero-supervisor/THIRD-PARTY-NOTICES
         done""")
     node = (host, "hero-supervisor", "/var/lib/hero-supervisor")
