@@ -311,7 +311,7 @@ public actor ClusterNode {
       onEvent(.mustStop(reason))
     }
     // The log field `suppressed` counts the warnings suppressed since the last one.
-    guard let omitted = refusalLogThrottle.admit(at: MonotonicClock.now) else { return }
+    guard let omitted = refusalLogThrottle.admit() else { return }
     logger.warning(
       "a connection was refused",
       metadata: ["peer": "\(address)", "reason": "\(refusal)", "suppressed": "\(omitted)"])
@@ -332,7 +332,7 @@ public actor ClusterNode {
       onEvent(.claim(claim))
     case .forgotten(let peer): memberForgotten(peer)
     case .counterRejected(let counter):
-      guard let omitted = counterLogThrottle.admit(at: MonotonicClock.now) else { return }
+      guard let omitted = counterLogThrottle.admit() else { return }
       logger.warning(
         "an update was rejected: its counter is implausibly high",
         metadata: [

@@ -50,8 +50,7 @@ public actor HTTPServer {
   var nextSweep: Duration? { sweeper?.remaining }
   private var shutdownDeadline = UInt64.max
   private var isShutDown = false
-  /// The earliest time of the next warning about a refused unix socket user, in loop milliseconds.
-  private var nextRejectedUserLog: UInt64 = 0
+  private var rejectedUserLogThrottle = LogThrottle()
   private let awaitingLastClose: Waiters
   /// The counters, without the traffic of connections that are still open.
   private var totals = HTTPServerStatistics()
@@ -188,8 +187,7 @@ public actor HTTPServer {
 
   /// Logs a rejected user at most once a second, so that retries cannot flood the log.
   private func logRejectedUser(_ uid: UInt32) {
-    guard loop.nowMilliseconds >= nextRejectedUserLog else { return }
-    nextRejectedUserLog = loop.nowMilliseconds + 1000
+    guard rejectedUserLogThrottle.admit() != nil else { return }
     logger.warning("rejected a unix socket connection from another user", metadata: ["uid": "\(uid)"])
   }
 

@@ -33,7 +33,7 @@ final class LineFile: Sendable {
     var cost = 0
     var isWriting = false
     var statistics = Statistics()
-    var nextErrorLog = ContinuousClock.now
+    var errorLogThrottle = LogThrottle(interval: .seconds(10))
   }
 
   /// The most memory for a stalled disk or reader, in bytes; further lines are dropped.
@@ -152,8 +152,7 @@ final class LineFile: Sendable {
     failures.noteFailure(to: "write the \(name)", reason)
     let total: Int? = state.withLock { state in
       state.statistics.lostLines += count
-      guard ContinuousClock.now >= state.nextErrorLog else { return nil }
-      state.nextErrorLog = .now + .seconds(10)
+      guard state.errorLogThrottle.admit() != nil else { return nil }
       return state.statistics.lostLines
     }
     guard let total else { return }

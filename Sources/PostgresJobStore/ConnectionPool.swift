@@ -54,7 +54,7 @@ final class ConnectionPool {
   /// Where the writer was connected last.
   private var lastServer: DatabaseServer?
   private var writerWasDown = false
-  private var lastWarning: ContinuousClock.Instant?
+  private var warningThrottle = LogThrottle(interval: .seconds(60))
   /// The connection errors logged since all connections were last up.
   private var reasonsLogged: Set<String> = []
   /// Resumed when an attempt to connect has succeeded or failed.
@@ -303,8 +303,7 @@ final class ConnectionPool {
 
   /// Logs at most one server warning a minute, since every transaction may repeat it.
   private func logWarning(_ message: String) {
-    if let lastWarning, lastWarning.duration(to: .now) < .seconds(60) { return }
-    lastWarning = .now
+    guard warningThrottle.admit() != nil else { return }
     context.logger.warning("the database reported a warning", metadata: ["warning": "\(message)"])
   }
 

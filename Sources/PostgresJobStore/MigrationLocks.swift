@@ -25,7 +25,7 @@ struct MigrationLocks {
   private let logger: Logger
   private var wait = shortWait
   private var pause = RetryDelay(from: .milliseconds(500), upTo: .seconds(4))
-  private var nextWarning = ContinuousClock.now
+  private var warningThrottle = LogThrottle(interval: .seconds(10))
 
   init(_ connection: PostgresConnection, logger: Logger) {
     self.connection = connection
@@ -41,8 +41,7 @@ struct MigrationLocks {
     let rows = (try? await connection.run([Statement(sql: Self.holders)]).get()).map { Array($0[0].rows) } ?? []
     let isVacuum = !rows.isEmpty && rows.allSatisfy { $0.int(0) != nil && $0.text(1) == nil }
     wait = isVacuum && wait == Self.shortWait ? Self.vacuumWait : Self.shortWait
-    if nextWarning <= .now {
-      nextWarning = .now + .seconds(10)
+    if warningThrottle.admit() != nil {
       let names = rows.isEmpty ? "unknown" : rows.map(Self.name).joined(separator: "; ")
       logger.warning("the schema migration waits for another transaction to end", metadata: ["blocked_by": "\(names)"])
       onWait("waits for a transaction that blocks the migration of the database: \(names)")

@@ -19,8 +19,8 @@ public actor StartGate {
   private var trials: [QueueName: JobID] = [:]
   private let alarm: Alarm<ContinuousClock.Instant>
   private var failedStartsByCause: [String: Int] = [:]
-  /// When each cause was last logged, and the causes whose recovery has not been logged yet.
-  private var lastLogged: [StartHolds.Cause: ContinuousClock.Instant] = [:]
+  private var logThrottles: [StartHolds.Cause: LogThrottle] = [:]
+  /// The causes whose recovery has not been logged yet.
   private var awaitingRecovery: Set<StartHolds.Cause> = []
 
   /// The minimum interval between log messages about a recurring shortage.
@@ -133,9 +133,7 @@ public actor StartGate {
   }
 
   private func log(_ cause: StartHolds.Cause, _ reason: String, _ queue: QueueName, _ job: JobID) {
-    let now = ContinuousClock.now
-    if let last = lastLogged[cause], now - last < Self.logInterval { return }
-    lastLogged[cause] = now
+    guard logThrottles[cause, default: LogThrottle(interval: Self.logInterval)].admit() != nil else { return }
     awaitingRecovery.insert(cause)
     logger.error(
       "cannot start a job: its queue is on hold, the job waits and no attempt is counted",

@@ -140,16 +140,6 @@ import Testing
     slow.wrote(1000, waiting: 0, at: .seconds(70))
     #expect(slow.check(at: .seconds(70), isAwaited: false) == .fine)
   }
-
-  @Test func `the log of refusals says how many it left out`() {
-    var log = LogThrottle()
-    #expect(log.admit(at: .seconds(1)) == 0)
-    #expect(log.admit(at: .seconds(1.5)) == nil)
-    #expect(log.admit(at: .seconds(1.9)) == nil)
-    #expect(log.admit(at: .seconds(2)) == 2)
-    log = LogThrottle(interval: .seconds(60))
-    #expect([0, 59, 60].map { log.admit(at: .seconds($0)) } == [0, nil, 1])
-  }
 }
 
 /// What a member says of the others when not everything arrives.

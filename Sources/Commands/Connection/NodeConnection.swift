@@ -21,7 +21,7 @@ struct NodeConnection: Sendable {
   /// For how long a command that follows logs or events waits for a failover. It waits for the database without a
   /// limit, like `job wait`.
   private static let followerPatience = Duration.seconds(30)
-  private static let lastRetryWarning = Mutex<ContinuousClock.Instant?>(nil)
+  private static let retryWarningThrottle = Mutex(LogThrottle(interval: followerPatience))
 
   /// Prepares the connection; nothing is sent before the first call.
   /// - Parameter waitsForRateLimit: whether a call waits briefly for the key's rate limit.
@@ -123,11 +123,8 @@ struct NodeConnection: Sendable {
 
   /// Warns once for an outage, although each followed stream meets it.
   private static func warnOfRetry(after failure: String) {
-    lastRetryWarning.withLock { last in
-      if let last, last.duration(to: .now) < followerPatience { return }
-      last = .now
-      StandardStreams.error("warning: \(failure.printable()); retrying\n")
-    }
+    guard retryWarningThrottle.withLock({ $0.admit() }) != nil else { return }
+    StandardStreams.error("warning: \(failure.printable()); retrying\n")
   }
 
   /// Returns the `status` field of a job.

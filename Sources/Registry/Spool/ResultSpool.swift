@@ -204,7 +204,7 @@ actor ResultSpool {
   }
 
   private func refuse(_ lease: WorkLease, _ reason: String) -> Bool {
-    guard let omitted = refusalLogThrottle.admit(at: MonotonicClock.now) else { return false }
+    guard let omitted = refusalLogThrottle.admit() else { return false }
     logger.warning(
       "cannot spool a call of a worker",
       metadata: ["job": "\(lease.job)", "reason": "\(reason)", "suppressed": "\(omitted)"])

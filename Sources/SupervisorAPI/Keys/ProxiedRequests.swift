@@ -1,3 +1,4 @@
+import EventLoop
 import Logging
 import Synchronization
 
@@ -7,9 +8,7 @@ import Synchronization
 final class ProxiedRequests: Sendable {
   private struct State {
     var count = 0
-    /// The rejections that went unlogged since the last log line.
-    var omitted = 0
-    var nextLogTime = ContinuousClock.now
+    var logThrottle = LogThrottle(interval: .seconds(60))
   }
 
   private let state = Mutex(State())
@@ -24,14 +23,7 @@ final class ProxiedRequests: Sendable {
   func refused(_ call: APICall, field: String) {
     let omitted: Int? = state.withLock { state in
       state.count += 1
-      let now = ContinuousClock.now
-      guard now >= state.nextLogTime else {
-        state.omitted += 1
-        return nil
-      }
-      defer { state.omitted = 0 }
-      state.nextLogTime = now + .seconds(60)
-      return state.omitted
+      return state.logThrottle.admit()
     }
     guard let omitted else { return }
     logger.warning(
