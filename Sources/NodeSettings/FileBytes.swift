@@ -1,7 +1,7 @@
 import Glibc
 import Terminal
 
-/// A file's contents and permissions. Uses only Glibc, because Foundation would cost startup time and memory.
+/// A file's contents and permissions.
 package struct FileBytes {
   /// The complete contents.
   package var bytes: [UInt8]

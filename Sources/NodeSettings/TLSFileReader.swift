@@ -33,6 +33,8 @@ struct TLSFileReader {
   private(set) var problems: [TLSFileProblem] = []
   /// The setting and file that each PEM part came from.
   private var sources: [InvalidPEM.Part: (setting: String, path: String)] = [:]
+  /// Why a file is not text. It is reported only if OpenSSL cannot read the file either.
+  private var textFailures: [InvalidPEM.Part: TextFile.Failure] = [:]
 
   init(section: String) { self.section = section }
 
@@ -45,8 +47,11 @@ struct TLSFileReader {
       if part == .key, let warning = file.permissionWarning(at: path) {
         warnings.append(TLSFileProblem(setting: setting, reason: warning))
       }
-      // Text before the `-----BEGIN` line may be in any encoding (RFC 7468, section 2), so OpenSSL judges the rest.
-      return (try? TextFile.decode(file.bytes)).map { Array($0.utf8) } ?? file.bytes
+      do throws(TextFile.Failure) { return Array(try TextFile.decode(file.bytes).utf8) } catch {
+        // Text before the `-----BEGIN` line may be in any encoding (RFC 7468, section 2), so OpenSSL judges the rest.
+        textFailures[part] = error
+        return file.bytes
+      }
     } catch {
       problems.append(
         TLSFileProblem(
@@ -75,7 +80,7 @@ struct TLSFileReader {
   /// Returns the result of `make`, or records its error and returns `nil`.
   mutating func recordingErrors<Value>(_ make: () throws(InvalidPEM) -> Value) -> Value? {
     do throws(InvalidPEM) { return try make() } catch {
-      reject(error.part, error.reason)
+      reject(error.part, error.reason + (textFailures[error.part].map { " (\($0.reason))" } ?? ""))
       return nil
     }
   }

@@ -1,41 +1,51 @@
-import ExactText
+import EventLoop
+private import FoundationEssentials
 
 /// Decodes text files as editors save them.
 package enum TextFile {
-  /// The bytes are not text.
+  /// The bytes could not be decoded.
   package struct Failure: Error, Hashable, Sendable {
+    package enum Cause: Sendable {
+      case invalidText, containsNUL
+      /// The machine failed, so nothing is known about the bytes.
+      case system
+    }
+
+    package let cause: Cause
     /// The line, the cause and the remedy.
     package let reason: String
   }
 
-  /// Decodes UTF-8 or UTF-16, and drops a byte order mark. Line endings stay as they are.
-  package static func decode(_ bytes: [UInt8]) throws(Failure) -> String {
-    // Without a byte order mark, UTF-16 shows by the zero half of its first character.
-    let hasZeroHalf = bytes.count >= 2 && (bytes[0] == 0) != (bytes[1] == 0)
-    guard hasZeroHalf || bytes.starts(with: [0xFF, 0xFE]) || bytes.starts(with: [0xFE, 0xFF]) else {
-      return try decode(bytes, as: UTF8.self, named: "UTF-8")
+  /// Decodes UTF-8, or UTF-16 with a byte order mark, and drops the mark. Line endings stay as they are.
+  /// - Parameter isNULSeparated: whether NUL separates items. Otherwise it is an error.
+  package static func decode(_ bytes: [UInt8], isNULSeparated: Bool = false) throws(Failure) -> String {
+    let text: String
+    do {
+      // The bytes may have come from a pipe, which Foundation cannot read.
+      let file = try MemoryFile(bytes)
+      defer { file.close() }
+      var encoding = String.Encoding.utf8
+      text = try String(contentsOfFile: "/proc/self/fd/\(file.descriptor)", usedEncoding: &encoding)
+    } catch let error as CocoaError where error.code == .fileReadCorruptFile {
+      throw firstFlaw(in: bytes, isNULSeparated: isNULSeparated)
+    } catch {
+      let detail = error is CocoaError ? "cannot read /proc/self/fd" : "\(error)"
+      throw Failure(cause: .system, reason: "cannot decode the text: \(detail)")
     }
-    let high = bytes[0] == 0xFE || bytes[0] == 0 ? 0 : 1
-    let units = stride(from: 0, to: bytes.count, by: 2).map { index -> UInt16 in
-      // A lone surrogate stands for an incomplete last unit.
-      guard index + 1 < bytes.count else { return 0xD800 }
-      return UInt16(bytes[index + high]) << 8 | UInt16(bytes[index + 1 - high])
-    }
-    return try decode(units, as: UTF16.self, named: "UTF-16")
+    guard isNULSeparated || !text.utf8.contains(0) else { throw firstFlaw(in: Array(text.utf8), isNULSeparated: false) }
+    return text
   }
 
-  private static func decode<Encoding: Unicode.Encoding>(
-    _ units: [Encoding.CodeUnit], as encoding: Encoding.Type, named name: String
-  ) throws(Failure) -> String {
-    var utf8: [UInt8] = []
-    let isInvalid = transcode(units.makeIterator(), from: encoding, to: UTF8.self, stoppingOnError: true) {
-      utf8.append($0)
+  /// Locates the first invalid sequence or misplaced NUL, since Foundation reports no position.
+  private static func firstFlaw(in bytes: [UInt8], isNULSeparated: Bool) -> Failure {
+    let (noun, separator): (String, UInt8) = isNULSeparated ? ("item", 0) : ("line", 0x0A)
+    let end = isNULSeparated ? bytes.count : bytes.firstIndex(of: 0) ?? bytes.count
+    var number = 1
+    let isInvalid = transcode(bytes[..<end].makeIterator(), from: UTF8.self, to: UTF8.self, stoppingOnError: true) {
+      if $0 == separator { number += 1 }
     }
-    if let end = utf8.firstIndex(of: 0) ?? (isInvalid ? utf8.count : nil) {
-      let line = utf8[..<end].count { $0 == UInt8(ascii: "\n") } + 1
-      let cause = end < utf8.count ? "contains a NUL character" : "is not valid \(name)"
-      throw Failure(reason: "line \(line) \(cause); save the file as UTF-8 text")
-    }
-    return String(decoding: utf8.dropFirst(utf8.beginsWithByteOrderMark ? 3 : 0), as: UTF8.self)
+    let flaw = isInvalid ? "is not valid UTF-8" : "contains a NUL character, like UTF-16 without a byte order mark"
+    return Failure(
+      cause: isInvalid ? .invalidText : .containsNUL, reason: "\(noun) \(number) \(flaw); save the file as UTF-8 text")
   }
 }

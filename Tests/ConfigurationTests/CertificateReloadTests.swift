@@ -40,6 +40,20 @@ struct CertificateReloadTests {
     return (loaded, problems.map { "\($0)" })
   }
 
+  @Test func `a certificate is read however it was saved`() throws {
+    let own = try authority.node("n1", names: ["n1"])
+    try use(own)
+    let latin1Preamble: [UInt8] = [0xE9, 0x0A] + own.certificate
+    // OpenSSL does not end a line at a lone CR.
+    for bytes in savedForms(of: String(decoding: own.certificate, as: UTF8.self)) + [latin1Preamble]
+    where bytes.contains(0x0A) {
+      try files.write(bytes, to: "n1.pem")
+      #expect(reload().problems == [])
+    }
+    try files.write(own.certificate.flatMap { [$0, 0] }, to: "n1.pem")
+    #expect(reload().problems.contains { $0.contains("UTF-16 without a byte order mark") })
+  }
+
   @Test("take a revocation, whatever is wrong with the node's own certificate or with the authorities")
   func revocation() throws {
     let bad = try authority.node("n2", names: ["n2"])

@@ -24,8 +24,9 @@ extension TemporaryDirectory {
 /// A text in each encoding and with each line ending that editors use.
 func savedForms(of text: String) -> [[UInt8]] {
   let windows = text.replacing("\n", with: "\r\n")
-  return [text, windows, "\u{FEFF}" + windows, text.replacing("\n", with: "\r")].flatMap { form -> [[UInt8]] in
-    let units: [[UInt8]] = form.utf16.map { [UInt8($0 >> 8), UInt8($0 & 0xFF)] }
-    return [Array(form.utf8), units.flatMap { $0 }, units.flatMap { [$0[1], $0[0]] }]
+  return [text, windows, text.replacing("\n", with: "\r")].flatMap { form -> [[UInt8]] in
+    let marked = "\u{FEFF}" + form
+    let units: [[UInt8]] = marked.utf16.map { [UInt8($0 >> 8), UInt8($0 & 0xFF)] }
+    return [Array(form.utf8), Array(marked.utf8), units.flatMap { $0 }, units.flatMap { [$0[1], $0[0]] }]
   }
 }

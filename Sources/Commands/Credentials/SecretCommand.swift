@@ -43,13 +43,7 @@ struct SecretSet: AsyncParsableCommand {
   @Flag(help: "Keep the final line ending of a file or pipe.") var keepNewline = false
 
   func run() async throws {
-    var bytes = try isatty(STDIN_FILENO) == 1 ? SecretPrompt.readLine() : readInput()
-    if bytes.beginsWithByteOrderMark { bytes.removeFirst(3) }
-    guard !bytes.isEmpty else { throw CommandFailure.usage("the value on standard input is empty") }
-    guard bytes.count <= StoredSecret.maximumValueBytes else { throw Self.tooLarge }
-    guard let value = String(validating: bytes, as: UTF8.self), !bytes.contains(0) else {
-      throw CommandFailure.usage("the value is not UTF-8 text without NUL", hints: ["encode it with base64"])
-    }
+    let value = try readValue()
     let node = try NodeConnection.open(client)
     let others = await node.lookUp("secret.list", ["runner": .string(runner)])?.elements ?? []
     try await client.perform(
@@ -67,16 +61,27 @@ struct SecretSet: AsyncParsableCommand {
 
   private static var tooLarge: CommandFailure { .usage("the value exceeds \(StoredSecret.maximumValueBytes) bytes") }
 
+  private func readValue() throws(CommandFailure) -> String {
+    let bytes = try isatty(STDIN_FILENO) == 1 ? SecretPrompt.readLine() : readInput()
+    var value: String
+    do throws(TextFile.Failure) { value = try TextFile.decode(bytes) } catch {
+      guard error.cause != .system else { throw .failed(error.reason) }
+      throw .usage("standard input: \(error.reason)", hints: ["encode a binary value with base64"])
+    }
+    if !keepNewline, value.last == "\n" || value.last == "\r\n" { value.removeLast() }
+    guard !value.isEmpty else { throw .usage("the value on standard input is empty") }
+    guard value.utf8.count <= StoredSecret.maximumValueBytes else { throw Self.tooLarge }
+    return value
+  }
+
   private func readInput() throws(CommandFailure) -> [UInt8] {
-    let bytes: [UInt8]
+    // Leaves room for UTF-16 with its byte order mark and CRLF.
+    let limit = 2 * (StoredSecret.maximumValueBytes + 3)
     do throws(FileBytes.Failure) {
-      // Leaves room for a byte order mark and CRLF.
-      bytes = try FileBytes.readAll(STDIN_FILENO, named: "standard input", limit: StoredSecret.maximumValueBytes + 5)
+      return try FileBytes.readAll(STDIN_FILENO, named: "standard input", limit: limit)
     } catch {
       throw error.code == EFBIG ? Self.tooLarge : .usage("cannot read standard input: \(error.reason)")
     }
-    guard !keepNewline, bytes.last == 0x0A else { return bytes }
-    return Array(bytes.dropLast(bytes.suffix(2) == [0x0D, 0x0A] ? 2 : 1))
   }
 }
 

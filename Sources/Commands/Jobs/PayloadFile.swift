@@ -18,7 +18,7 @@ enum PayloadFile {
     } catch {
       throw .usage("cannot read the payload from \(name): \(error.reason)")
     }
-    if executor == "shell" || executor == "python", let script = try? TextFile.decode(bytes) {
+    if executor == "shell" || executor == "python", let script = try decodedScript(bytes, named: name) {
       let clean = withUnixLineEndings(script)
       for warning in warnings(about: clean, isShell: executor == "shell") {
         StandardStreams.error("warning: \(name): \(warning)\n")
@@ -29,6 +29,15 @@ enum PayloadFile {
       throw .usage("the payload in \(name) is not UTF-8 text", hints: ["save it as UTF-8, or encode it with base64"])
     }
     return text
+  }
+
+  /// Returns `nil` for bytes that are not text, since a script may carry data with NUL in it.
+  private static func decodedScript(_ bytes: [UInt8], named name: String) throws(CommandFailure) -> String? {
+    do throws(TextFile.Failure) { return try TextFile.decode(bytes) } catch {
+      // No script begins with data.
+      if error.cause == .system || bytes.prefix(2).contains(0) { throw .usage("\(name): \(error.reason)") }
+      return nil
+    }
   }
 
   /// The first line decides: in a Unix script, a later CRLF is data, such as an HTTP request in a here-document.

@@ -82,11 +82,14 @@ struct ClusterJoin: AsyncParsableCommand {
       StandardStreams.error("Join token: ")
       text = readLine() ?? ""
     } else if token == "-" {
+      let bytes: [UInt8]
       do throws(FileBytes.Failure) {
-        let bytes = try FileBytes.readAll(STDIN_FILENO, named: "standard input", limit: 1 << 16)
-        text = (try? TextFile.decode(bytes)) ?? String(decoding: bytes, as: UTF8.self)
+        bytes = try FileBytes.readAll(STDIN_FILENO, named: "standard input", limit: 1 << 16)
       } catch {
         throw .usage("cannot read the join token: \(error.path) \(error.reason)")
+      }
+      do throws(TextFile.Failure) { text = try TextFile.decode(bytes) } catch {
+        throw .usage("cannot read the join token: \(error.reason)")
       }
     }
     // Terminals and mail programs wrap long lines.

@@ -249,8 +249,9 @@ def test_items_that_end_with_nul(node):
         assert "pass --null" in each_line(node, content).stderr
     assert each_line(node, b".\0a\nb\0 \0", "--null").stdout == "1[.]2[a\nb]3[ ]"
     assert "omit --null" in each_line(node, b"a\nb\n", "--null").stderr
-    for encoding in ["utf-16", "utf-16-be"]:
-        assert each_line(node, "a\r\n\r\né".encode(encoding)).stdout == "1[a]3[é]"
+    assert each_line(node, "a\0é".encode("utf-16"), "--null").stdout == "1[a]2[é]"
+    for encoding in ["utf-16-le", "utf-16-be"]:
+        assert each_line(node, "\ufeffa\r\n\r\né".encode(encoding)).stdout == "1[a]3[é]"
 
 
 def test_an_empty_list(node):
@@ -261,8 +262,9 @@ def test_an_empty_list(node):
 
 
 def test_a_list_is_refused_at_the_first_line_over_a_limit(node):
-    assert "line 100001 exceeds the limit" in each_line(node, b"a\n" * 100_001 + b"\xff").stderr
-    assert "line 2 is longer" in each_line(node, b"a\n" + b"b" * 140_000 + b"\xff").stderr
+    assert "line 100001 exceeds the limit" in each_line(node, b"a\n" * 100_001 + b"b" * 140_000).stderr
+    assert "line 2 is longer" in each_line(node, b"a\n" + b"b" * 140_000 + b"\na" * 100_001).stderr
+    assert "exceeds the limit of 64 MiB" in run(node, "--each-line", "/dev/zero", "true", check=False).stderr
 
 
 class Steps:
