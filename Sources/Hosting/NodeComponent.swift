@@ -3,7 +3,7 @@ import Logging
 
 /// The bottom layer of a node, on which ownership, placement and routing are built.
 package final class NodeServices: Sendable {
-  let local: LocalNode
+  package let local: LocalNode
   let view: ClusterView
   package let peers: Peers
   let reconciliation: ReconciliationSchedule

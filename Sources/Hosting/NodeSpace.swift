@@ -60,8 +60,6 @@ package final class VolumeGauge: Sendable {
   }
 }
 
-extension NodeComponent {
-  package func ownSpace() async -> NodeSpace {
-    NodeSpace(node: node, store: await services.store.space(), volume: services.disk.volume)
-  }
+extension NodeServices {
+  package func ownSpace() async -> NodeSpace { NodeSpace(node: node, store: await store.space(), volume: disk.volume) }
 }

@@ -169,7 +169,7 @@ package actor Node {
       let registry = try await startRegistry(store, records, processes, executors, system)
       if afterMove != nil { await registry.keepImportedOwners(for: AfterMove.reservation) }
       let disk = if case .sqlite(let path) = configuration.store { path } else { configuration.dataDirectory }
-      await registry.survey.watchSpace(at: disk, maximumBytes: configuration.retention.maximumBytes)
+      await registry.space.start(at: disk, maximumBytes: configuration.retention.maximumBytes)
       if store.embedded != nil, let slash = disk.lastIndex(of: "/") {
         await registry.problemChecks.watchDisk(of: String(disk[...slash]))
       }
@@ -384,7 +384,7 @@ package actor Node {
         let notices = [
           await registry.gate.summary, await store.clockNotice(), await registry.membership.remark,
           await self?.certificateNotice(), registry.overrides.isHeld ? RestoreHold.notice : nil,
-          registry.moves.isPaused ? ClusterMove.notice : nil,
+          registry.moves.isPaused ? NodeLifecycle.moveNotice : nil,
         ].compactMap(\.self)
         return notices.isEmpty ? nil : notices.joined(separator: "; ")
       })

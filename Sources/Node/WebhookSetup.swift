@@ -64,7 +64,7 @@ struct WebhookSetup: Sendable {
       throw .failed("webhooks need libcurl: \(error.reason)", hints: ["install the Debian package libcurl4"])
     }
     await webhooks.follow(vault.webhookChanges, wanted: source)
-    await registry.providers.provideWebhooks {
+    await registry.webhookRelay.report {
       await webhooks.catchUp()
       return await webhooks.statuses
     }

@@ -82,18 +82,18 @@ package actor ClusterExport: NodeActor {
   package nonisolated let services: NodeServices
   private nonisolated let router: Router
   private nonisolated let routing: any JobRouting
-  private nonisolated let providers: NodeProviders
+  private nonisolated let handlers: TransferHandlers
 
-  init(_ services: NodeServices, _ router: Router, _ routing: any JobRouting, _ providers: NodeProviders) {
+  init(_ services: NodeServices, _ router: Router, _ routing: any JobRouting, _ handlers: TransferHandlers) {
     self.services = services
     self.router = router
     self.routing = routing
-    self.providers = providers
+    self.handlers = handlers
   }
 
   /// Installs the handler of this node's export calls.
   package func provideExports(by handler: @escaping ExportCall.Handler) async {
-    await providers.provideExports(by: handler)
+    await handlers.provideExports(by: handler)
   }
 
   /// The nodes whose stores together hold all data, sorted by name.

@@ -6,7 +6,6 @@ package actor JobLists: NodeActor {
   package nonisolated let services: NodeServices
   nonisolated let router: Router
   nonisolated let routing: any JobRouting
-  package typealias Page = RunnerRegistry.Page
 
   init(_ services: NodeServices, _ router: Router, _ routing: any JobRouting) {
     self.services = services
@@ -18,10 +17,10 @@ package actor JobLists: NodeActor {
   /// - Parameter nodes: the nodes to query, all of which must respond, so that later pages cover the same nodes as the
   ///   first. `nil` accepts whichever nodes respond.
   /// - Throws: `nodeNotReached` if one of `nodes` is unreachable.
-  package func query(_ query: JobQuery, of nodes: [NodeName]? = nil) async throws(SupervisorError) -> Page {
+  package func query(_ query: JobQuery, of nodes: [NodeName]? = nil) async throws(SupervisorError) -> JobListPage {
     if routing.storeHasAllJobs {
       let page = try await router.ask(node, "jobs") { try await $0.call(Calls.query, query) }
-      return Page(
+      return JobListPage(
         jobs: page.jobs, unreachable: [], nodes: [node], positions: .ofStore(page.positions, end: page.positions.last),
         isLast: page.isLast)
     }
@@ -76,7 +75,7 @@ package actor JobLists: NodeActor {
   private static func merge(
     _ pages: [NodeName: JobPage], _ query: JobQuery, from start: JobListCursor, nodes: [NodeName],
     unreachable: [NodeName]
-  ) -> Page {
+  ) -> JobListPage {
     var position = start
     var positions: [JobListCursor] = []
     var indices = pages.mapValues { _ in 0 }
@@ -107,7 +106,7 @@ package actor JobLists: NodeActor {
       }
       if isAtEnd, !page.isLast { break }
     }
-    return Page(
+    return JobListPage(
       jobs: jobs, unreachable: unreachable, nodes: nodes, positions: .ofCluster(positions, end: position),
       isLast: pages.allSatisfy { $0.value.isLast && indices[$0.key] == $0.value.jobs.count })
   }

@@ -31,7 +31,7 @@ package struct JobSearch: Sendable {
   }
 
   /// Returns the next matches. The page may be empty although more follow.
-  package func page(_ query: JobQuery, from lists: JobLists) async throws(SupervisorError) -> RunnerRegistry.Page {
+  package func page(_ query: JobQuery, from lists: JobLists) async throws(SupervisorError) -> JobListPage {
     var wide = query
     // No index serves `minimumAttempts`, so the store could read any number of jobs to apply it.
     (wide.limit, wide.minimumAttempts) = (Self.pageJobs, nil)
@@ -44,8 +44,8 @@ package struct JobSearch: Sendable {
     return filter(page, limit: query.limit) { found.contains($0.job.id) }
   }
 
-  private func filter(_ page: RunnerRegistry.Page, limit: Int, where isMatch: (JobRecord) -> Bool)
-    -> RunnerRegistry.Page
+  private func filter(_ page: JobListPage, limit: Int, where isMatch: (JobRecord) -> Bool)
+    -> JobListPage
   {
     var groups: Set<ExactText> = []
     return page.keeping(limit) { record in

@@ -87,18 +87,6 @@ package actor RunnerControl: NodeActor {
     }
   }
 
-  /// Moves a runner, with all others of its queue, to another node, without losing or repeating a job.
-  package func move(_ name: RunnerName, to target: NodeName) async throws(SupervisorError) {
-    try services.lifecycle.requireOpen()
-    guard let claim = view.claim(of: name) else { throw .runnerNotFound(name) }
-    try view.requirePresent(target)
-    // Keep the target from passing the queue on to a member that joins. An unreachable one fails the move below.
-    try? await router.ask(target, within: .seconds(2), "runner \(name)") {
-      try await $0.call(Calls.pin, claim.queueName)
-    }
-    try await askOwner(of: name, within: nil) { try await $0.call(Calls.move, (claim.queueName, to: target)) }
-  }
-
   /// Fetches a runner's status from its owner. The counts include jobs that ended on other nodes.
   package func status(_ name: RunnerName) async throws(SupervisorError) -> RunnerStatus {
     let status = try await askOwner(of: name) { try await $0.call(Calls.status, name) }

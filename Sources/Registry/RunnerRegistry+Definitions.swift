@@ -99,7 +99,7 @@ extension RunnerRegistry: CatalogHost {
   }
 
   /// The names of the webhooks that any reachable member serves. Each first applies the changes that it knows of.
-  package func webhookNames() async -> Set<String> { Set(await survey.webhooks().webhooks.map(\.name)) }
+  package func webhookNames() async -> Set<String> { Set(await webhookRelay.statuses().webhooks.map(\.name)) }
 
   /// Whether this node remembers that the runner was removed, and knows no newer one of its name.
   package nonisolated func wasRemoved(_ name: RunnerName) -> Bool { !runners.isKnown(name) && view.isRemoved(name) }

@@ -19,7 +19,9 @@ public actor RunnerRegistry {
   private nonisolated let healthRouting: HealthRouting
   nonisolated let faultReports: FaultReports
   nonisolated let maintenance: NodeMaintenance
-  package nonisolated let providers: NodeProviders
+  package nonisolated let webhookRelay: WebhookRelay
+  package nonisolated let space: SpaceKeeper
+  nonisolated let localLeases: LocalLeases
   package nonisolated let localJobs: LocalJobs
   nonisolated let clusterWork: ClusterWork
   nonisolated let clusterWorker: ClusterWorker
@@ -89,25 +91,31 @@ public actor RunnerRegistry {
       logger: context.logger)
     clusterWork = ClusterWork(
       offers, holders, execution: context.execution, local: local, view: view, events: context.events)
-    let jobs = LocalJobs(services, ownership, admission: admission, offers: offers)
+    let jobs = LocalJobs(services, ownership, admission: admission, reasons: WaitReasons(services, offers: offers))
+    localLeases = LocalLeases(services, ownership, jobs)
     localJobs = jobs
     hosting = RunnerHosting(services, ownership)
     placement = PlacementLoop(services, ownership, hosting)
-    healthRouting = HealthRouting(services, hosting, offers, jobs)
+    healthRouting = HealthRouting(services, hosting, offers, localLeases)
     faultReports = FaultReports(services)
     let spool = ResultSpool(tasks: context.tasks, on: context.loop, logger: context.logger)
     maintenance = NodeMaintenance(services, hosting, spool, transfers: transfers)
-    providers = NodeProviders(on: context.loop)
+    space = SpaceKeeper(services: services)
+    let (handlers, webhooks) = (TransferHandlers(on: context.loop), LocalWebhooks(on: context.loop))
     restarts = ClusterRestarts(services)
     var calls = CallTable()
     restarts.serve(in: &calls)
     services.serviceKeeper.serve(in: &calls)
     placement.serve(in: &calls, hosting, faultReports)
     calls.serveOwnership(transfers: transfers, leases: leases)
-    jobs.serveJobs(in: &calls, maintenance)
+    jobs.serveJobs(in: &calls)
     jobs.serveFiles(in: &calls)
-    jobs.serveWork(in: &calls, clusterWork)
-    calls.serveNode(jobs, clusterWork, maintenance, providers)
+    localLeases.serve(in: &calls, clusterWork)
+    clusterWork.serve(in: &calls)
+    maintenance.serve(in: &calls, jobs)
+    handlers.serve(in: &calls)
+    webhooks.serve(in: &calls)
+    services.serveFigures(in: &calls)
     let deployments = DeploymentRecords(services)
     let code = CodeKeeper(services)
     calls.serveReleases(deployments, code)
@@ -127,17 +135,19 @@ public actor RunnerRegistry {
     self.jobs = JobControl(services, router, routing, runControl, submissions)
     eventLogs = EventLogs(services, router, routing)
     self.leases = WorkerLeases(
-      HolderCalls(services: services, router: router, routing: routing, files: files), localJobs, spool)
-    exports = ClusterExport(services, router, routing, providers)
-    moves = ClusterMove(services, router, ownership, maintenance, providers)
-    operations = ClusterMaintenance(services, router, routing, hosting, maintenance, membership, runners)
+      HolderCalls(services: services, router: router, routing: routing, files: files), localLeases, spool)
+    exports = ClusterExport(services, router, routing, handlers)
+    moves = ClusterMove(services, router, ownership, maintenance, handlers)
+    operations = ClusterMaintenance(services, router, routing, hosting, maintenance, membership)
+    webhookRelay = WebhookRelay(router: router, own: webhooks)
     survey = ClusterSurvey(services, router, clusterWork)
     self.services = ServiceControl(services, router)
     clusterWorker = ClusterWorker(
       local, view: view, peers: peers, routing: routing, lifecycle: context.lifecycle, on: context.loop)
     releases = ReleaseControl(services, router, deployments, code, clusterWorker, submissions, self.jobs)
     problemChecks = ProblemChecks(
-      services, router, hosting, localJobs, membership, context.schedules, clusterWorker, spool)
+      services, router, hosting, UnservedQueues(services, jobs.reasons, localLeases), membership, context.schedules,
+      clusterWorker, spool)
     workKeeper = WorkKeeper(services, clusterWork, clusterWorker)
   }
 

@@ -6,13 +6,13 @@ import JobFiles
 package actor WorkerLeases: NodeActor {
   package nonisolated let services: NodeServices
   private nonisolated let router: Router
-  private nonisolated let localJobs: LocalJobs
+  private nonisolated let localLeases: LocalLeases
   private nonisolated let holder: HolderCalls
   nonisolated let spool: ResultSpool
 
-  init(_ holder: HolderCalls, _ localJobs: LocalJobs, _ spool: ResultSpool) {
+  init(_ holder: HolderCalls, _ localLeases: LocalLeases, _ spool: ResultSpool) {
     (services, router) = (holder.services, holder.router)
-    (self.holder, self.localJobs, self.spool) = (holder, localJobs, spool)
+    (self.holder, self.localLeases, self.spool) = (holder, localLeases, spool)
   }
 
   /// The bytes that this node keeps of each of a job's output streams.
@@ -52,7 +52,7 @@ package actor WorkerLeases: NodeActor {
     let start = ContinuousClock.now
     var asked = request
     if try router.owner(of: request.runner) == router.node {
-      do { return try await localJobs.fetch(request, until: hangUp) } catch {
+      do { return try await localLeases.fetch(request, until: hangUp) } catch {
         guard error.awaitsOwner(of: request.runner) else { throw error }
       }
     } else {
@@ -137,7 +137,7 @@ package actor WorkerLeases: NodeActor {
       try await holder.end(lease, with: report)
       return await next()
     }
-    do { return try await localJobs.finish(lease, report, fetching: next) } catch .store(.notFound) {
+    do { return try await localLeases.finish(lease, report, fetching: next) } catch .store(.notFound) {
       throw .leaseOver(lease.job)
     }
   }

@@ -84,3 +84,8 @@ package final class NodeLifecycle: Sendable {
 
   package func refuseIfStopping() throws(SupervisorError) { if phase == .stopping { throw .stopping } }
 }
+
+extension NodeLifecycle {
+  /// Explains `isPausedForMove` to an operator.
+  package static let moveNotice = "no job starts while `hero-supervisor store move` waits for the running ones"
+}

@@ -105,13 +105,15 @@ actor LateRuns {
     let isLate = now - since > schedule.lateAfterSeconds
     guard isLate || (schedule.next(after: since) ?? .max) <= now else { return nil }
     let needs = Backlog.Needs(record.job)
-    if let obstacle = await jobs.obstacle(to: needs, at: runner) {
+    if let obstacle = await jobs.reasons.obstacle(to: needs, at: runner) {
       // A corrected schedule leaves that run as it is, and later ones wait behind it.
       let mustStop = MessageText.isUnplaceable(obstacle.cause) && schedule.overlap != .replace
       return "a run cannot start: \(obstacle.cause)" + (mustStop ? "; end it with `job stop \(record.job.id)`" : "")
     }
     guard isLate else { return nil }
-    if watch.lateness == nil { watch.lateness = await jobs.reasonForWaiting(record, besides: schedule.limitKey) }
+    if watch.lateness == nil {
+      watch.lateness = await jobs.reasons.reasonForWaiting(record, besides: schedule.limitKey)
+    }
     return watch.lateness.map { "a run has waited for over \(schedule.lateAfterSeconds) s: \($0)" }
   }
 

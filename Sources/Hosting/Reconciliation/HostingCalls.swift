@@ -32,6 +32,8 @@ extension Calls {
     "$s10Supervisor04NodeA0C10noteFaults_2ofySay7Cluster9PathFaultVG_AA0B4NameVtYaKFTE")
   /// Tells a node that shuts down from one that is only drained, which gossip does not.
   package static let isStopping = Call<Void, Bool>("node.stopping")
+  /// The problems that this node reports. `Health` serves it.
+  package static let openProblems = Call<Void, [OpenProblem]>("node.problems")
   /// Checks this node's health now, and returns once a change is published.
   static let checkHealth = Call<Void, Void>("node.checkHealth")
   package static let status = Call<RunnerName, RunnerStatus>(

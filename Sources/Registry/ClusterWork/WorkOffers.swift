@@ -4,7 +4,7 @@ import EventLoop
 /// that they then order.
 ///
 /// An offer reserves neither a job nor a slot, so a node can wait at any number of owners.
-actor WorkOffers {
+actor WorkOffers: ExecutingNodes {
   private nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   private let local: LocalNode
@@ -127,7 +127,6 @@ actor WorkOffers {
     scheduleReview()
   }
 
-  /// Returns the peers that have the labels, the resources and the executor for a job.
   func nodes(for job: Backlog.Needs, of runner: Runner) -> [NodeName] {
     nodes.filter { matches($1, runner) && workNode($1, for: runner.name).suits(job) }.map(\.key)
   }
@@ -224,7 +223,6 @@ actor WorkOffers {
     }
   }
 
-  /// Returns the node that could run a job, and lacks the least of its size.
   func closestSite(for job: Backlog.Needs, size: ResourceAmounts, of runner: Runner) -> WorkSite? {
     reservableNodes(for: runner.name).filter { $0.node.suits(job) && size.fits(in: $0.room.attainable) }
       .min { $0.room.shortfall(for: size) < $1.room.shortfall(for: size) }?.node.site

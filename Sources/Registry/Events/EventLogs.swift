@@ -7,7 +7,6 @@ package actor EventLogs: NodeActor {
   package nonisolated let services: NodeServices
   private nonisolated let router: Router
   private nonisolated let routing: any JobRouting
-  package typealias EventPage = RunnerRegistry.EventPage
   /// The long polls for events, shared among the callers that wait for the same ones.
   nonisolated let watches: EventWatches
 

@@ -58,7 +58,7 @@ public actor JobFeed {
   }
 
   private enum PollResult: Sendable {
-    case events(RunnerRegistry.EventPage)
+    case events(EventPage)
     case output(OutputPart)
     case failed(SupervisorError)
   }

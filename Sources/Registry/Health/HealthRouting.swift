@@ -8,7 +8,7 @@ actor HealthRouting: NodeActor, SiteDirectory {
   nonisolated let services: NodeServices
   nonisolated let hosting: RunnerHosting
   private nonisolated let offers: WorkOffers
-  private nonisolated let jobs: LocalJobs
+  private nonisolated let leases: LocalLeases
   var moving: Set<QueueName> = []
   var isSeekingRoom = false
   /// Since when this node's own store has refused work for lack of space.
@@ -17,11 +17,11 @@ actor HealthRouting: NodeActor, SiteDirectory {
   /// Retention or the end of a job may free space, so queues do not leave immediately.
   private static let fullDiskPatience = Duration.seconds(3)
 
-  init(_ services: NodeServices, _ hosting: RunnerHosting, _ offers: WorkOffers, _ jobs: LocalJobs) {
+  init(_ services: NodeServices, _ hosting: RunnerHosting, _ offers: WorkOffers, _ leases: LocalLeases) {
     self.services = services
     self.hosting = hosting
     self.offers = offers
-    self.jobs = jobs
+    self.leases = leases
   }
 
   private nonisolated var ownHealth: NodeHealth { hosting.health.assumeIsolated { $0.own } }
@@ -85,7 +85,7 @@ actor HealthRouting: NodeActor, SiteDirectory {
   private nonisolated func workers(for work: WorkKind, of runner: Runner) -> [WorkerName] {
     guard runner.workers == .remote || runner.workers == .both else { return [] }
     let busy = runner.assumeIsolated { Set($0.running.values.compactMap { $0.lease?.lease.worker }) }
-    return jobs.assumeIsolated { $0.workerContacts.workers(for: work, busy: busy, at: .now) }
+    return leases.assumeIsolated { $0.workerContacts.workers(for: work, busy: busy, at: .now) }
   }
 
   private nonisolated func fits(_ name: NodeName, _ runner: Runner) -> Bool {
@@ -181,7 +181,7 @@ actor HealthRouting: NodeActor, SiteDirectory {
   }
 
   private func staysFull() async -> Bool {
-    guard case .embedded = services.store.kind, await jobs.ownSpace().store.isFull else {
+    guard case .embedded = services.store.kind, await services.ownSpace().store.isFull else {
       fullSince = nil
       return false
     }

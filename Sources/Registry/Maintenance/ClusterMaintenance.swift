@@ -35,11 +35,10 @@ package actor ClusterMaintenance: NodeActor {
   private nonisolated let hosting: RunnerHosting
   private nonisolated let maintenance: NodeMaintenance
   private nonisolated let membership: Membership
-  private nonisolated let runners: RunnerControl
 
   init(
     _ services: NodeServices, _ router: Router, _ routing: any JobRouting, _ hosting: RunnerHosting,
-    _ maintenance: NodeMaintenance, _ membership: Membership, _ runners: RunnerControl
+    _ maintenance: NodeMaintenance, _ membership: Membership
   ) {
     self.services = services
     self.router = router
@@ -47,7 +46,22 @@ package actor ClusterMaintenance: NodeActor {
     self.hosting = hosting
     self.maintenance = maintenance
     self.membership = membership
-    self.runners = runners
+  }
+
+  /// Moves a runner, with all others of its queue, to another node, without losing or repeating a job.
+  package func move(_ name: RunnerName, to target: NodeName) async throws(SupervisorError) {
+    try services.lifecycle.requireOpen()
+    guard let claim = view.claim(of: name) else { throw .runnerNotFound(name) }
+    try view.requirePresent(target)
+    // Keep the target from passing the queue on to a member that joins. An unreachable one fails the move below.
+    try? await router.ask(target, within: .seconds(2), "runner \(name)") {
+      try await $0.call(Calls.pin, claim.queueName)
+    }
+    do throws(SupervisorError) {
+      try await router.askOwner(of: name, within: nil) { try await $0.call(Calls.move, (claim.queueName, to: target)) }
+    } catch {
+      throw router.forClient(error)
+    }
   }
 
   /// - Parameter stopNode: shuts the node down for good, without waiting for that.
@@ -142,7 +156,7 @@ package actor ClusterMaintenance: NodeActor {
     let moves = ownership.spread.moves
     let followers = await services.serviceKeeper.followers(of: Dictionary(moves.map { ($0.queue, $0.to) }) { $1 })
     let errors = await failures(of: moves, atOnce: 16) { (move) async throws(SupervisorError) in
-      if !isDryRun { try await self.runners.move(names[move.queue]!, to: move.to) }
+      if !isDryRun { try await self.move(names[move.queue]!, to: move.to) }
     }
     return zip(moves, errors).map {
       QueueMove(queue: $0.queue, from: $0.from, to: $0.to, services: followers[$0.queue] ?? [], error: $1)

@@ -3,29 +3,26 @@ import Gossip
 
 /// What a move to PostgreSQL needs of the running cluster. The move itself is made outside of this target.
 package actor ClusterMove: NodeActor {
-  /// Explains the pause to an operator.
-  package static let notice = "no job starts while `hero-supervisor store move` waits for the running ones"
-
   package nonisolated let services: NodeServices
   private nonisolated let router: Router
   private nonisolated let ownership: any RunnerOwnership
   private nonisolated let maintenance: NodeMaintenance
-  private nonisolated let providers: NodeProviders
+  private nonisolated let handlers: TransferHandlers
 
   init(
     _ services: NodeServices, _ router: Router, _ ownership: any RunnerOwnership, _ maintenance: NodeMaintenance,
-    _ providers: NodeProviders
+    _ handlers: TransferHandlers
   ) {
     self.services = services
     self.router = router
     self.ownership = ownership
     self.maintenance = maintenance
-    self.providers = providers
+    self.handlers = handlers
   }
 
   /// Installs the handler of this node's steps.
   package func provideMoves(by handler: @escaping MoveCall.Handler, trials: @escaping MoveTrial.Handler) async {
-    await providers.provideMoves(by: handler, trials: trials)
+    await handlers.provideMoves(by: handler, trials: trials)
   }
 
   package func requireOpen() throws(SupervisorError) { try services.lifecycle.requireOpen() }

@@ -6,19 +6,14 @@ package actor LocalJobs: NodeActor {
   nonisolated let ownership: any RunnerOwnership
   /// `nil` unless other nodes have stores of their own.
   nonisolated let admission: ClusterAdmission?
-  /// Knows which peers could execute a waiting job.
-  let offers: WorkOffers?
-  nonisolated let shortfalls: Shortfalls
+  package nonisolated let reasons: WaitReasons
   package nonisolated let survey: JobSurvey
-  var workerContacts = WorkerContacts()
   nonisolated var tail: EventLogTail { local.tail }
 
   init(
-    _ services: NodeServices, _ ownership: any RunnerOwnership, admission: ClusterAdmission? = nil,
-    offers: WorkOffers? = nil
+    _ services: NodeServices, _ ownership: any RunnerOwnership, admission: ClusterAdmission?, reasons: WaitReasons
   ) {
-    self.offers = offers
-    shortfalls = Shortfalls(services)
+    self.reasons = reasons
     survey = JobSurvey(services)
     self.services = services
     self.ownership = ownership
@@ -138,6 +133,14 @@ package actor LocalJobs: NodeActor {
     case .retry: try await retry(record.job)
     case .delete: try await delete(record)
     }
+  }
+
+  func details(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> JobDetails {
+    let record = try await record(id)
+    try scope.check(record.job)
+    let history = try await mappingStoreErrors(await services.store.history(id))
+    return JobDetails(
+      record: record, history: history, node: services.node, waiting: await reasons.reasonForWaiting(record, in: scope))
   }
 
   func summary(_ id: JobID) async throws(SupervisorError) -> JobSummary { JobSummary(try await record(id)) }

@@ -73,14 +73,6 @@ package actor ClusterSurvey: NodeActor {
   /// This node's slots.
   package var slotUsage: SlotUsage { clusterWork.slotUsage }
 
-  /// The webhooks of all nodes, sorted by name and node.
-  /// - Returns: the statuses, and the nodes that did not respond.
-  package func webhooks() async -> (webhooks: [WebhookStatus], unreachable: [NodeName]) {
-    let answers = await router.askMembers { try await $0.call(Calls.webhooks) }
-    let webhooks = answers.values.joined().sorted { ($0.name, $0.node) < ($1.name, $1.node) }
-    return (webhooks, answers.unreachable)
-  }
-
   /// Returns the earliest creation time among the head jobs of this node's queues; `nil` if no job waits.
   /// Paused queues do not count.
   package func oldestQueuedJob() async -> Timestamp? {
@@ -121,22 +113,8 @@ package actor ClusterSurvey: NodeActor {
     return (Array(minutes.dropFirst(min(leadingIdleMinutes, minutes.count - 1))), answers.unreachable)
   }
 
-  /// Measures the file system of `path`, and keeps the store's live data within `maximumBytes`, until the node stops.
-  /// It also makes the retention of an embedded store spare what the peers need.
-  package func watchSpace(at path: String, maximumBytes: Int?) async {
-    let services = services
-    services.tasks.start {
-      await services.loop.repeating(every: .seconds(1), first: .zero) {
-        try? await services.loop.blocking { services.disk.measure(path) }
-      }
-    }
-    await services.store.asEmbedded?.spareJobs(neededBy: PeerNeeds(services))
-    let retention = SizeRetention(services: services, store: services.store, limit: maximumBytes)
-    services.tasks.start { await retention.run() }
-  }
-
   /// This node's space. It does not wait for I/O.
-  package func space() async -> NodeSpace { await ownSpace() }
+  package func space() async -> NodeSpace { await services.ownSpace() }
 
   /// Returns the space of the members that report it in time, sorted by name.
   package func spaces() async -> [NodeSpace] {

@@ -80,7 +80,7 @@ struct WorkerContacts {
   }
 }
 
-extension LocalJobs {
+extension LocalLeases {
   /// - Parameter runners: `nil` for all.
   func workers(of runners: [RunnerName]?) async -> [WorkerStatus] {
     let visible = runners.map { Set($0) }

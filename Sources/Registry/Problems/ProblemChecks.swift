@@ -8,7 +8,7 @@ package actor ProblemChecks: NodeActor {
   package nonisolated let services: NodeServices
   private nonisolated let router: Router
   private nonisolated let hosting: RunnerHosting
-  private nonisolated let localJobs: LocalJobs
+  private nonisolated let queues: UnservedQueues
   private nonisolated let membership: Membership
   private nonisolated let schedules: ScheduleDirectory
   private nonisolated let worker: ClusterWorker
@@ -24,7 +24,7 @@ package actor ProblemChecks: NodeActor {
   private static let runnersPerCheck = 100
 
   init(
-    _ services: NodeServices, _ router: Router, _ hosting: RunnerHosting, _ localJobs: LocalJobs,
+    _ services: NodeServices, _ router: Router, _ hosting: RunnerHosting, _ queues: UnservedQueues,
     _ membership: Membership, _ schedules: ScheduleDirectory, _ worker: ClusterWorker, _ spool: ResultSpool
   ) {
     (self.worker, self.spool) = (worker, spool)
@@ -34,7 +34,7 @@ package actor ProblemChecks: NodeActor {
     self.services = services
     self.router = router
     self.hosting = hosting
-    self.localJobs = localJobs
+    self.queues = queues
     self.membership = membership
     self.schedules = schedules
   }
@@ -71,8 +71,8 @@ package actor ProblemChecks: NodeActor {
     var findings = await others + unservedQueues(announced: subjects[.queueUnserved] ?? []) + common
     findings += await services.serviceKeeper.problems(announced: subjects)
     findings += database + local.leaseLosses.withLock { $0.problems(at: .now) }
-    findings += await localJobs.missingDependencies() + runProblems + schedules.problemsOfRuns
-    findings += await stuckJobs.problems() + localJobs.starvingJobs(among: busyRunners)
+    findings += await local.missingDependencies() + runProblems + schedules.problemsOfRuns
+    findings += await stuckJobs.problems() + queues.starvingJobs(among: busyRunners)
     findings += await unavailableRunners.problems(isDatabaseDown: !database.isEmpty)
     findings += await stoppedRunners.problems(announced: subjects[.runnerStopped] ?? [])
     if !database.isEmpty { services.loop.taskFailures.excuseRecent() }
@@ -113,11 +113,11 @@ package actor ProblemChecks: NodeActor {
   private func unservedQueues(announced: Set<String>) async -> [Problem] {
     checksUntilSearch -= 1
     if checksUntilSearch < 0 {
-      let (names, total) = await localJobs.runnersWithReadyJobs()
+      let (names, total) = await queues.runnersWithReadyJobs()
       (busyRunners, checksUntilSearch) = (names, total / Self.runnersPerCheck)
     }
     let known = announced.union(ownProblems.map(\.problem).subjectsByKind[.queueUnserved] ?? [])
-    return await localJobs.unservedQueues(among: busyRunners, known: known) { [busyRunners] in
+    return await queues.unservedQueues(among: busyRunners, known: known) { [busyRunners] in
       await self.servedElsewhere(among: busyRunners)
     }
   }
@@ -186,7 +186,9 @@ package actor ProblemChecks: NodeActor {
 
   package func watchDisk(of directory: String) async { await hosting.health.watchDisk(of: directory) }
 
-  package func spaceProblems() async -> [Problem] { await ownSpace().problems(isShared: local.store.asShared != nil) }
+  package func spaceProblems() async -> [Problem] {
+    await services.ownSpace().problems(isShared: local.store.asShared != nil)
+  }
 
   /// This node's own faults, and the nodes and workers that fail the jobs of its queues.
   package var healthProblems: [Problem] {

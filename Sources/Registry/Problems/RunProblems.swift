@@ -37,29 +37,21 @@ extension RunNote {
     }
   }
 
-  /// Why a job that the note withholds is waiting.
-  var reasonForWaiting: String {
-    switch state {
-    case .stopped: "its run was stopped"
-    case .lost, .forgotten: "a later run of its schedule began while a node was down"
-    case .waiting, .outOfOrder: "its run waits for its turn in a schedule"
-    }
-  }
 }
 
-extension LocalJobs {
+extension LocalNode {
   /// A dependency may be submitted after its dependents, so a missing one is no problem at first.
   private static let missingDependencySeconds = TestDelays.capped(900)
 
   /// Finds the runners of this node with jobs that have long waited for a job which exists nowhere.
   func missingDependencies() async -> [Problem] {
-    let waits = await local.dependencies.waitsForMissingJobs(longerThan: .seconds(Self.missingDependencySeconds))
+    let waits = await dependencies.waitsForMissingJobs(longerThan: .seconds(Self.missingDependencySeconds))
     var problems: [Problem] = []
     for (runner, waits) in Dictionary(grouping: waits, by: \.dependent.runner) {
       var missing = Dictionary(waits.map { ($0.dependent.id, $0.missing) }, uniquingKeysWith: min)
         .sorted { $0.key < $1.key }[...]
       // A failover may have lost the waiting job too, which then could not even be stopped.
-      while let id = missing.first?.key, await local.runners[runner]?.queue.withdrawIfLost(id) == true {
+      while let id = missing.first?.key, await runners[runner]?.queue.withdrawIfLost(id) == true {
         missing.removeFirst()
       }
       guard let first = missing.popFirst() else { continue }

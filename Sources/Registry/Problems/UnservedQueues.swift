@@ -1,4 +1,15 @@
-extension LocalJobs {
+import EventLoop
+
+/// Finds the queues of this node whose ready jobs cannot start.
+actor UnservedQueues: NodeActor {
+  nonisolated let services: NodeServices
+  private let reasons: WaitReasons
+  private let leases: LocalLeases
+
+  init(_ services: NodeServices, _ reasons: WaitReasons, _ leases: LocalLeases) {
+    (self.services, self.reasons, self.leases) = (services, reasons, leases)
+  }
+
   /// Returns the runners of this node whose queue has ready jobs, and the number of all its runners.
   func runnersWithReadyJobs() async -> (names: [RunnerName], total: Int) {
     let all = await local.runners.values
@@ -32,13 +43,13 @@ extension LocalJobs {
       for needs in await runners[0].queue.waitingNeeds {
         var found: [Problem] = []
         for runner in active {
-          if !known.contains(runner.name.rawValue), await missingWorker(for: needs, runner) != nil {
+          if !known.contains(runner.name.rawValue), await reasons.missingWorker(for: needs, runner) != nil {
             if await awaitsWorkers ? true : isBetweenCopies(runner) { break }
             if elsewhere == nil { elsewhere = await servedElsewhere() }
             if elsewhere?.contains(runner.name) == true { break }
           }
-          guard let (reason, remedy) = await obstacle(to: needs, at: runner) else { break }
-          let cause = await ownJob(of: runner, with: needs).map { MessageText.naming($0, in: reason) } ?? reason
+          guard let (reason, remedy) = await reasons.obstacle(to: needs, at: runner) else { break }
+          let cause = await reasons.ownJob(of: runner, with: needs).map { MessageText.naming($0, in: reason) } ?? reason
           found.append(
             Problem(
               .queueUnserved, subject: runner.name.rawValue, runner: runner.name, cause: cause + unseen, remedy: remedy)
@@ -56,7 +67,8 @@ extension LocalJobs {
 
   /// Whether a runner has just lost its last worker, and has a service that will start the next.
   private func isBetweenCopies(_ runner: Runner) async -> Bool {
-    guard await !runner.queue.hasFetcher(of: runner.name), let last = workerContacts.lastCall(for: runner.name),
+    guard await !runner.queue.hasFetcher(of: runner.name),
+      let last = await leases.workerContacts.lastCall(for: runner.name),
       last.duration(to: .now) < Self.workerPatience
     else { return false }
     return local.overrides.services.all.contains {
@@ -66,55 +78,26 @@ extension LocalJobs {
     }
   }
 
-  package func obstacle(to needs: Backlog.Needs, at runner: Runner) async -> (cause: String, remedy: String)? {
-    if let reason = await local.gate.reason(of: runner.queue.name) {
-      return ("its queue is on hold: \(reason)", "repair node \(node), or move the runner")
-    }
-    if let found = await missingResources(of: runner) { return found }
-    if let reason = await missingLabels(of: runner) {
-      return (reason, "start a node with these labels, or change the runner's requirement")
-    }
-    if let found = await unmetShape(of: needs, at: runner) { return found }
-    if let found = await forbiddenExecutor(of: needs, at: runner) { return found }
-    if runner.workers == .local, local.execution.slots.limit == 0 {
-      return ("node \(node) has no slots", "raise jobs.slots, or move the runner")
-    }
-    if let reason = await missingNode(for: needs, runner) {
-      // The runner's other jobs can run, so this one probably has a wrong executor.
-      guard !runner.executors.isEmpty, local.execution.executors[needs.executor] == nil else {
-        return (reason, "start, undrain or repair such a node")
-      }
-      return (
-        "a job needs executor \"\(needs.executor)\", which no available node of runner \(runner.name) has",
-        "end the job with `job stop`, or start or undrain a node that has the executor"
-      )
-    }
-    // A busy worker may be able to take the job next.
-    guard await !runner.running.values.contains(where: { $0.lease != nil }) else { return nil }
-    guard let reason = await missingWorker(for: needs, runner) else { return nil }
-    var remedy = "start a worker for this runner and executor"
-    // Workers serve the runner's other jobs, so this one may be at fault.
-    if await runner.queue.hasFetcher(of: runner.name), let job = await ownJob(of: runner, with: needs) {
-      remedy += ", or run `job stop \(job)`"
-    }
-    return (reason, remedy)
-  }
+  /// Long enough that a node has emptied by then, unless its jobs run for hours.
+  private static var starvationTime: Duration { .seconds(TestDelays.capped(900) * 4) }
 
-  /// Explains a job whose executor the runners of its queue have excluded since it was submitted.
-  func forbiddenExecutor(of needs: Backlog.Needs, at runner: Runner) async -> (cause: String, remedy: String)? {
-    func allows(_ runner: Runner) -> Bool {
-      (runner.workers == .local ? runner.allowedExecutors : runner.settings.executors)?.contains(needs.executor) ?? true
+  /// Finds the jobs of these runners for which nodes have long been kept partly idle in vain. A queue that is merely
+  /// behind is no problem.
+  func starvingJobs(among names: [RunnerName]) async -> [Problem] {
+    var problems: [Problem] = []
+    for name in names {
+      guard let runner = await local.runners[name], case let reservations = await runner.queue.reservations,
+        reservations.runner == name, let job = reservations.starvingJob(after: Self.starvationTime)
+      else { continue }
+      let holders = await reasons.holdersNote(for: job.needs, size: job.size, of: runner, at: job.site, in: .all)
+      // It names the jobs of other runners, so keys that are restricted to this one must not see it.
+      problems.append(
+        Problem(
+          .jobStarving, subject: runner.queue.name.rawValue,
+          cause: "\(job.id.map { "job \($0)" } ?? "a job") has been first in line for over an hour without room for "
+            + "\(job.size), and holds back smaller jobs\(holders)",
+          remedy: "stop what holds the resources, add a node, or resubmit the job with less"))
     }
-    guard !allows(runner), await !local.runners.values.contains(where: { $0.queue === runner.queue && allows($0) })
-    else { return nil }
-    return (
-      "a job needs executor \"\(needs.executor)\", which runner \(runner.name) does not allow",
-      "end the job with `job stop`, or add the executor to the runner's executors"
-    )
-  }
-
-  /// Returns the oldest ready job with these needs, unless it is another runner's, whose ids this one's keys must not learn.
-  private func ownJob(of runner: Runner, with needs: Backlog.Needs) async -> JobID? {
-    await runner.queue.firstWaiting(with: needs).flatMap { $0.runner == runner.name ? $0.id : nil }
+    return problems
   }
 }

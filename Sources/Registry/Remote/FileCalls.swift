@@ -15,6 +15,15 @@ extension Calls {
 }
 
 extension LocalJobs {
+  /// Records the artifacts that an attempt has uploaded.
+  private func attach(artifacts id: String, to job: JobID, attempt: Int) async throws(SupervisorError) {
+    try await files.attach(artifacts: id, to: job, attempt: attempt)
+    // The job may have been offered to its next owner without them.
+    if case .embedded = services.store.kind, services.lifecycle.phase == .stopping, await !local.held.contains(job) {
+      throw .awaitingOwner(job)
+    }
+  }
+
   nonisolated func serveFiles(in calls: inout CallTable) {
     let jobs = self
     calls.serve(Calls.putChunks) { chunks, runner in

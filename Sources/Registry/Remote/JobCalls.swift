@@ -50,6 +50,8 @@ extension Calls {
     "$s10Supervisor04NodeA0C6output_2of_AA10OutputPartVAA5JobIDV_AA0G5ScopeVAA0E7RequestVtYaKFTE")
   /// Counts the matching jobs of this node's store by state.
   static let countJobs = Call<JobQuery, JobCounts>("jobs.count")
+  /// Renews a job's lease. `LocalLeases` serves it.
+  static let renew = Call<WorkLease, RenewalState>("$s10Supervisor04NodeA0C5renewyAA12RenewalStateOAA9WorkLeaseVYaKFTE")
   static let oldestWait = Call<[RunnerName]?, QueueWait?>("queues.oldest")
   /// Returns the latest jobs of each schedule in this node's store.
   package static let scheduledJobs = Call<([ScheduleName], Int), [JobSummary]>("schedules.jobs")
@@ -66,7 +68,8 @@ extension Peer {
 }
 
 extension LocalJobs {
-  nonisolated func serveJobs(in calls: inout CallTable, _ maintenance: NodeMaintenance) {
+  /// `NodeMaintenance` serves the calls that change finished jobs, which it may be handing over.
+  nonisolated func serveJobs(in calls: inout CallTable) {
     let (jobs, local) = (self, local)
     calls.serve(Calls.accept) { batch, kind in await jobs.accept(batch, kind) }
     calls.serve(Calls.outputPage) { id, place in try await jobs.outputPage(of: id, from: place) }
@@ -77,21 +80,8 @@ extension LocalJobs {
     calls.serve(Calls.start) { id, scope in try await jobs.start(id, of: scope) }
     calls.serve(Calls.startNow) { id, scope in try await jobs.startNow(id, of: scope) }
     calls.serve(Calls.stop) { id, scope in try await jobs.stop(id, of: scope) }
-    calls.serve(Calls.delete) { id, scope in
-      try await maintenance.changingFinishedJob { try await jobs.delete(id, of: scope) }
-    }
-    calls.serve(Calls.retry) { id, scope in
-      try await maintenance.changingFinishedJob { try await jobs.retry(id, of: scope) }
-    }
-    calls.serve(Calls.retryLonger) { id, scope, timeout in
-      try await maintenance.changingFinishedJob { try await jobs.retry(id, of: scope, timeout: timeout) }
-    }
     calls.serve(Calls.rehearse) { new, runners, deleted in
       try await jobs.rehearse(new, storing: runners, without: deleted)
-    }
-    calls.serve(Calls.changeClosingJob) { id, change in
-      guard change == .retry || change == .delete else { return try await jobs.change(closingJob: id, change) }
-      try await maintenance.changingFinishedJob { try await jobs.change(closingJob: id, change) }
     }
     calls.serve(Calls.details) { id, scope in try await jobs.details(id, of: scope) }
     calls.serve(Calls.dependents) { id, limit in await local.dependencies.dependents(of: id, limit: limit) }
@@ -109,6 +99,9 @@ extension LocalJobs {
       try await mappingStoreErrors(await jobs.survey.jobs(of: names, limit: limit))
     }
     calls.serve(Calls.executionSites) { ids in await jobs.executionSites(of: ids) }
-    calls.serve(Calls.neededJobs) { ids in try await jobs.neededJobs(among: ids) }
+    calls.serve(Calls.neededJobs) { ids in
+      try await mappingStoreErrors(await jobs.services.store.dependencies(among: ids))
+    }
+    calls.serve(Calls.shortfall) { claim in await jobs.reasons.shortfalls.ownShortfall(of: claim) }
   }
 }

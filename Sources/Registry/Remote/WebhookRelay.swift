@@ -1,4 +1,5 @@
 import Cluster
+import EventLoop
 import Gossip
 
 /// One message for a webhook's receiver. The node that sends it adds its own URL, login and signature.
@@ -41,14 +42,35 @@ package protocol WebhookCarrier: AnyObject, Sendable {
 }
 
 extension Calls {
+  /// The webhooks of this node.
+  static let webhooks = Call<Void, [WebhookStatus]>("$s10Supervisor04NodeA0C8webhooksSayAA13WebhookStatusVGyYaKFTE")
   static let carryWebhook = Call<WebhookRequest, WebhookResponse?>("webhooks.carry")
   static let testWebhook = Call<String, WebhookResponse?>("webhooks.test")
 }
 
-/// Calls the `WebhookCarrier`s of the members.
+/// This node's webhooks, as peers call them. `Webhooks` installs both parts.
+actor LocalWebhooks {
+  private nonisolated let loop: EventLoop
+  nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
+  private var statuses: @Sendable () async -> [WebhookStatus] = { [] }
+  private weak var carrier: (any WebhookCarrier)?
+
+  init(on loop: EventLoop) { self.loop = loop }
+
+  func use(_ statuses: @escaping @Sendable () async -> [WebhookStatus]) { self.statuses = statuses }
+  func use(_ carrier: any WebhookCarrier) { self.carrier = carrier }
+
+  nonisolated func serve(in calls: inout CallTable) {
+    calls.serve(Calls.webhooks) { await self.statuses() }
+    calls.serve(Calls.carryWebhook) { request in await self.carrier?.carry(request) }
+    calls.serve(Calls.testWebhook) { name in await self.carrier?.sendTest(to: name) }
+  }
+}
+
+/// Calls the webhooks of the members.
 package struct WebhookRelay: Sendable {
   let router: Router
-  let providers: NodeProviders
+  let own: LocalWebhooks
 
   package var node: NodeName { router.node }
   private var ownership: Ownership { router.view.ownership }
@@ -58,7 +80,16 @@ package struct WebhookRelay: Sendable {
   /// The live peers that can carry a message.
   package var carriers: [NodeName] { ownership.peers.sorted() }
 
-  package func serve(by carrier: any WebhookCarrier) async { await providers.provideCarrier(carrier) }
+  package func serve(by carrier: any WebhookCarrier) async { await own.use(carrier) }
+  package func report(by statuses: @escaping @Sendable () async -> [WebhookStatus]) async { await own.use(statuses) }
+
+  /// The webhooks of all nodes, sorted by name and node.
+  /// - Returns: the statuses, and the nodes that did not respond.
+  package func statuses() async -> (webhooks: [WebhookStatus], unreachable: [NodeName]) {
+    let answers = await router.askMembers { try await $0.call(Calls.webhooks) }
+    let webhooks = answers.values.joined().sorted { ($0.name, $0.node) < ($1.name, $1.node) }
+    return (webhooks, answers.unreachable)
+  }
 
   package func send(_ request: WebhookRequest, from peer: NodeName) async throws(SupervisorError) -> WebhookResponse? {
     // The peer limits the request's time, and link pings detect its death.
@@ -70,10 +101,6 @@ package struct WebhookRelay: Sendable {
   package func test(_ webhook: String, from member: NodeName) async throws(SupervisorError) -> WebhookResponse? {
     try await router.ask(member, within: nil, "webhook \(webhook)") { try await $0.call(Calls.testWebhook, webhook) }
   }
-}
-
-extension RunnerRegistry {
-  package nonisolated var webhookRelay: WebhookRelay { WebhookRelay(router: router, providers: providers) }
 }
 
 extension WebhookRequest: WireValue {

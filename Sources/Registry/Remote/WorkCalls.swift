@@ -7,7 +7,6 @@ extension Calls {
   /// Leases jobs of a local runner to a long-polling worker.
   static let fetch = Call<WorkRequest, [LeasedJob]>(
     "$s10Supervisor04NodeA0C5fetchySayAA9LeasedJobVGAA11WorkRequestVYaKFTE")
-  static let renew = Call<WorkLease, RenewalState>("$s10Supervisor04NodeA0C5renewyAA12RenewalStateOAA9WorkLeaseVYaKFTE")
   /// Stores output uploaded by a worker. Returns `true` once it is on disk, or `false` if it exceeds the limit.
   static let keep = Call<(OutputPiece, WorkLease), Bool>(
     "$s10Supervisor04NodeA0C4keep_2ofSbAA11OutputPieceV_AA9WorkLeaseVtYaKFTE")
@@ -43,24 +42,25 @@ extension Calls {
     "work.reportLeftovers")
   /// Reports that the worker which holds a lease has died.
   static let reportLoss = Call<WorkLease, Void>("work.reportLoss")
-  /// Tells what keeps a claim from starting on this node.
-  static let shortfall = Call<SlotClaim, Shortfall>("work.shortfall")
+  /// Identifies this process, for an owner that may have leased jobs to an earlier one.
+  static let currentRun = Call<Void, NodeRun>("node.run")
+  static let jobIsolation = Call<Void, NodeIsolation>("node.isolation")
+  static let activity = Call<Void, NodeActivity>("node.activity")
   /// Stops a job that this node executes for the caller. Returns whether it has the job.
   static let stopWork = Call<WorkLease, Bool>("work.stop")
 }
 
-extension LocalJobs {
-  nonisolated func serveWork(in calls: inout CallTable, _ clusterWork: ClusterWork) {
-    let jobs = self
+extension LocalLeases {
+  nonisolated func serve(in calls: inout CallTable, _ clusterWork: ClusterWork) {
     @Sendable func finish(_ lease: WorkLease, _ report: AttemptReport, next: WorkOrder?) async throws -> [LeasedJob] {
-      try await jobs.finish(lease, report) { if let next { await clusterWork.offers.take(next) } else { [] } }
+      try await self.finish(lease, report) { if let next { await clusterWork.offers.take(next) } else { [] } }
     }
-    calls.serve(Calls.fetch) { request in try await jobs.fetch(request) }
-    calls.serve(Calls.renew) { lease in try await jobs.renew(lease) }
-    calls.serve(Calls.keep) { piece, lease in try await jobs.keep(piece, of: lease) }
-    calls.serve(Calls.finish) { lease, outcome in try await jobs.finish(lease, AttemptReport(.finished(outcome))) }
-    calls.serve(Calls.giveBack) { lease in try await jobs.finish(lease, AttemptReport(.released)) }
-    calls.serve(Calls.workers) { runners in await jobs.workers(of: runners) }
+    calls.serve(Calls.fetch) { request in try await self.fetch(request) }
+    calls.serve(Calls.renew) { lease in try await self.renew(lease) }
+    calls.serve(Calls.keep) { piece, lease in try await self.keep(piece, of: lease) }
+    calls.serve(Calls.finish) { lease, outcome in try await self.finish(lease, AttemptReport(.finished(outcome))) }
+    calls.serve(Calls.giveBack) { lease in try await self.finish(lease, AttemptReport(.released)) }
+    calls.serve(Calls.workers) { runners in await self.workers(of: runners) }
     calls.serve(Calls.awaitSizes) { node, capacity, room, known in
       await clusterWork.offers.wait(node, capacity: capacity, room: room, known: known)
     }
@@ -78,13 +78,13 @@ extension LocalJobs {
     calls.serve(Calls.reportUnstarted) { lease, report, fault in
       var report = report
       report.startFault = fault
-      try await jobs.finish(lease, report)
+      try await self.finish(lease, report)
     }
     calls.serve(Calls.reportAdvised) { lease, report, advice, masked in
       var report = report
       report.advice = advice
       report.masked = masked
-      try await jobs.finish(lease, report)
+      try await self.finish(lease, report)
     }
     calls.serve(Calls.reportTimedWork) { lease, timed, next in try await finish(lease, timed.report, next: next) }
     calls.serve(Calls.reportLeftovers) { lease, timed, leftovers, next in
@@ -92,9 +92,25 @@ extension LocalJobs {
       report.leftovers = leftovers
       return try await finish(lease, report, next: next)
     }
-    calls.serve(Calls.reportLoss) { lease in try await jobs.finish(lease, AttemptReport(.expired)) }
-    calls.serve(Calls.shortfall) { claim in await jobs.shortfalls.ownShortfall(of: claim) }
-    calls.serve(Calls.stopWork) { lease in await clusterWork.stop(lease) }
+    calls.serve(Calls.reportLoss) { lease in try await self.finish(lease, AttemptReport(.expired)) }
+  }
+}
+
+extension ClusterWork {
+  /// Serves the calls about this node as one that executes jobs.
+  func serve(in calls: inout CallTable) {
+    let startedAt = ContinuousClock.now
+    calls.serve(Calls.stopWork) { lease in await self.stop(lease) }
+    calls.serve(Calls.currentRun) {
+      guard case let run = self.run, !run.address.isEmpty else { throw SupervisorError.joining }
+      return run
+    }
+    calls.serve(Calls.jobIsolation) { self.isolation }
+    calls.serve(Calls.activity) {
+      NodeActivity(
+        slots: self.slotUsage, uncappedJobs: self.uncappedJobs,
+        uptimeMilliseconds: Int(startedAt.duration(to: .now) / .milliseconds(1)), resources: self.resourceLoad)
+    }
   }
 }
 

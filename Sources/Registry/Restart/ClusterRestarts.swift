@@ -112,21 +112,3 @@ package actor ClusterRestarts: NodeActor {
     await peers.notify(nodes) { try await $0.call(Calls.noteRestart, (restarting, begins)) }
   }
 }
-
-extension Router {
-  /// Repeats a wait that the restart of another node has cut off.
-  nonisolated func outlastingRestarts<Value>(_ wait: () async throws(SupervisorError) -> Value)
-    async throws(SupervisorError) -> Value
-  {
-    while true {
-      do throws(SupervisorError) { return try await wait() } catch {
-        guard await isCutOffByRestart(error) else { throw forClient(error) }
-      }
-    }
-  }
-
-  nonisolated func isCutOffByRestart(_ error: SupervisorError) async -> Bool {
-    guard case .callLost(let peer, _) = error else { return false }
-    return await view.cluster?.restarting[peer.member] != nil
-  }
-}

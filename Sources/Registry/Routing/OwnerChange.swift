@@ -22,6 +22,11 @@ extension Router {
 }
 
 extension SupervisorError {
+  /// For a call about a running job whose lease the next owner of its runner has yet to resume.
+  static func awaitingOwner(_ job: JobID) -> SupervisorError {
+    .store(.unavailable("job \(job) waits for the next owner of its runner", retryAfterMilliseconds: 500))
+  }
+
   /// Whether the call was certainly not carried out, and the runner's next owner may do it.
   /// - Parameter runner: `nil` for any.
   func awaitsOwner(of runner: RunnerName? = nil) -> Bool {
@@ -54,5 +59,23 @@ extension SupervisorError {
     case .nodeNotReached, .callLost, .ownerUnreachable: true
     default: false
     }
+  }
+}
+
+extension Router {
+  /// Repeats a wait that the restart of another node has cut off.
+  nonisolated func outlastingRestarts<Value>(_ wait: () async throws(SupervisorError) -> Value)
+    async throws(SupervisorError) -> Value
+  {
+    while true {
+      do throws(SupervisorError) { return try await wait() } catch {
+        guard await isCutOffByRestart(error) else { throw forClient(error) }
+      }
+    }
+  }
+
+  nonisolated func isCutOffByRestart(_ error: SupervisorError) async -> Bool {
+    guard case .callLost(let peer, _) = error else { return false }
+    return await view.cluster?.restarting[peer.member] != nil
   }
 }

@@ -25,7 +25,7 @@ struct PeerNeeds: NodeComponent, PeerStores {
     guard services.lifecycle.phase == .open else { throw CancellationError() }
     let absent = view.ownership.absent
     // One lost node must not fill the disks of all others.
-    if !absent.isEmpty, await ownSpace().problems(isShared: false).isEmpty { throw MembersDown(names: absent) }
+    if !absent.isEmpty, await services.ownSpace().problems(isShared: false).isEmpty { throw MembersDown(names: absent) }
     let answers = await view.ownership.peers.concurrentMap(on: services.loop) {
       peer -> Result<[JobID], SupervisorError> in
       await Result.of { () async throws(SupervisorError) in

@@ -54,9 +54,3 @@ struct SizeRetention: NodeComponent {
     return try await elsewhere + store.dependencies(among: ids)
   }
 }
-
-extension LocalJobs {
-  func neededJobs(among ids: [JobID]) async throws(SupervisorError) -> [JobID] {
-    try await mappingStoreErrors(await services.store.dependencies(among: ids))
-  }
-}

@@ -85,7 +85,7 @@ extension SupervisorAPI {
         _ = try authenticator.admit(params, call, fields: ["secret", "name", "node"])
         let name: RunnerName = try params.name("name")
         let node: NodeName = try params.name("node")
-        try await mapErrors { () async throws(SupervisorError) in try await registry.runners.move(name, to: node) }
+        try await mapErrors { () async throws(SupervisorError) in try await registry.operations.move(name, to: node) }
         return .null
       },
     ]

@@ -61,7 +61,7 @@ extension SupervisorAPI {
       },
       "webhook.list": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.admit(params, call)
-        let (statuses, unreachable) = await registry.survey.webhooks()
+        let (statuses, unreachable) = await registry.webhookRelay.statuses()
         call.add(unreachable: unreachable)
         return await describeWebhooks(statuses, unreachable: unreachable)
       },

@@ -87,7 +87,7 @@ private actor EventFeed {
     return events.removeFirst()
   }
 
-  private func page(waiting time: Duration, limit: Int) async throws(JSONRPCError) -> RunnerRegistry.EventPage {
+  private func page(waiting time: Duration, limit: Int) async throws(JSONRPCError) -> EventPage {
     let page = try await mapEventErrors { () async throws(SupervisorError) in
       // The first call only gets a cursor. With the filter it would search the whole log for a match.
       try await registry.eventLogs.events(

@@ -61,7 +61,7 @@ extension APICall {
   /// Reserves the bytes by which a page exceeds `reservation`, as it may because it holds at least one job of any size.
   /// - Returns: the number of bytes that the caller must release.
   /// - Throws: -32009 (unavailable) if the memory budget is exhausted.
-  func reserveExcess(of page: RunnerRegistry.Page, over reservation: Int) throws(JSONRPCError) -> Int {
+  func reserveExcess(of page: JobListPage, over reservation: Int) throws(JSONRPCError) -> Int {
     let excess = max(0, page.jobs.reduce(0) { $0 + $1.approximateBytes } - reservation)
     try reserve(excess)
     return excess

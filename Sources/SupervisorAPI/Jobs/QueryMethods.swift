@@ -31,7 +31,7 @@ extension SupervisorAPI {
   }
 
   /// Reads a page, and keeps its memory reserved while `body` runs.
-  private func withPage(_ query: JobQuery, _ search: JobSearch?, _ call: APICall, _ body: (RunnerRegistry.Page) -> Void)
+  private func withPage(_ query: JobQuery, _ search: JobSearch?, _ call: APICall, _ body: (JobListPage) -> Void)
     async throws(JSONRPCError)
   {
     try call.reserve(query.maximumBytes)
@@ -96,7 +96,7 @@ extension SupervisorAPI {
 
   /// Writes as many jobs of a page as fit in a response, and at least one. A job that is too big by itself is written
   /// without its large fields.
-  private func write(_ page: RunnerRegistry.Page, _ view: JobView, into bytes: inout [UInt8]) {
+  private func write(_ page: JobListPage, _ view: JobView, into bytes: inout [UInt8]) {
     // Leave one byte for the response's closing brace.
     let limit = maximumResponseBytes - 1
     bytes.append(contentsOf: Self.pageHead.utf8)

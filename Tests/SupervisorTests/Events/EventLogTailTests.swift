@@ -77,7 +77,7 @@ struct EventFilterIndexTests {
 @Suite(.timeLimit(.minutes(5))) struct EventLogTailTests {
   private func withLog(_ body: @escaping @Sendable (LocalJobs, ScriptedLog) async throws -> Void) async throws {
     try await withRegistry { registry, store in
-      try await body(LocalJobs(registry.router.services, registry.ownership), await store.useLog())
+      try await body(registry.localJobs, await store.useLog())
       await registry.context.tasks.cancelAndWait()
     }
   }

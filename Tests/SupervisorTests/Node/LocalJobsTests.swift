@@ -8,7 +8,7 @@ import Testing
 @Suite(.timeLimit(.minutes(5))) struct LocalJobsTests {
   @Test func `a job whose runner is gone cannot start, and the error gives the reason`() async throws {
     try await withRegistry { registry, store in
-      let (jobs, job) = (LocalJobs(registry.router.services, registry.ownership), sampleJob())
+      let (jobs, job) = (registry.localJobs, sampleJob())
       _ = try await store.create(JobRecord(job: job, createdAt: .now), output: nil)
       await #expect(throws: SupervisorError.runnerNotFound(job.runner)) { try await jobs.start(job.id, of: .all) }
       await registry.context.ends.fail(job.id, "stopped", .stopped)
@@ -22,7 +22,7 @@ import Testing
 
   @Test func `a long poll that finds no match reports its progress before retention can overtake it`() async throws {
     try await withRegistry { registry, store in
-      let jobs = LocalJobs(registry.router.services, registry.ownership)
+      let jobs = registry.localJobs
       for number in 0..<500 {
         _ = try await store.create(JobRecord(job: sampleJob("j\(number)"), createdAt: .now), output: nil)
       }

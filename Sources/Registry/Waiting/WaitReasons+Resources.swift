@@ -1,6 +1,6 @@
 import Gossip
 
-extension LocalJobs {
+extension WaitReasons {
   /// Explains why the resources that a runner declares keep its jobs from starting, however long they wait.
   func missingResources(of runner: Runner) async -> (cause: String, remedy: String)? {
     if await runner.queue.hasUnequalSizes {

@@ -1,8 +1,16 @@
 import EventLoop
 
-// Calls of peers and remote workers about jobs of this node (`WorkLease.swift`).
+/// Carries out the calls of peers and remote workers about the jobs of this node (`WorkLease.swift`).
+actor LocalLeases: NodeActor {
+  nonisolated let services: NodeServices
+  private nonisolated let ownership: any RunnerOwnership
+  private nonisolated let jobs: LocalJobs
+  var workerContacts = WorkerContacts()
 
-extension LocalJobs {
+  init(_ services: NodeServices, _ ownership: any RunnerOwnership, _ jobs: LocalJobs) {
+    (self.services, self.ownership, self.jobs) = (services, ownership, jobs)
+  }
+
   func fetch(_ request: WorkRequest, until hangUp: HangUp? = nil) async throws(SupervisorError) -> [LeasedJob] {
     try services.lifecycle.refuseIfStopping()
     do throws(SupervisorError) {
@@ -26,10 +34,10 @@ extension LocalJobs {
   func renew(_ lease: WorkLease) async throws(SupervisorError) -> RenewalState {
     if let work = await leasedWork(lease), await !work.isDetached {
       // A node that was paused may not know yet that a peer has taken the job over.
-      guard await hasNodeLease else { throw Self.awaitingOwner(lease.job) }
+      guard await hasNodeLease else { throw .awaitingOwner(lease.job) }
       return await work.renew(lease)
     }
-    let record = try await record(lease.job)
+    let record = try await jobs.record(lease.job)
     // The next owner has not resumed the lease yet, and will grant a full period when it does.
     if record.status == .running, record.lease?.number == lease.number, await local.held.isDetached(lease.number),
       await hasNodeLease
@@ -44,20 +52,11 @@ extension LocalJobs {
     get async { await !local.execution.processes.isPastKillDeadline && !services.lifecycle.isSuspended }
   }
 
-  /// Records the artifacts that an attempt has uploaded.
-  func attach(artifacts id: String, to job: JobID, attempt: Int) async throws(SupervisorError) {
-    try await files.attach(artifacts: id, to: job, attempt: attempt)
-    // The job may have been offered to its next owner without them.
-    if case .embedded = services.store.kind, services.lifecycle.phase == .stopping, await !local.held.contains(job) {
-      throw Self.awaitingOwner(job)
-    }
-  }
-
   /// Stores output that a worker uploads. Returns `false` if it would exceed the output limit.
   func keep(_ piece: OutputPiece, of lease: WorkLease) async throws(SupervisorError) -> Bool {
     if let isKept = try await leasedWork(lease)?.keep(piece, of: lease) { return isKept }
     if try await keepForSilentOwner(piece, of: lease) { return true }
-    try refuseIfAwaitingOwner(try await record(lease.job), lease)
+    try refuseIfAwaitingOwner(try await jobs.record(lease.job), lease)
     throw .leaseOver(lease.job)
   }
 
@@ -71,7 +70,8 @@ extension LocalJobs {
     guard try await mappingStoreErrors(await store.keep(piece, of: lease, for: silent, limit: limit)) else {
       return false
     }
-    if let sink = local.execution.settings.outputSink, var copy = UploadCopy(to: sink, of: try await record(lease.job))
+    if let sink = local.execution.settings.outputSink,
+      var copy = UploadCopy(to: sink, of: try await jobs.record(lease.job))
     {
       copy.pass(piece)
       copy.finish()
@@ -90,7 +90,7 @@ extension LocalJobs {
     }
     let didClose = await work?.close(lease, with: report, meanwhile: meanwhile) == true
     if didClose, await work?.isRecorded == true { return }
-    let record = try await record(lease.job)
+    let record = try await jobs.record(lease.job)
     try refuseIfAwaitingOwner(record, lease)
     if case .finished(let outcome) = report.end, record.isEnded(by: lease, reporting: outcome) { return }
     guard didClose else { throw .leaseOver(lease.job) }
@@ -129,10 +129,6 @@ extension LocalJobs {
   /// will resume the lease, so the worker must not be told that it is over.
   private func refuseIfAwaitingOwner(_ record: JobRecord, _ lease: WorkLease) throws(SupervisorError) {
     guard record.status == .running, record.lease?.number == lease.number else { return }
-    throw Self.awaitingOwner(lease.job)
-  }
-
-  private static func awaitingOwner(_ job: JobID) -> SupervisorError {
-    .store(.unavailable("job \(job) waits for the next owner of its runner", retryAfterMilliseconds: 500))
+    throw .awaitingOwner(lease.job)
   }
 }

@@ -1,15 +1,22 @@
 import EventLoop
 import ExactText
 
-// Queries about the history of jobs and about why a job is waiting.
+/// Knows the peers that could execute the jobs of a cluster runner.
+protocol ExecutingNodes: Actor {
+  /// Returns the peers that have the labels, the resources and the executor for a job.
+  func nodes(for job: Backlog.Needs, of runner: Runner) -> [NodeName]
+  /// Returns the node that could run a job, and lacks the least of its size.
+  func closestSite(for job: Backlog.Needs, size: ResourceAmounts, of runner: Runner) -> WorkSite?
+}
 
-extension LocalJobs {
-  func details(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> JobDetails {
-    let record = try await record(id)
-    try scope.check(record.job)
-    let history = try await mappingStoreErrors(await services.store.history(id))
-    return JobDetails(
-      record: record, history: history, node: services.node, waiting: await reasonForWaiting(record, in: scope))
+/// Explains why the jobs of this node's runners wait.
+package actor WaitReasons: NodeActor {
+  package nonisolated let services: NodeServices
+  let offers: any ExecutingNodes
+  nonisolated let shortfalls: Shortfalls
+
+  init(_ services: NodeServices, offers: any ExecutingNodes) {
+    (self.services, self.offers, shortfalls) = (services, offers, Shortfalls(services))
   }
 
   /// - Parameters:
@@ -35,7 +42,7 @@ extension LocalJobs {
     }
     guard await runner.state == .running else { return "runner \(name) is stopped" }
     if local.overrides.isHeld { return RestoreHold.notice }
-    if services.lifecycle.isPausedForMove { return ClusterMove.notice }
+    if services.lifecycle.isPausedForMove { return NodeLifecycle.moveNotice }
     if let note = local.runNotes.withholding(record.job.id) { return note.reasonForWaiting }
     if local.overrides[name].isPaused { return "runner \(name) is paused" }
     if let found = await missingResources(of: runner) { return found.cause }
@@ -111,7 +118,7 @@ extension LocalJobs {
     {
       return nil
     }
-    let capable = await offers?.nodes(for: job, of: runner) ?? []
+    let capable = await offers.nodes(for: job, of: runner)
     if capable.contains(where: { view.ownership.takesRunners($0.member) }) { return nil }
     let terms = demands.map(\.text).sorted() + (job.shape?.required.map(\.text) ?? [])
     var labels = terms.isEmpty ? "" : " and the labels \(terms.joined(separator: ", "))"
@@ -125,7 +132,7 @@ extension LocalJobs {
     guard local.lacksCode(of: name), runner.workers != .remote,
       runner.workers == .cluster || runner.executors.contains(job.executor)
     else { return nil }
-    let peers = runner.workers == .cluster ? await offers?.nodes(for: job, of: runner) ?? [] : []
+    let peers = runner.workers == .cluster ? await offers.nodes(for: job, of: runner) : []
     let ownership = view.ownership
     if peers.contains(where: {
       ownership.takesRunners($0.member) && !ownership.health(of: $0.member).lacksCode(of: name)
@@ -165,36 +172,15 @@ extension LocalJobs {
     return hasBusyWorker ? nil : "no worker is connected to runner \(runner.name)"
   }
 
-  /// A long poll that is woken returns its progress once it has passed this many positions without a match: half the
-  /// smallest `retention.events`. `EventLogTail` wakes it in time.
-  private static var longestSilentScan: Int64 { 500 }
+}
 
-  /// Reads a page of an event log. Waits for an event that matches, if there is none yet.
-  func log(_ request: LogRequest) async throws(SupervisorError) -> LogPage {
-    let deadline = ContinuousClock.now + .milliseconds(request.waitMilliseconds)
-    var place = request.place
-    let watch = await tail.watch(request.filter)
-    defer { tail.remove(watch) }
-    while true {
-      let from = place
-      let page = try await mappingStoreErrors(
-        await services.store.log(of: request.node, from: from, limit: request.limit, matching: request.filter)
-      ).only(request.filter)
-      let remaining = ContinuousClock.now.duration(to: deadline)
-      // `oldest` is set if requested events were pruned, which the caller must learn at once.
-      if !page.events.isEmpty || page.oldest != nil || remaining <= .zero && !page.isFull || Task.isCancelled {
-        return page
-      }
-      // A long poll that is cancelled reports no position. So report progress before retention can overtake the
-      // caller's position, which would expire its cursor although it has missed nothing.
-      if request.waitMilliseconds > 0, case .after(let start) = request.place,
-        page.last - Self.longestSilentScan >= start
-      {
-        return page
-      }
-      let quietUpTo = page.isFull ? nil : await tail.wait(for: watch, atMost: remaining)
-      // The tail follows only this node's log.
-      place = .after(request.node == node ? max(page.last, quietUpTo ?? 0) : page.last)
+extension RunNote {
+  /// Why a job that the note withholds is waiting.
+  fileprivate var reasonForWaiting: String {
+    switch state {
+    case .stopped: "its run was stopped"
+    case .lost, .forgotten: "a later run of its schedule began while a node was down"
+    case .waiting, .outOfOrder: "its run waits for its turn in a schedule"
     }
   }
 }

@@ -1,10 +1,10 @@
 import Cluster
 import EventLoop
 
-/// What the parts above the registry contribute to a node's calls.
-package actor NodeProviders {
+/// The handlers of this node's part in an export or a move, which `StoreTransfer` installs.
+actor TransferHandlers {
   private nonisolated let loop: EventLoop
-  package nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
+  nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   private var exports: ExportCall.Handler = { _ async throws(SupervisorError) in
     throw .nodeUnavailable(nil, "this node serves no exports")
   }
@@ -12,8 +12,6 @@ package actor NodeProviders {
     throw .nodeUnavailable(nil, "this node cannot move its store")
   }
   private(set) var moveTrials: MoveTrial.Handler = { _, _ in MoveTrial() }
-  private var webhookStatuses: @Sendable () async -> [WebhookStatus] = { [] }
-  private(set) weak var carrier: (any WebhookCarrier)?
 
   init(on loop: EventLoop) { self.loop = loop }
 
@@ -22,11 +20,8 @@ package actor NodeProviders {
     (moves, moveTrials) = (handler, trials)
   }
   package func provideWebhooks(by statuses: @escaping @Sendable () async -> [WebhookStatus]) {
-    webhookStatuses = statuses
   }
-  func provideCarrier(_ carrier: any WebhookCarrier) { self.carrier = carrier }
 
   func export(_ call: ExportCall) async throws -> WireBytes { WireBytes(try await exports(call).wireBytes) }
   func move(_ call: MoveCall) async throws -> MoveReport { try await moves(call) }
-  func webhooks() async -> [WebhookStatus] { await webhookStatuses() }
 }

@@ -2,10 +2,7 @@ import EventLoop
 
 // Explains the waits for resources that other jobs and services hold.
 
-extension LocalJobs {
-  /// Long enough that a node has emptied by then, unless its jobs run for hours.
-  private static var starvationTime: Duration { .seconds(TestDelays.capped(900) * 4) }
-
+extension WaitReasons {
   /// Names the node that a waiting job's queue has reserved, to continue its reason for waiting.
   func reservationNote(for record: JobRecord, of runner: Runner) async -> String {
     guard let (site, isOwn) = await runner.queue.reservations.reservation(seenBy: record) else { return "" }
@@ -21,12 +18,12 @@ extension LocalJobs {
     return await holdersNote(for: Backlog.Needs(record.job), size: size, of: runner, at: site, in: scope)
   }
 
-  private func holdersNote(
+  func holdersNote(
     for needs: Backlog.Needs, size: ResourceAmounts, of runner: Runner, at reserved: WorkSite?, in scope: JobScope
   ) async -> String {
     let isClustered = runner.workers == .cluster
     var site = isClustered ? reserved : .owner
-    if site == nil { site = await offers?.closestSite(for: needs, size: size, of: runner) }
+    if site == nil { site = await offers.closestSite(for: needs, size: size, of: runner) }
     let claim = SlotClaim(runner.name, clusterOwner: isClustered ? node : nil, size: size)
     guard let name = site.map(name(of:)), let found = await shortfalls.shortfall(of: claim, on: name) else { return "" }
     var note = ""
@@ -42,24 +39,4 @@ extension LocalJobs {
   }
 
   private func name(of site: WorkSite) -> NodeName { if case .peer(let peer) = site { peer } else { node } }
-
-  /// Finds the jobs of these runners for which nodes have long been kept partly idle in vain. A queue that is merely
-  /// behind is no problem.
-  func starvingJobs(among names: [RunnerName]) async -> [Problem] {
-    var problems: [Problem] = []
-    for name in names {
-      guard let runner = await local.runners[name], case let reservations = await runner.queue.reservations,
-        reservations.runner == name, let job = reservations.starvingJob(after: Self.starvationTime)
-      else { continue }
-      let holders = await holdersNote(for: job.needs, size: job.size, of: runner, at: job.site, in: .all)
-      // It names the jobs of other runners, so keys that are restricted to this one must not see it.
-      problems.append(
-        Problem(
-          .jobStarving, subject: runner.queue.name.rawValue,
-          cause: "\(job.id.map { "job \($0)" } ?? "a job") has been first in line for over an hour without room for "
-            + "\(job.size), and holds back smaller jobs\(holders)",
-          remedy: "stop what holds the resources, add a node, or resubmit the job with less"))
-    }
-    return problems
-  }
 }

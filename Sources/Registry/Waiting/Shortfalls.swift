@@ -1,4 +1,10 @@
+import Cluster
 import EventLoop
+
+extension Calls {
+  /// Tells what keeps a claim from starting on this node.
+  static let shortfall = Call<SlotClaim, Shortfall>("work.shortfall")
+}
 
 /// Asks nodes who holds the resources that a waiting job lacks.
 actor Shortfalls: NodeActor {
