@@ -201,13 +201,18 @@ let package = Package(
         "Cluster", "EventLoop", "ExactText", "Gossip", "JobFiles", "JobModel", "Queueing", "Services",
         .product(name: "Logging", package: "swift-log"), .product(name: "DequeModule", package: "swift-collections"),
       ], swiftSettings: compact),
-    // Routes calls to the responsible node, and wires the layers below.
-    .target(
-      name: "Registry",
-      dependencies: [
-        "Cluster", "EventLoop", "ExactText", "Gossip", "Hosting", "JobFiles", "JobModel",
-        .product(name: "Logging", package: "swift-log"),
-      ], swiftSettings: compact),
+    // Routes calls about jobs, runs, files and events, and carries them out on the responsible node.
+    .target(name: "Jobs", dependencies: ["Hosting"], swiftSettings: compact),
+    // Attempts that run away from their owner, on peers and workers, and those that outlast a restart.
+    .target(name: "Work", dependencies: ["Jobs"], swiftSettings: compact),
+    // Prepares runners' code, and takes deployments through their steps.
+    .target(name: "Deployments", dependencies: ["Work"], swiftSettings: compact),
+    // Members, drains, decommissioning, exports, moves of the store, and disk space.
+    .target(name: "Maintenance", dependencies: ["Work"], swiftSettings: compact),
+    // Finds problems, collects the cluster's figures, and moves queues away from nodes that cannot run them.
+    .target(name: "Health", dependencies: ["Deployments", "Maintenance"], swiftSettings: compact),
+    // Wires the layers below, and takes the calls about runners and services.
+    .target(name: "Registry", dependencies: ["Health"], swiftSettings: compact),
     // Fires schedules and starts pending runs.
     .target(
       name: "Scheduling",

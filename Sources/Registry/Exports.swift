@@ -1,1 +1,1 @@
-@_exported import Hosting
+@_exported import Health

@@ -8,14 +8,19 @@ import TestKit
 import Testing
 
 @testable import Cluster
+@testable import Deployments
 @testable import Execution
+@testable import Health
 @testable import Hosting
 @testable import JobModel
+@testable import Jobs
+@testable import Maintenance
 @testable import Placement
 @testable import Registry
 @testable import Runners
 @testable import Services
 @testable import Wire
+@testable import Work
 
 /// Holds every peer call and its response against the bytes that the previous release recorded.
 ///

@@ -174,7 +174,7 @@ def compare_uncached(run, name: str, method: str, running: dict) -> None:
     """Two rows for a call whose cached totals have expired: the node's CPU time, and the time until the response."""
     cpu, waits = {size: [] for size in running}, {size: [] for size in running}
     for _ in range(run.rounds):
-        # The longest lifetime is 10 microseconds for each job (Sources/Registry/Overview/JobSurvey.swift).
+        # The longest lifetime is 10 microseconds for each job (Sources/Jobs/Local/JobSurvey.swift).
         time.sleep(0.5 + run.size * 11e-6)
         for size, node in running.items():
             ask(node, "job.status", ["f-1"])

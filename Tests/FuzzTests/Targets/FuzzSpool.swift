@@ -2,6 +2,7 @@ import Cluster
 
 @testable import JobModel
 @testable import Registry
+@testable import Work
 
 /// Reads what follows a spool file's version as each kind of entry, and returns whether any decoded.
 func readSpoolFile(_ bytes: [UInt8]) -> Bool {

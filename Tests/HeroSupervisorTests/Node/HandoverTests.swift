@@ -5,6 +5,7 @@ import Testing
 @testable import Node
 @testable import Registry
 @testable import Services
+@testable import Work
 
 /// A release must read the handovers that earlier ones have recorded. Never change a recording.
 @Suite struct HandoverTests {

@@ -3,6 +3,8 @@ import PostgresServer
 import TestKit
 import Testing
 
+@testable import Jobs
+@testable import Maintenance
 @testable import Registry
 
 /// The scans that read a store in parts, here of a few jobs each.

@@ -2,6 +2,7 @@ import Supervisor
 import Testing
 
 @testable import JobModel
+@testable import Jobs
 @testable import Placement
 @testable import Registry
 

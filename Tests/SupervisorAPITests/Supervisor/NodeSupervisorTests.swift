@@ -3,6 +3,7 @@ import Testing
 
 @testable import Hosting
 @testable import JobModel
+@testable import Jobs
 @testable import Placement
 @testable import Registry
 

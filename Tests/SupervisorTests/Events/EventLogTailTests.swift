@@ -5,6 +5,7 @@ import Testing
 
 @testable import Hosting
 @testable import JobModel
+@testable import Jobs
 @testable import Registry
 @testable import Runners
 

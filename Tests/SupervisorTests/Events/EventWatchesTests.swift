@@ -5,6 +5,7 @@ import TestKit
 import Testing
 
 @testable import JobModel
+@testable import Jobs
 @testable import Registry
 
 /// Callers who wait for the same events, and what each of them is told.

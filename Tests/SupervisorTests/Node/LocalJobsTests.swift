@@ -2,6 +2,7 @@ import JobFixtures
 import Testing
 
 @testable import JobModel
+@testable import Jobs
 @testable import Registry
 @testable import Runners
 

@@ -2,6 +2,7 @@ import TestKit
 import Testing
 
 @testable import Gossip
+@testable import Maintenance
 @testable import Registry
 
 @Suite struct ReplacementTests {

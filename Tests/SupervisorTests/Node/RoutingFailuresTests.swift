@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Registry
+@testable import Jobs
 
 struct RoutingFailuresTests {
   /// A mark stands for 10 s. Calls are lost (L), refused by the owner (R) or over a limit (O). Probes fail (x) or pass (p).

@@ -3,6 +3,7 @@ import Testing
 
 @testable import Cluster
 @testable import JobModel
+@testable import Jobs
 @testable import Placement
 @testable import Registry
 @testable import Wire

@@ -7,6 +7,7 @@ import Testing
 
 @testable import JobModel
 @testable import Registry
+@testable import Work
 
 /// The node that holds the jobs. It records what it accepts, and takes nothing after the end of a lease.
 private actor Holder: LeaseRecipient {

@@ -1,6 +1,7 @@
 import Testing
 
 @testable import JobModel
+@testable import Jobs
 @testable import Registry
 
 struct LocationCacheTests {

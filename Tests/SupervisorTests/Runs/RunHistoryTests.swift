@@ -4,6 +4,7 @@ import TestKit
 import Testing
 
 @testable import Catalog
+@testable import Jobs
 @testable import Registry
 
 struct RunHistoryTests {

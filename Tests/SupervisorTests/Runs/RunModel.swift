@@ -1,6 +1,7 @@
 import JobModel
 import TestKit
 
+@testable import Jobs
 @testable import Registry
 
 /// The jobs of one run, and queues that execute them. A step fails if its payload is "bad".

@@ -1,0 +1,67 @@
+import Cluster
+import EventLoop
+import ExactText
+import Gossip
+
+/// Writes the `Deployment` records of the runners that this node owns.
+///
+/// With a store for each node, two nodes could change a record at the same time. The owner puts those changes in order.
+package actor DeploymentRecords: NodeActor {
+  package nonisolated let services: NodeServices
+  private var keeper: RecordKeeper?
+  /// When each unfinished deployment was last asked about, or first seen here.
+  private var contacts: [RunnerName: ContinuousClock.Instant] = [:]
+
+  /// Carries the body that a swap has found instead of the expected one.
+  private struct Mismatch: Error { let body: [UInt8] }
+
+  package init(_ services: NodeServices) { self.services = services }
+
+  func use(_ keeper: RecordKeeper) { self.keeper = keeper }
+
+  /// The body as this node knows it.
+  func body(of runner: RunnerName) async -> [UInt8] {
+    await keeper?.record(.deployment, runner.rawValue).flatMap { $0.isRemoved ? nil : $0.body } ?? []
+  }
+
+  /// See `Calls.swapDeployment`.
+  func swap(of runner: RunnerName, _ expected: [UInt8], for new: [UInt8]) async throws(SupervisorError) -> [UInt8] {
+    _ = try await local.runner(runner)
+    guard let keeper else { throw .nodeUnavailable(node, "it keeps no records") }
+    contacts[runner] = .now
+    if expected == new { return await body(of: runner) }
+    let result: Result<Record?, Mismatch>
+    do throws(RecordsUnwritable) {
+      result = try await keeper.change(Record.Subject(kind: .deployment, name: ExactText(runner.rawValue))) {
+        (known, _) throws(Mismatch) in
+        let body = known.flatMap { $0.isRemoved ? nil : $0.body } ?? []
+        guard body == expected else { throw Mismatch(body: body) }
+        return .set(body: new)
+      }
+    } catch {
+      throw .store(.unavailable("the release cannot be saved: \(error.reason)"))
+    }
+    if case .failure(let mismatch) = result { return mismatch.body }
+    return new
+  }
+
+  /// - Parameter announced: the runners for which webhooks know this problem, perhaps from a former owner.
+  func problems(announced: Set<String>) -> [Problem] {
+    let unfinished = local.overrides.deployments.all.filter {
+      $0.next != nil && view.claim(of: $0.runner)?.ownerName == node
+    }
+    contacts = contacts.filter { name, _ in unfinished.contains { $0.runner == name } }
+    return unfinished.compactMap { deployment in
+      let runner = deployment.runner
+      guard let next = deployment.next else { return nil }
+      let patience = Duration.seconds(next.release.code?.timeoutSeconds ?? 0)
+      let contact = contacts[runner] ?? (announced.contains(runner.rawValue) ? .now - patience : .now)
+      contacts[runner] = contact
+      guard contact + patience <= .now else { return nil }
+      return Problem(
+        .deploymentUnfinished, subject: runner.rawValue, runner: runner,
+        cause: "the deployment of release \(next.release.id) has stopped at the step \(next.step.name)",
+        remedy: "apply the file again, or end it with `runner rollback \(runner)`")
+    }
+  }
+}

@@ -1,0 +1,2 @@
+@_exported import Deployments
+@_exported import Maintenance

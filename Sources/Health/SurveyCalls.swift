@@ -1,0 +1,19 @@
+import Cluster
+import EventLoop
+
+// The peer calls about a node's figures.
+
+extension Calls {
+  /// Returns this node's per-minute job statistics for the last hour, omitting idle minutes.
+  static let history = Call<Void, [JobMinute]>("$s10Supervisor04NodeA0C7historySayAA9JobMinuteVGyYaKFTE")
+  static let diskSpace = Call<Void, NodeSpace>("node.space")
+}
+
+extension NodeServices {
+  package func serveFigures(in calls: inout CallTable) {
+    let local = local
+    calls.serve(Calls.history) { local.measurements.lastHour }
+    calls.serve(Calls.openProblems) { local.problemList.withLock { $0.open } }
+    calls.serve(Calls.diskSpace) { await self.ownSpace() }
+  }
+}

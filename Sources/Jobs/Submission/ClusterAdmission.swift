@@ -1,0 +1,95 @@
+import Cluster
+import EventLoop
+import JobModel
+
+/// Decides, from what the other members store, whether this node may write a job. Only a cluster of per-node stores has
+/// one. Make all calls on the loop.
+package final class ClusterAdmission: NodeComponent {
+  enum Verdict: Sendable {
+    /// No other node has the job or its key, so this node's store decides.
+    case local
+    /// Another node has this very job, and nothing remains to be written.
+    case elsewhere(JobRecord)
+    case refused(SupervisorError)
+  }
+
+  package let services: NodeServices
+  let names: NameReservations
+  let duplicates: DuplicateJobs
+
+  package init(_ services: NodeServices, _ names: NameReservations, _ duplicates: DuplicateJobs) {
+    self.services = services
+    self.names = names
+    self.duplicates = duplicates
+  }
+
+  /// Runs `write` with a verdict for each new job. The verdicts hold until it returns.
+  /// - Parameter starts: whether the jobs are also to be queued.
+  func admitting<Value, Failure>(
+    _ jobs: [Job], starts: Bool, _ write: ([Verdict]) async throws(Failure) -> Value
+  ) async throws(Failure) -> Value {
+    var (waited, pause) = (Duration.zero, RetryDelay(from: .milliseconds(10), upTo: .milliseconds(200)))
+    while true {
+      let reservation = await names.reserve(jobs.map { NameClaim($0) })
+      let findings = reservation.findings
+      let verdicts = await verdicts(on: jobs, starts: starts, findings)
+      let isMoving = verdicts.contains { if case .refused(.moving) = $0 { true } else { false } }
+      guard isMoving, !findings.isBusy, waited < NameReservations.patience, !Task.isCancelled else {
+        defer { finish(reservation) }
+        UncheckedMembers.note(findings.unchecked)
+        return try await write(verdicts)
+      }
+      names.release(reservation)
+      try? await services.loop.sleep(for: pause.current)
+      waited += pause.next()
+    }
+  }
+
+  /// Ends a reservation after its write. The members that were not asked are compared only now, to find the new jobs.
+  private func finish(_ reservation: NameReservations.Reservation) {
+    names.release(reservation)
+    for peer in reservation.findings.unchecked { duplicates.assumeIsolated { $0.compare(with: peer) } }
+  }
+
+  /// Runs `write`, which starts or retries a local job, unless a job on another node holds its unique key.
+  func takingKey(of job: Job, _ write: () async throws(SupervisorError) -> Void) async throws(SupervisorError) {
+    guard let key = KeyClaim(job, isNew: false) else { return try await write() }
+    let reservation = await names.reserve([NameClaim(key: key)])
+    defer { names.release(reservation) }
+    for case (_, .keyHolder(let holder)) in reservation.findings.obstacles[0] ?? [] { throw .duplicate(of: holder) }
+    if reservation.findings.isBusy { throw .store(.contended) }
+    UncheckedMembers.note(reservation.findings.unchecked)
+    try await write()
+  }
+
+  private func verdicts(on jobs: [Job], starts: Bool, _ findings: NameFindings) async -> [Verdict] {
+    guard !findings.obstacles.isEmpty else { return jobs.map { _ in .local } }
+    return await Array(jobs.indices).concurrentMap(atOnce: 64) { index -> Verdict in
+      guard let obstacles = findings.obstacles[index] else { return .local }
+      do throws(SupervisorError) { return try await self.verdict(on: jobs[index], starts: starts, obstacles) } catch {
+        return .refused(error)
+      }
+    }
+  }
+
+  private func verdict(
+    on job: Job, starts: Bool, _ obstacles: [(node: NodeName, obstacle: NameObstacle)]
+  ) async throws(SupervisorError) -> Verdict {
+    for case (let peer, .busy) in obstacles { throw .moving(job.id, to: peer) }
+    var refusal: SupervisorError?
+    for case (let peer, .job) in obstacles {
+      let record = try await peers.record(job.id, at: peer)
+      if let record, record.job == job, !starts || record.status != .created { return .elsewhere(record) }
+      // A created job is on its way to this node, its runner's owner, and can only be started here.
+      refusal = record == nil || record?.job == job ? refusal ?? .moving(job.id, to: node) : .store(.conflict(job.id))
+    }
+    if let present = try? await services.store.record(job.id) {
+      // A repeated call needs the key only if it starts the job.
+      guard starts, present.status == .created, job.takesKeyAtStart else { return .local }
+    } else if let refusal {
+      throw refusal
+    }
+    for case (_, .keyHolder(let holder)) in obstacles { throw .duplicate(of: holder) }
+    return .local
+  }
+}

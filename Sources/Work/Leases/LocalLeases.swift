@@ -1,0 +1,134 @@
+import EventLoop
+
+/// Carries out the calls of peers and remote workers about the jobs of this node (`WorkLease.swift`).
+package actor LocalLeases: NodeActor {
+  package nonisolated let services: NodeServices
+  private nonisolated let ownership: any RunnerOwnership
+  private nonisolated let jobs: LocalJobs
+  package var workerContacts = WorkerContacts()
+
+  package init(_ services: NodeServices, _ ownership: any RunnerOwnership, _ jobs: LocalJobs) {
+    (self.services, self.ownership, self.jobs) = (services, ownership, jobs)
+  }
+
+  func fetch(_ request: WorkRequest, until hangUp: HangUp? = nil) async throws(SupervisorError) -> [LeasedJob] {
+    try services.lifecycle.refuseIfStopping()
+    do throws(SupervisorError) {
+      let runner = try await local.runner(request.runner)
+      let isServed = runner.workers == .remote || runner.workers == .both
+      if isServed { workerContacts.beginFetch(request, at: .now) }
+      var jobs: [LeasedJob] = []
+      defer {
+        let hasHungUp = Task.isCancelled || jobs.isEmpty && hangUp?.hasHappened == true
+        if isServed { workerContacts.endFetch(request, hasHungUp: hasHungUp, at: .now) }
+      }
+      jobs = try await runner.fetch(request, until: hangUp)
+      return jobs
+    } catch .runnerNotFound(let name) {
+      // The node may have begun to stop while the fetch was waiting.
+      try services.lifecycle.refuseIfStopping()
+      throw .runnerNotFound(name)
+    }
+  }
+
+  func renew(_ lease: WorkLease) async throws(SupervisorError) -> RenewalState {
+    if let work = await leasedWork(lease), await !work.isDetached {
+      // A node that was paused may not know yet that a peer has taken the job over.
+      guard await hasNodeLease else { throw .awaitingOwner(lease.job) }
+      return await work.renew(lease)
+    }
+    let record = try await jobs.record(lease.job)
+    // The next owner has not resumed the lease yet, and will grant a full period when it does.
+    if record.status == .running, record.lease?.number == lease.number, await local.held.isDetached(lease.number),
+      await hasNodeLease
+    {
+      return .active
+    }
+    try refuseIfAwaitingOwner(record, lease)
+    return .lost
+  }
+
+  private var hasNodeLease: Bool {
+    get async { await !local.execution.processes.isPastKillDeadline && !services.lifecycle.isSuspended }
+  }
+
+  /// Stores output that a worker uploads. Returns `false` if it would exceed the output limit.
+  func keep(_ piece: OutputPiece, of lease: WorkLease) async throws(SupervisorError) -> Bool {
+    if let isKept = try await leasedWork(lease)?.keep(piece, of: lease) { return isKept }
+    if try await keepForSilentOwner(piece, of: lease) { return true }
+    try refuseIfAwaitingOwner(try await jobs.record(lease.job), lease)
+    throw .leaseOver(lease.job)
+  }
+
+  /// A job uploads its output before it reports its end. Only its holder can number a piece, or cut one at the limit.
+  private func keepForSilentOwner(_ piece: OutputPiece, of lease: WorkLease) async throws(SupervisorError) -> Bool {
+    let silent = view.silentLeases.sessions
+    guard !silent.isEmpty, piece.number != OutputPiece.unnumbered, let store = services.store.asShared else {
+      return false
+    }
+    let limit = 2 * local.execution.settings.maxOutputBytes
+    guard try await mappingStoreErrors(await store.keep(piece, of: lease, for: silent, limit: limit)) else {
+      return false
+    }
+    if let sink = local.execution.settings.outputSink,
+      var copy = UploadCopy(to: sink, of: try await jobs.record(lease.job))
+    {
+      copy.pass(piece)
+      copy.finish()
+    }
+    return true
+  }
+
+  /// Ends a lease, and returns once that is on disk.
+  func finish(_ lease: WorkLease, _ report: AttemptReport, meanwhile: (@Sendable () async -> Void)? = nil)
+    async throws(SupervisorError)
+  {
+    var work = await leasedWork(lease)
+    if work == nil {
+      try await ownership.adopt(ended: lease)
+      work = await leasedWork(lease)
+    }
+    let didClose = await work?.close(lease, with: report, meanwhile: meanwhile) == true
+    if didClose, await work?.isRecorded == true { return }
+    let record = try await jobs.record(lease.job)
+    try refuseIfAwaitingOwner(record, lease)
+    if case .finished(let outcome) = report.end, record.isEnded(by: lease, reporting: outcome) { return }
+    guard didClose else { throw .leaseOver(lease.job) }
+  }
+
+  /// Ends a lease and grants the next ones, so that both share a commit.
+  func finish(
+    _ lease: WorkLease, _ report: AttemptReport, fetching next: @escaping @Sendable () async -> [LeasedJob]
+  ) async throws(SupervisorError) -> [LeasedJob] {
+    let leased = Promise<[LeasedJob]>(on: services.loop)
+    do throws(SupervisorError) {
+      try await finish(lease, report, meanwhile: { _ = leased.resolve(await next()) })
+      if Task.isCancelled { throw .store(.cancelled) }
+    } catch {
+      _ = await (leased.current ?? []).concurrentMap(on: services.loop) {
+        try? await self.finish($0.lease, AttemptReport(.released))
+      }
+      throw error
+    }
+    return leased.current ?? []
+  }
+
+  private func leasedWork(_ lease: WorkLease) async -> LeasedWork? {
+    guard let runner = await local.held.holder(of: lease.job), let work = await runner.running[lease.job]?.lease else {
+      return nil
+    }
+    if work.lease.holder == nil, work.lease.number == lease.number {
+      workerContacts.note(WorkerStatus.ID(runner: runner.name, name: work.lease.worker), at: .now)
+    }
+    return work
+  }
+
+  /// Throws a retryable error if the store shows the job as still running under this lease.
+  ///
+  /// Callers use it when no local runner holds the lease. The job's runner is then changing owner, and the next owner
+  /// will resume the lease, so the worker must not be told that it is over.
+  private func refuseIfAwaitingOwner(_ record: JobRecord, _ lease: WorkLease) throws(SupervisorError) {
+    guard record.status == .running, record.lease?.number == lease.number else { return }
+    throw .awaitingOwner(lease.job)
+  }
+}
