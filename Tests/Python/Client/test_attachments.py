@@ -1,4 +1,4 @@
-"""Masking, local file checks, and the confirmation that nodes support a job's fields."""
+"""Masking, local file checks, and the encoding of jobs."""
 
 import hashlib
 import pathlib
@@ -6,7 +6,7 @@ import random
 import tempfile
 import unittest
 
-from hero_supervisor import FileError, Job, MethodNotFound, Unsupported, _files
+from hero_supervisor import FileError, Job, _files
 from hero_supervisor._masking import Mask, MaskedStream
 from hero_supervisor._sync.files import Submissions, download
 
@@ -82,26 +82,21 @@ class FileTests(unittest.TestCase):
             self.assertRaisesRegex(FileError, error, manifest.add, self.root / name, name, self.root)
 
 
-class SupportTests(unittest.TestCase):
-    def test_only_a_yes_is_remembered(self):
-        responses = [None, {"features": []}, {"features": ["args"]}]
+class SubmissionTests(unittest.TestCase):
+    def setUp(self):
+        self.methods = []
 
-        def call(method, params):
-            if response := responses.pop(0):
-                return response
-            raise MethodNotFound(-32601, method)
+    def call(self, method, params):
+        self.methods.append(method)
+        return {"node.features": {"max_file_bytes": 9, "max_files": 9}, "files.commit": {"id": "set"}}[method]
 
+    def test_options_without_files_need_no_call(self):
+        full, empty = Submissions().encode(self.call, [Job("r", args=["a"], wait_for="main"), Job("r", args=[])])
+        self.assertEqual((full["args"], full["wait_for"], self.methods), (["a"], "main", []))
+        self.assertNotIn("args", empty)
+
+    def test_the_limits_of_files_are_read_once(self):
         submissions = Submissions()
-        self.assertNotIn("args", submissions.encode(call, [Job("r", args=[])])[0])
-        for _ in range(2):
-            self.assertRaises(Unsupported, submissions.encode, call, [Job("r", args=["a"])])
-        for _ in range(2):
-            self.assertEqual(submissions.encode(call, [Job("r", args=["a"])])[0]["args"], ["a"])
-
-    def test_the_refusal_names_the_release_that_is_needed(self):
-        def call(method, params):
-            return {"features": []}
-
-        for release, fields in ("0.2.0", {"stdin": b""}), ("0.4.0", {"always": True}), ("0.6.0", {"wait_for": "main"}):
-            with self.assertRaisesRegex(Unsupported, f"{next(iter(fields))}; upgrade all nodes to {release}"):
-                Submissions().encode(call, [Job("r", **fields)])
+        submissions.encode(self.call, [Job("r", stdin=b"a"), Job("r", stdin=b"b")])
+        self.assertRaisesRegex(FileError, "max_file_bytes", submissions.encode, self.call, [Job("r", stdin=b"a" * 10)])
+        self.assertEqual(self.methods, ["node.features", "files.commit", "files.commit"])

@@ -16,7 +16,6 @@ from fake import FakeNode, Lost
 from hero_supervisor import (
     CannotConnect,
     ConnectionLost,
-    InvalidParams,
     Job,
     JobFailed,
     NotFinished,
@@ -24,6 +23,7 @@ from hero_supervisor import (
     OwnerUnreachable,
     TaskResult,
     TimedOut,
+    Unauthorized,
     Unavailable,
 )
 from hero_supervisor._async.transport import AsyncTransport
@@ -126,12 +126,12 @@ class FailoverTests(unittest.TestCase):
                     self.assertEqual(refusal.exception.data, {"retry_after_ms": 50})
 
     def test_a_retry_does_without_its_dry_run(self) -> None:
-        def older(params: Any) -> Any:
-            raise InvalidParams(-32602, "unknown field ids")
+        def refused(params: Any) -> Any:
+            raise Unauthorized(-32001, "this key may only change single jobs")
 
         logging.disable(logging.NOTSET)
         for name, make in CLIENTS.items():
-            for dry_run in older, lost:
+            for dry_run in refused, lost:
                 with self.subTest(name), FakeNode({"jobs.retry": dry_run, "job.retry": lambda params: None}) as node:
                     with make(node.endpoint, "") as client:
                         with mock.patch.object(logging.getLogger("hero_supervisor"), "warning") as warning:

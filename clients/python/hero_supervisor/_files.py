@@ -72,7 +72,7 @@ class Manifest:
     def fields(self) -> dict[str, Any]:
         """Returns the parameters of `files.commit`, with those links that lead to the same file after the transfer."""
         fields: dict[str, Any] = {"files": list(self.entries.values())}
-        if self._times and self._limits.get("file_metadata"):
+        if self._times:
             links: dict[str, str] = {}
             for name, text in sorted(self._links.items()):
                 is_same = self._origins.get(_links.target(name, text) or "") == self._origins[name]

@@ -44,7 +44,7 @@ class InvalidAnswer(HeroError):
 
 
 class Unsupported(HeroError):
-    """A node of the cluster is too old for a field of the job, so nothing was submitted."""
+    """A test mode cannot do this, because it needs a node and a worker."""
 
 
 class FileError(HeroError):
@@ -78,7 +78,7 @@ class RPCError(HeroError):
 
     @property
     def cause(self) -> Optional[str]:
-        """Tells apart errors with the same code, such as `caller_limit`; `None` from nodes before 0.3.0."""
+        """Tells apart errors with the same code, such as `caller_limit`; `None` if the code has only one meaning."""
         return self.data.get("cause")
 
 

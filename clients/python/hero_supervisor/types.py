@@ -37,18 +37,14 @@ def _time() -> Any:
     return field(default=None, metadata={"read": _read_time})
 
 
-def _option(
-    feature: str = "", *, since: str = "0.2.0", single: bool = False, sends_empty: bool = False, read: Any = None
-) -> Any:
+def _option(*, single: bool = False, omits_empty: bool = False, read: Any = None) -> Any:
     """Declares an optional field of `Job`.
 
-    :param feature: what `node.features` must report, as it does `since` that release. An older node would ignore the
-        field. An empty value needs no support, so it is left out unless `sends_empty` is set.
     :param single: whether the field only makes sense for a single job, and not for a schedule's.
+    :param omits_empty: whether an empty or false value is left out, like `None`.
     :param read: converts its JSON.
     """
-    traits = {"feature": feature, "since": since, "single": single, "omits_empty": bool(feature) and not sends_empty}
-    return field(default=None, metadata={**traits, "read": read})
+    return field(default=None, metadata={"single": single, "omits_empty": omits_empty, "read": read})
 
 
 class Record:
@@ -118,17 +114,17 @@ class _JobOptions(_JobBase):
     """The options that precede `workspace` in the arguments of `LeasedJob`. Add new ones to `Job`."""
 
     #: The program's arguments. No shell interprets them.
-    args: Optional[Sequence[str]] = _option("args")
+    args: Optional[Sequence[str]] = _option(omits_empty=True)
     #: Standard input: bytes, or the path of a file. In a `LeasedJob`, the path of its local copy.
-    stdin: Union[bytes, LocalPath, None] = _option("files", single=True, sends_empty=True, read=FileSet)
+    stdin: Union[bytes, LocalPath, None] = _option(single=True, read=FileSet)
     #: Local files and directories to place in the workspace, or the result of `Client.upload`.
-    inputs: Union[Sequence[LocalPath], FileSet, None] = _option("files", single=True, read=FileSet)
+    inputs: Union[Sequence[LocalPath], FileSet, None] = _option(single=True, omits_empty=True, read=FileSet)
     #: Paths or patterns in the workspace to collect at the end, for `Client.download_artifacts`.
-    artifacts: Optional[Sequence[str]] = _option("files")
+    artifacts: Optional[Sequence[str]] = _option(omits_empty=True)
     #: `{NAME: JOB_ID}` waits for that job, and provides `NAME/stdout`, `NAME/artifacts/` and a task's `NAME/result`.
-    input_from: Optional[Mapping[str, str]] = _option("files", single=True)
+    input_from: Optional[Mapping[str, str]] = _option(single=True, omits_empty=True)
     #: `{VARIABLE: SECRET}` sets a variable to one of the runner's secrets.
-    secret_env: Optional[Mapping[str, str]] = _option("secrets")
+    secret_env: Optional[Mapping[str, str]] = _option(omits_empty=True)
 
 
 @dataclass(frozen=True)
@@ -139,19 +135,19 @@ class Job(_JobOptions):
     """
 
     #: Fails a shell script at its first failed command, also in a pipe.
-    strict: Optional[bool] = _option("strict", since="0.4.0")
+    strict: Optional[bool] = _option(omits_empty=True)
     #: Runs however the jobs in `after` end, with `HERO_RUN_STATUS` and `HERO_FAILED_STEPS`. `stop_matching` spares it.
-    always: Optional[bool] = _option("strict", since="0.4.0", single=True)
+    always: Optional[bool] = _option(single=True, omits_empty=True)
     #: Completes with an empty result if its last attempt fails.
-    allow_failure: Optional[bool] = _option("strict", since="0.4.0", single=True)
+    allow_failure: Optional[bool] = _option(single=True, omits_empty=True)
     #: What the job needs on its node, such as `{"cpus": 4, "memory": "8GiB"}`. Needs `workers="cluster"`.
-    resources: Optional[Mapping[str, Union[float, str]]] = _option("resources", since="0.4.0")
+    resources: Optional[Mapping[str, Union[float, str]]] = _option(omits_empty=True)
     #: Labels that its node must have, such as `["gpu", "node=n2"]`. Needs `workers="cluster"`.
-    require: Optional[Sequence[str]] = _option("resources", since="0.4.0")
+    require: Optional[Sequence[str]] = _option(omits_empty=True)
     #: The absolute path in which its command starts.
-    directory: Optional[str] = _option("directory", since="0.4.0", sends_empty=True)
+    directory: Optional[str] = None
     #: `all` waits for the processes that outlive the command, within the timeout. `main` kills them without a note.
-    wait_for: Optional[str] = _option("wait_for", since="0.6.0", sends_empty=True)
+    wait_for: Optional[str] = None
     #: The number of jobs in its array, whose IDs are `NAME.NUMBER`. Retention keeps them all while one is unfinished.
     array_size: Optional[int] = _option(single=True)
 
@@ -168,8 +164,6 @@ _TRAITS = {column.name: column.metadata for column in fields(Job)}
 _OMITTED_IF_EMPTY = [name for name, traits in _TRAITS.items() if traits.get("omits_empty")]
 #: The fields of `Job` that only make sense for a single job, and not for a schedule's.
 SINGLE_JOB_FIELDS = frozenset(name for name, traits in _TRAITS.items() if traits.get("single"))
-#: For each field of `Job` that an older node would ignore: the feature that it needs, and the release that added it.
-JOB_FEATURES = {name: (traits["feature"], traits["since"]) for name, traits in _TRAITS.items() if traits.get("feature")}
 
 
 def scheduled(job: Union[Job, Mapping[str, Any]]) -> dict[str, Any]:

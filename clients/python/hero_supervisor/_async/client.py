@@ -159,11 +159,11 @@ class AsyncClient:
         """Stops the jobs that match the filters (see `jobs`).
 
         Without a `status` filter, matches queued and running jobs, and scheduled runs that wait for their turn. Jobs
-        with `always` match only with `force`. Since 0.5.0, `status` may be a list, and `search` and `ran_on` apply.
+        with `always` match only with `force`. `status` may be a list, and `search` and `ran_on` apply.
 
         Returns their `ids`, the `refused` ones with each `error`, whether there are `more` than the 10,000 that one
         call handles, and any `notes`, whose `message` tells what was left out or added. `dry_run` changes nothing, and
-        also returns the `plan` for `stop_planned`. Nodes before 0.5.0 return no `plan` or `notes`.
+        also returns the `plan` for `stop_planned`.
         """
         return await self._act("jobs.stop", filters, dry_run, **({"force": True} if force else {}))
 
@@ -178,13 +178,13 @@ class AsyncClient:
         """Retries the failed jobs that match, the clean-ups after them, and each run that has no failed step left.
 
         `timeout` is as for `retry`, and the rest as for `stop_matching`. The `plan` of a dry run is for `retry_planned`.
-        Jobs that someone stopped have failed too; `skip_stopped` leaves them out, and needs 0.5.0.
+        Jobs that someone stopped have failed too; `skip_stopped` leaves them out.
         After an outage, filter by `ended_from`, since `created_from` leaves out the older jobs that failed in it.
         """
-        return await self._act("jobs.retry", filters, dry_run, **await self._retry_fields(timeout, skip_stopped))
+        return await self._act("jobs.retry", filters, dry_run, **_retry_fields(timeout, skip_stopped))
 
     async def stop_many(self, job_ids: Iterable[str], *, dry_run: bool = False, force: bool = False) -> dict[str, Any]:
-        """Stops up to 10,000 jobs and runs, dependents first. The rest is as for `stop_matching`. Needs 0.5.0."""
+        """Stops up to 10,000 jobs and runs, dependents first. The rest is as for `stop_matching`."""
         return dict(await self.call("jobs.stop", {"ids": _names(job_ids), "dry_run": dry_run, "force": force}))
 
     async def retry_many(
@@ -195,8 +195,8 @@ class AsyncClient:
         timeout: Optional[float] = None,
         skip_stopped: bool = False,
     ) -> dict[str, Any]:
-        """Retries up to 10,000 jobs and runs, dependencies first. The rest is as for `retry_matching`. Needs 0.5.0."""
-        params = {"ids": _names(job_ids), "dry_run": dry_run, **await self._retry_fields(timeout, skip_stopped)}
+        """Retries up to 10,000 jobs and runs, dependencies first. The rest is as for `retry_matching`."""
+        params = {"ids": _names(job_ids), "dry_run": dry_run, **_retry_fields(timeout, skip_stopped)}
         return dict(await self.call("jobs.retry", params))
 
     async def stop_planned(self, plan: Iterable[Mapping[str, Any]], *, force: bool = False) -> dict[str, Any]:
@@ -205,7 +205,7 @@ class AsyncClient:
 
     async def retry_planned(self, plan: Iterable[Mapping[str, Any]], *, timeout: Optional[float] = None) -> dict[str, Any]:
         """Retries the jobs in the `plan` of a dry run, and no others. One whose status has changed is `refused`."""
-        params = {"plan": [dict(entry) for entry in plan], **await self._retry_fields(timeout)}
+        params = {"plan": [dict(entry) for entry in plan], **_retry_fields(timeout)}
         return dict(await self.call("jobs.retry", params))
 
     async def delete_matching(self, filters: Mapping[str, Any], *, dry_run: bool = False) -> dict[str, Any]:
@@ -215,13 +215,6 @@ class AsyncClient:
     async def _act(self, method: str, filters: Mapping[str, Any], dry_run: bool, **fields: float) -> dict[str, Any]:
         written = {name: write_time(value) for name, value in filters.items()}
         return dict(await self.call(method, {"filter": written, "dry_run": dry_run, **fields}))
-
-    async def _retry_fields(self, timeout: Optional[float], skip_stopped: bool = False) -> dict[str, float]:
-        fields: dict[str, float] = {"skip_stopped": True} if skip_stopped else {}
-        if timeout is not None:
-            await self._submissions.confirm_retry_timeout(self.call)
-            fields["timeout"] = timeout
-        return fields
 
     async def _call_within_rate(self, method: str, params: dict[str, Any]) -> None:
         """Waits once for the key's rate limit, which this client's own extra lookups may have used up."""
@@ -254,7 +247,7 @@ class AsyncClient:
 
         A step is retried alone. What that leaves out, such as the clean-up of its run, is logged as a warning.
         """
-        params = {"job_id": job_id, **await self._retry_fields(timeout)}
+        params = {"job_id": job_id, **_retry_fields(timeout)}
         preview = await self._calls.try_once("jobs.retry", {"ids": [job_id], "dry_run": True})
         await self._call_within_rate("job.retry", params)
         for note in (preview or {}).get("notes", []):
@@ -299,7 +292,7 @@ class AsyncClient:
         :param fields: the fields to return. Defaults to all but payload, variables and result.
         :param search: a case-sensitive literal in the id, the payload or the error.
         :param ran_on: the node or remote worker that executed the latest attempt.
-        :param ended_from: the earliest `completed_at`. Needs 0.6.0.
+        :param ended_from: the earliest `completed_at`.
         """
         cursor = None
         while True:
@@ -645,9 +638,7 @@ class AsyncClient:
         :param timing: `cron` with a `time_zone`, or `every_seconds`; `jitter_seconds`, `overlap`, `catch_up`,
             `late_after_seconds`, `warn_after_seconds`.
         """
-        fields = scheduled(job)
-        await self._submissions.confirm(self.call, fields)
-        return dict(await self.call("schedule.create", {"name": name, "job": fields, **timing}))
+        return dict(await self.call("schedule.create", {"name": name, "job": scheduled(job), **timing}))
 
     async def schedule_template(
         self, name: str, template: str, params: Optional[Mapping[str, str]] = None, **timing: Any
@@ -660,7 +651,6 @@ class AsyncClient:
         """Changes the given fields of a schedule and keeps the others."""
         if isinstance(changes.get("job"), Job):
             changes["job"] = scheduled(changes["job"])
-        await self._submissions.confirm(self.call, changes.get("job") or {})
         return dict(await self.call("schedule.update", {"name": name, **changes}))
 
     async def schedules(self, *, runs: Optional[int] = None) -> list[dict[str, Any]]:
@@ -1085,6 +1075,10 @@ class AsyncClient:
 def _names(names: Iterable[str]) -> list[str]:
     """Treats a string as one name instead of a sequence of letters."""
     return [names] if isinstance(names, str) else list(names)
+
+
+def _retry_fields(timeout: Optional[float], skip_stopped: bool = False) -> dict[str, Any]:
+    return _given({"timeout": timeout, "skip_stopped": skip_stopped or None})
 
 
 def _given(params: Mapping[str, Any]) -> dict[str, Any]:

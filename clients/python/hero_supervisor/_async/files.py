@@ -1,4 +1,4 @@
-"""Transfers files in chunks, and prepares jobs that use optional features."""
+"""Transfers files in chunks, and uploads those of submitted jobs."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import Any, Optional, Protocol, Union
 
 from .. import _files
-from ..errors import FileError, MethodNotFound, Unsupported
-from ..types import JOB_FEATURES, FileSet, Job, LocalPath
+from ..errors import FileError
+from ..types import FileSet, Job, LocalPath
 from .streams import Lock, offload, run_copies
 
 #: Chunks can be missing again if the runner moves during an upload.
@@ -118,32 +118,10 @@ async def download(
 
 
 class Submissions:
-    """Turns jobs into JSON, after confirming that the cluster supports their fields and uploading their files."""
+    """Turns jobs into JSON, after uploading their files."""
 
     def __init__(self) -> None:
-        self._support: Mapping[str, Any] = {"features": ()}
-
-    async def confirm(self, call: Caller, job: Mapping[str, Any]) -> None:
-        for field, (feature, release) in JOB_FEATURES.items():
-            if field not in job or feature in self._support["features"]:
-                continue
-            await self._refresh(call)
-            if feature not in self._support["features"]:
-                raise Unsupported(f"the cluster does not support {field}; upgrade all nodes to {release} or later")
-
-    async def confirm_retry_timeout(self, call: Caller) -> None:
-        """An older node would ignore the timeout of a retry."""
-        if self._support.get("retry_timeout"):
-            return
-        await self._refresh(call)
-        if not self._support.get("retry_timeout"):
-            raise Unsupported("a retry with a timeout needs 0.4.0 or later on all nodes; upgrade them first")
-
-    async def _refresh(self, call: Caller) -> None:
-        try:
-            self._support = await call("node.features", {})
-        except MethodNotFound:
-            pass
+        self._limits: Mapping[str, Any] = {}
 
     async def encode(self, call: Caller, jobs: Iterable[Job]) -> list[dict[str, Any]]:
         encoded = [job.to_json() for job in jobs]
@@ -151,7 +129,6 @@ class Submissions:
         uploads: dict[object, Transfer] = {}
         uses = []
         for job in encoded:
-            await self.confirm(call, job)
             for field in "stdin", "inputs":
                 value = job.get(field)
                 if value is None or isinstance(value, FileSet):
@@ -161,27 +138,30 @@ class Submissions:
                 uploads[key] = functools.partial(self._upload, runner, field, value, senders[runner])
                 uses.append((job, field, key))
         if uploads:
+            await self._load_limits(call)
             uploaded = dict(zip(uploads, await transfer_all(call, list(uploads.values()), _CONCURRENT_UPLOADS)))
             for job, field, key in uses:
                 job[field] = uploaded[key]
         return encoded
 
     async def upload_inputs(self, call: Caller, runner: str, paths: Union[LocalPath, Iterable[LocalPath]]) -> FileSet:
+        await self._load_limits(call)
         return await self._upload(runner, "inputs", paths, {}, call)
 
+    async def _load_limits(self, call: Caller) -> None:
+        if not self._limits:
+            self._limits = await call("node.features", {})
+
     async def _upload(self, runner: str, field: str, value: Any, senders: _Senders, call: Caller) -> FileSet:
-        manifest = await (self._list_stdin(value) if field == "stdin" else self._list_inputs(call, value))
+        manifest = await (self._list_stdin(value) if field == "stdin" else self._list_inputs(value))
         return await upload(call, {"runner": runner}, manifest, senders)
 
-    async def _list_inputs(self, call: Caller, paths: Union[LocalPath, Iterable[LocalPath]]) -> _files.Manifest:
-        await self.confirm(call, {"inputs": paths})
-        if not self._support.get("file_metadata"):  # The cluster may have been upgraded since.
-            self._support = await call("node.features", {})
+    async def _list_inputs(self, paths: Union[LocalPath, Iterable[LocalPath]]) -> _files.Manifest:
         given = [paths] if isinstance(paths, (str, os.PathLike)) else list(paths)
         if not all(given):
             raise FileError("the path of an input is empty")
         roots = [Path(os.path.realpath(path)) for path in given]
-        manifest = _files.Manifest(self._support, roots)
+        manifest = _files.Manifest(self._limits, roots)
         for path, root in zip(map(Path, given), roots):
             await offload(manifest.add, path, _files.input_name(path), root)
         return manifest
@@ -189,6 +169,6 @@ class Submissions:
     async def _list_stdin(self, source: Union[LocalPath, bytes]) -> _files.Manifest:
         if not isinstance(source, bytes) and not os.path.isfile(source):
             raise FileError(f"stdin must be bytes or the path of a regular file, got {str(source)[:200]!r}")
-        manifest = _files.Manifest(self._support)
+        manifest = _files.Manifest(self._limits)
         await offload(manifest.add_content, "stdin", source if isinstance(source, bytes) else Path(source))
         return manifest

@@ -160,11 +160,11 @@ class Client:
         """Stops the jobs that match the filters (see `jobs`).
 
         Without a `status` filter, matches queued and running jobs, and scheduled runs that wait for their turn. Jobs
-        with `always` match only with `force`. Since 0.5.0, `status` may be a list, and `search` and `ran_on` apply.
+        with `always` match only with `force`. `status` may be a list, and `search` and `ran_on` apply.
 
         Returns their `ids`, the `refused` ones with each `error`, whether there are `more` than the 10,000 that one
         call handles, and any `notes`, whose `message` tells what was left out or added. `dry_run` changes nothing, and
-        also returns the `plan` for `stop_planned`. Nodes before 0.5.0 return no `plan` or `notes`.
+        also returns the `plan` for `stop_planned`.
         """
         return self._act("jobs.stop", filters, dry_run, **({"force": True} if force else {}))
 
@@ -179,13 +179,13 @@ class Client:
         """Retries the failed jobs that match, the clean-ups after them, and each run that has no failed step left.
 
         `timeout` is as for `retry`, and the rest as for `stop_matching`. The `plan` of a dry run is for `retry_planned`.
-        Jobs that someone stopped have failed too; `skip_stopped` leaves them out, and needs 0.5.0.
+        Jobs that someone stopped have failed too; `skip_stopped` leaves them out.
         After an outage, filter by `ended_from`, since `created_from` leaves out the older jobs that failed in it.
         """
-        return self._act("jobs.retry", filters, dry_run, **self._retry_fields(timeout, skip_stopped))
+        return self._act("jobs.retry", filters, dry_run, **_retry_fields(timeout, skip_stopped))
 
     def stop_many(self, job_ids: Iterable[str], *, dry_run: bool = False, force: bool = False) -> dict[str, Any]:
-        """Stops up to 10,000 jobs and runs, dependents first. The rest is as for `stop_matching`. Needs 0.5.0."""
+        """Stops up to 10,000 jobs and runs, dependents first. The rest is as for `stop_matching`."""
         return dict(self.call("jobs.stop", {"ids": _names(job_ids), "dry_run": dry_run, "force": force}))
 
     def retry_many(
@@ -196,8 +196,8 @@ class Client:
         timeout: Optional[float] = None,
         skip_stopped: bool = False,
     ) -> dict[str, Any]:
-        """Retries up to 10,000 jobs and runs, dependencies first. The rest is as for `retry_matching`. Needs 0.5.0."""
-        params = {"ids": _names(job_ids), "dry_run": dry_run, **self._retry_fields(timeout, skip_stopped)}
+        """Retries up to 10,000 jobs and runs, dependencies first. The rest is as for `retry_matching`."""
+        params = {"ids": _names(job_ids), "dry_run": dry_run, **_retry_fields(timeout, skip_stopped)}
         return dict(self.call("jobs.retry", params))
 
     def stop_planned(self, plan: Iterable[Mapping[str, Any]], *, force: bool = False) -> dict[str, Any]:
@@ -206,7 +206,7 @@ class Client:
 
     def retry_planned(self, plan: Iterable[Mapping[str, Any]], *, timeout: Optional[float] = None) -> dict[str, Any]:
         """Retries the jobs in the `plan` of a dry run, and no others. One whose status has changed is `refused`."""
-        params = {"plan": [dict(entry) for entry in plan], **self._retry_fields(timeout)}
+        params = {"plan": [dict(entry) for entry in plan], **_retry_fields(timeout)}
         return dict(self.call("jobs.retry", params))
 
     def delete_matching(self, filters: Mapping[str, Any], *, dry_run: bool = False) -> dict[str, Any]:
@@ -216,13 +216,6 @@ class Client:
     def _act(self, method: str, filters: Mapping[str, Any], dry_run: bool, **fields: float) -> dict[str, Any]:
         written = {name: write_time(value) for name, value in filters.items()}
         return dict(self.call(method, {"filter": written, "dry_run": dry_run, **fields}))
-
-    def _retry_fields(self, timeout: Optional[float], skip_stopped: bool = False) -> dict[str, float]:
-        fields: dict[str, float] = {"skip_stopped": True} if skip_stopped else {}
-        if timeout is not None:
-            self._submissions.confirm_retry_timeout(self.call)
-            fields["timeout"] = timeout
-        return fields
 
     def _call_within_rate(self, method: str, params: dict[str, Any]) -> None:
         """Waits once for the key's rate limit, which this client's own extra lookups may have used up."""
@@ -255,7 +248,7 @@ class Client:
 
         A step is retried alone. What that leaves out, such as the clean-up of its run, is logged as a warning.
         """
-        params = {"job_id": job_id, **self._retry_fields(timeout)}
+        params = {"job_id": job_id, **_retry_fields(timeout)}
         preview = self._calls.try_once("jobs.retry", {"ids": [job_id], "dry_run": True})
         self._call_within_rate("job.retry", params)
         for note in (preview or {}).get("notes", []):
@@ -300,7 +293,7 @@ class Client:
         :param fields: the fields to return. Defaults to all but payload, variables and result.
         :param search: a case-sensitive literal in the id, the payload or the error.
         :param ran_on: the node or remote worker that executed the latest attempt.
-        :param ended_from: the earliest `completed_at`. Needs 0.6.0.
+        :param ended_from: the earliest `completed_at`.
         """
         cursor = None
         while True:
@@ -646,9 +639,7 @@ class Client:
         :param timing: `cron` with a `time_zone`, or `every_seconds`; `jitter_seconds`, `overlap`, `catch_up`,
             `late_after_seconds`, `warn_after_seconds`.
         """
-        fields = scheduled(job)
-        self._submissions.confirm(self.call, fields)
-        return dict(self.call("schedule.create", {"name": name, "job": fields, **timing}))
+        return dict(self.call("schedule.create", {"name": name, "job": scheduled(job), **timing}))
 
     def schedule_template(
         self, name: str, template: str, params: Optional[Mapping[str, str]] = None, **timing: Any
@@ -661,7 +652,6 @@ class Client:
         """Changes the given fields of a schedule and keeps the others."""
         if isinstance(changes.get("job"), Job):
             changes["job"] = scheduled(changes["job"])
-        self._submissions.confirm(self.call, changes.get("job") or {})
         return dict(self.call("schedule.update", {"name": name, **changes}))
 
     def schedules(self, *, runs: Optional[int] = None) -> list[dict[str, Any]]:
@@ -1086,6 +1076,10 @@ class Client:
 def _names(names: Iterable[str]) -> list[str]:
     """Treats a string as one name instead of a sequence of letters."""
     return [names] if isinstance(names, str) else list(names)
+
+
+def _retry_fields(timeout: Optional[float], skip_stopped: bool = False) -> dict[str, Any]:
+    return _given({"timeout": timeout, "skip_stopped": skip_stopped or None})
 
 
 def _given(params: Mapping[str, Any]) -> dict[str, Any]:
