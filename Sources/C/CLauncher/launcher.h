@@ -123,6 +123,11 @@ struct work {
   int ruleset; /* with FLAG_CONFINE */
 };
 
+/* clock.c */
+
+/* The time of CLOCK_BOOTTIME. */
+int64_t milliseconds(void);
+
 /* confinement.c */
 
 /* Returns a descriptor of the job's Landlock ruleset, or -1 with errno set, after which the launcher must exit. */
@@ -190,11 +195,6 @@ struct grace {
 /* Call it every SURVEY_INTERVAL while children remain. Returns 0 when they are to be killed, and has then written
    `struct leftovers`. */
 int extends_grace(struct order *order, struct grace *grace, int must_end);
-
-/* main.c */
-
-/* The time of CLOCK_BOOTTIME. */
-int64_t milliseconds(void);
 
 /* order.c */
 

@@ -116,12 +116,6 @@ static int die_with_parent(pid_t parent) {
   return prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent ? 0 : -1;
 }
 
-int64_t milliseconds(void) {
-  struct timespec time;
-  clock_gettime(CLOCK_BOOTTIME, &time);
-  return (int64_t)time.tv_sec * 1000 + time.tv_nsec / 1000000;
-}
-
 /* Executes the command in the job's main process, after privileges are dropped. Returns only on failure, with the
    failed step and errno set. */
 static enum step become_job(const struct work *work, pid_t parent) {
