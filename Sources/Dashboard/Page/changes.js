@@ -1,9 +1,9 @@
 // Stops and retries. The node plans them in a dry run; the page shows that plan, and sends it back.
 //
-// A selector is `{ids}` or `{filter}`. A change is the result of a dry run, with its `selectors`. It has no `plan` if the node is
-// older than 0.5.0, or if the key may not ask for one.
+// A selector is `{ids}` or `{filter}`. A change is the result of a dry run, with its `selectors`. It has no `plan` if the key
+// may not ask for one.
 
-import {connection, INVALID_PARAMS, UNAUTHORIZED} from "./connection.js";
+import {connection, UNAUTHORIZED} from "./connection.js";
 import {ask, field, notify} from "./dialog.js";
 import {h} from "./dom.js";
 import {count, digits, someOf, state} from "./format.js";
@@ -19,7 +19,7 @@ const NOTHING = {refused: [], notes: [], more: false, unreachable: []};
 
 /**
  * Confirms and stops. Returns whether the user confirmed.
- * @param offersForce whether to offer the stop of clean-ups even if the node cannot tell that there are any.
+ * @param offersForce whether to offer the stop of clean-ups even if there is no plan to tell that there are any.
  */
 export async function stopJobs(selectors, {title, offersForce = false} = {}) {
   const gentle = await prepare(STOP, selectors);
@@ -48,7 +48,7 @@ export async function retryJobs(selectors, {title, needsTimeout = false} = {}) {
   const answer = await ask(title ?? "Retry these jobs?", {
     fields: [describe(RETRY, change), field("Longer timeout (seconds)", input, hint)], action: RETRY.label,
   });
-  if (!answer || answer.timeout && !await supportsTimeouts()) return false;
+  if (!answer) return false;
   await carryOut(RETRY, change, answer.timeout ? {timeout: Number(answer.timeout)} : {});
   return true;
 }
@@ -61,13 +61,6 @@ export async function retryJob(id) {
   return true;
 }
 
-/** An older node would ignore the timeout. */
-async function supportsTimeouts() {
-  const features = await connection.call("node.features", {}).catch(error => ({error}));
-  if (!features.retry_timeout) notify(features.error?.message ?? "A retry with a timeout needs 0.4.0 or later on every member.", true);
-  return features.retry_timeout;
-}
-
 /** Returns the change, or shows an error and returns nothing. */
 async function prepare(action, selectors, options = {}) {
   try {
@@ -78,13 +71,12 @@ async function prepare(action, selectors, options = {}) {
   }
 }
 
-/** Returns null if the node makes no plan. */
+/** Returns null if the key may not ask for a plan. */
 async function dryRun({verb}, selector, options) {
   try {
-    const result = await connection.call(`jobs.${verb}`, {...selector, ...options, dry_run: true});
-    return result.plan ? {...NOTHING, ...result} : null;
+    return {...NOTHING, ...await connection.call(`jobs.${verb}`, {...selector, ...options, dry_run: true})};
   } catch (error) {
-    if (error.code === UNAUTHORIZED || error.code === INVALID_PARAMS && selector.ids) return null;
+    if (error.code === UNAUTHORIZED) return null;
     throw error;
   }
 }

@@ -14,8 +14,6 @@ export class CallError extends Error {
 export class ConnectionLost extends Error {}
 
 export const UNAUTHORIZED = -32001;
-export const METHOD_NOT_FOUND = -32601;
-export const INVALID_PARAMS = -32602;
 
 const LONGEST_PAUSE_MS = 8000;
 /** How often the node is tried before others. */
@@ -73,14 +71,6 @@ class Connection extends EventTarget {
     return new Promise((resolve, reject) => {
       this.#waiting.set(id, {resolve, reject});
       this.#socket.send(JSON.stringify({jsonrpc: "2.0", id, method, params}));
-    });
-  }
-
-  /** Uses the first parameters that the node accepts. After a failover, it may be older than this page. */
-  callWithFallback(method, params, ...older) {
-    return this.call(method, params).catch(error => {
-      if (!older.length || error.code !== INVALID_PARAMS) throw error;
-      return this.callWithFallback(method, ...older);
     });
   }
 

@@ -6,6 +6,7 @@ import {memberName} from "./steps.js";
 
 const FIELDS = [
   "command", "status", "runner", "context_id", "caller_id", "created_at", "started_at", "completed_at", "attempt", "not_before",
+  "not_run",
 ];
 const PAGE = 50;
 /** How many calls a page takes before it asks whether to continue. Each examines at most 1,000 jobs. */
@@ -22,7 +23,7 @@ export async function loadPage(parameters, cursor, isGrouped, signal) {
   do {
     // Collapsing makes the node read more, so the first call tries without.
     const grouping = isGrouped && {fields: [...FIELDS, "run"], ...(page.calls > 0 && {collapse: true})};
-    const part = await query({...parameters, cursor: page.next, limit: PAGE - rows.size, fields: FIELDS}, grouping);
+    const part = await connection.call("jobs.query", {...parameters, cursor: page.next, limit: PAGE - rows.size, fields: FIELDS, ...grouping});
     for (const job of part.jobs) {
       const group = isGrouped ? groupOf(job) : null;
       const key = group ? `${group}.*` : job.id;
@@ -33,12 +34,6 @@ export async function loadPage(parameters, cursor, isGrouped, signal) {
   } while (++page.calls < mostCalls && page.next && rows.size < PAGE && !signal.aborted);
   const own = await Promise.all([...rows.values()].map(async row => !await isOnOtherPage(row, parameters, cursor) && row));
   return {...page, rows: own.filter(Boolean)};
-}
-
-/** 0.3.0 lacks `not_run`, and 0.2.0 also the grouping. */
-function query(plain, grouping) {
-  const grouped = {...plain, ...grouping};
-  return connection.callWithFallback("jobs.query", {...grouped, fields: [...grouped.fields, "not_run"]}, grouped, plain);
 }
 
 async function isOnOtherPage({job, group}, parameters, cursor) {

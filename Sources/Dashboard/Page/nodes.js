@@ -40,8 +40,7 @@ export class Nodes {
 
 const conditionOf = member => member.draining && member.state === "alive" ? "draining" : member.state;
 
-/** A node of 0.2.0 reports no `limit`. */
-const card = ({node, condition, used, total, limit = total}) => h("li", {class: condition},
+const card = ({node, condition, used, limit}) => h("li", {class: condition},
   h("a", {class: "line", href: address("runners", {node}), title: node}, node),
   limit !== undefined && h("small", {}, `${used}/${limit}`, h("span", {}, " slots")),
   condition !== "alive" ? state(condition) : limit === undefined ? h("small", {}, "slots unknown")

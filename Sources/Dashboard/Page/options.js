@@ -99,11 +99,8 @@ export function describeOption(name, value) {
   return [label, format(value)];
 }
 
-/** Returns the node's table of job options. After a failover, the node may be older than 0.6.0 and have none. */
-export async function loadOptions() {
-  const {job_options: options} = await connection.call("node.features", {});
-  return options ?? Object.keys(FORMATS).map(name => ({name, is_copied: true, is_shown: true}));
-}
+/** Returns the node's table of job options. */
+export const loadOptions = async () => (await connection.call("node.features")).job_options;
 
 /** Whether a job waits for its time, or for its next attempt. */
 export const isTimed = job => job.status === "queued" && new Date(job.not_before ?? 0) > Date.now();

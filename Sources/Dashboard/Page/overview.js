@@ -81,7 +81,7 @@ export function show(main, {query}, signal, report) {
     const words = summarize(members, status, isWell);
     if (summary.textContent !== words) summary.textContent = words;
     summary.classList.toggle("well", isWell);
-    showFailover(failover, status.failover ?? {});
+    showFailover(failover, status.failover);
     nodes.show(members, slots, runners, query, refresh);
     news.add(members.map(changeOf));
   }

@@ -1,6 +1,6 @@
 // Shows what `cluster.attention` lists.
 
-import {connection, METHOD_NOT_FOUND} from "./connection.js";
+import {connection} from "./connection.js";
 import {h} from "./dom.js";
 import {ago, jobAddress, runnerAddress, scheduleAddress, serviceAddress} from "./format.js";
 import {address} from "./route.js";
@@ -13,16 +13,10 @@ const ADDRESSES = {
 
 /** Returns the items, the worst first, and then the notes, each with the `href` to look at if there is one. */
 export async function loadProblems(params = {}) {
-  try {
-    const {items, omitted, notes = []} = await connection.call("cluster.attention", params);
-    const link = item => ({...item, href: ADDRESSES[item.see.type]?.(item.see.name)});
-    const rest = omitted ? [{kind: "omitted", text: `${omitted} more are not listed`}] : [];
-    return [...items.map(link), ...rest, ...notes.map(note => ({...link(note), isNote: true}))];
-  } catch (error) {
-    if (error.code !== METHOD_NOT_FOUND) throw error;
-    // During an upgrade, the page may fail over to an older member.
-    return [{kind: "old_node", text: "This node is too old to list problems here", detail: "Open its own dashboard."}];
-  }
+  const {items, omitted, notes = []} = await connection.call("cluster.attention", params);
+  const link = item => ({...item, href: ADDRESSES[item.see.type]?.(item.see.name)});
+  const rest = omitted ? [{kind: "omitted", text: `${omitted} more are not listed`}] : [];
+  return [...items.map(link), ...rest, ...notes.map(note => ({...link(note), isNote: true}))];
 }
 
 export const problemItem = ({text, detail, since, href, severity}) => h("li", {class: severity === "critical" && "severe"},

@@ -70,9 +70,6 @@ function describeRelease(runner) {
 }
 
 function showAll(main, query, signal, report) {
-  // Links from earlier versions search by `name`.
-  if (query.has("name")) query.set("search", query.get("name"));
-  query.delete("name");
   const list = new Listing("Runners", query, {
     view: "runners", columns: COLUMNS, exact: {node: "Node"}, row: runner => row(runner, refresh),
     empty: "No runners yet. Register one to run jobs.", isUrgent: runner => runner.state === "unavailable",

@@ -76,7 +76,7 @@ export async function changeDefaults() {
   const options = Object.entries(WORKERS).map(([value, words]) =>
     h("option", {value, selected: value === (defaults.workers ?? "")}, words));
   const answer = await ask("Defaults for new runners", {
-    text: "Existing runners keep their settings. Once a default is set, nodes older than 0.4.0 cannot join.",
+    text: "Existing runners keep their settings.",
     fields: [
       defaults.owner && h("p", {class: "warning"}, applyWarning(defaults.owner)),
       field("Jobs run", h("select", {name: "workers"}, options)),

@@ -73,8 +73,8 @@ function mark(run) {
   return h(id ? "a" : "span", {class: outcome, title, "aria-label": title, ...role}, signOf(outcome));
 }
 
-/** The state, with the reason for a failure and any warnings. Nodes of version 0.1.0 report only `paused`. */
-export const health = ({paused, state: name = paused ? "paused" : "active", problem, warnings = []}) => [
+/** The state, with the reason for a failure and any warnings. */
+export const health = ({state: name, problem, warnings}) => [
   state(name), problem && h("div", {}, problem), warnings.map(warning => h("div", {class: "warning"}, warning)),
 ];
 

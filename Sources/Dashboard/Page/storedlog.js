@@ -23,8 +23,7 @@ export async function readLog(jobID, attempt, isWanted) {
 async function readStream(source, isWanted) {
   const chunks = [];
   for (let part = {offset: 0}; !part.eof && isWanted();) {
-    const range = {...source, offset: part.offset};
-    part = await connection.callWithFallback("job.logs", {...range, times: true}, range);
+    part = await connection.call("job.logs", {...source, offset: part.offset, times: true});
     const bytes = bytesOf(part);
     const marks = part.times?.length ? part.times : [{index: 0}];
     chunks.push(...marks.map(({index, at}, number) => ({

@@ -26,6 +26,6 @@ function row([name, entries]) {
     .map(([problem, failing]) => `${someOf(failing.map(entry => entry.node))}: ${problem}`);
   return h("tr", {},
     h("th", {scope: "row"}, name, ownerNote(entries[0])), cell("nodes", distinct(entry => entry.node)),
-    cell("source", distinct(entry => entry.source ?? "config")), cell("server", distinct(entry => entry.server)),
+    cell("source", distinct(entry => entry.source)), cell("server", distinct(entry => entry.server)),
     number("delivered", total("delivered")), number("waiting", total("waiting")), cell("problem", problems.join("; ")));
 }

@@ -541,31 +541,26 @@ def test_retrying_single_jobs_starts_with_their_dependencies(page, node):
     page.sees("3 jobs queued for retry.")
 
 
-@pytest.mark.parametrize("code", [-32602, -32001], ids=["an older node", "a key that may not plan"])
-def test_stop_and_retry_without_a_plan(page, node, code):
-    """The connection is made to respond as 0.4.0 does, or as to a key that may only change single jobs."""
-    name = f"unplanned{-code}"
+def test_stop_and_retry_without_a_plan(page, node):
+    """The connection is made to respond as to a key that may only change single jobs."""
+    name = "unplanned"
     submit(node, name, "exec sleep 600", caller_id=name)
-    if code == -32602:
-        node.run("job", "submit", "--id", f"{name}-array", "--caller", name, "--array", "1-2", "exec sleep 600")
     script = """
-        const [code] = arguments;
-        return import("/dashboard/connection.js").then(({connection, CallError}) => {
+        return import("/dashboard/connection.js").then(({connection, CallError, UNAUTHORIZED}) => {
           const call = connection.call.bind(connection);
           connection.call = async (method, params) => {
             if (!["jobs.stop", "jobs.retry"].includes(method)) return call(method, params);
-            if (!params.filter) throw new CallError({code, message: "rejected"});
-            return {...await call(method, params), plan: undefined, notes: undefined};
+            throw new CallError({code: UNAUTHORIZED, message: "rejected"});
           };
         })"""
-    page.browser.execute_script(script, code)
+    page.browser.execute_script(script)
     try:
         for verb, done in ("Stop", "stopped"), ("Retry", "queued for retry"), ("Stop", "stopped"):
             page.go(f"#/jobs?caller_id={name}")
             page.find("//input[@aria-label='Select all on this page']").click()
             page.click(f"{verb} …")
             page.confirm(verb)
-            page.sees(f"{'3 jobs' if code == -32602 else name} {done}.")
+            page.sees(f"{name} {done}.")
     finally:
         page.load()
     assert {job["status"] for job in node.jobs(caller_id=name)} == {"failed"}
@@ -607,7 +602,7 @@ def test_a_webhook_has_one_row(page):
           hooks.show(entries);
           return [...hooks.element.querySelectorAll("tbody tr")].map(row => [...row.cells].map(c => c.textContent));
         })"""
-    entry = {"name": "crm", "server": "crm.example", "delivered": 2, "waiting": 1}
+    entry = {"name": "crm", "source": "config", "server": "crm.example", "delivered": 2, "waiting": 1}
     entries = [entry | {"node": "n1"}, entry | {"node": "n2", "problem": "refused"}]
     rows = page.browser.execute_script(script, entries)
     assert rows == [["crm", "n1, n2", "config", "crm.example", "4", "2", "n2: refused"]]
@@ -642,7 +637,7 @@ def test_runners_jobs_and_services_name_their_release(page, node):
         page.go(f"#/{view}")
         page.find(f"//table//small[.='release {begun['release']}']")
     [unfinished] = node.call("config.apply", **deploy("touch second"))["deployments"]
-    page.go("#/runners?name=coded")
+    page.go("#/runners?search=coded")
     page.click("Settings …")
     page.click("Reset", within="//dialog")
     page.sees("This also removes its code")

@@ -151,7 +151,7 @@ def test_the_other_lists_are_searched_and_sorted(page, cluster, node):
     for view in "runners", "templates", "services":
         page.go(f"#/{view}?search=mail-&sort=-name")
         lists(page, "mail-b", "mail-a")
-    page.go("#/runners?name=other&node=n1")
+    page.go("#/runners?search=other&node=n1")
     lists(page, "other")
     page.fill(node="n2")
     page.sees("No matching runners.")

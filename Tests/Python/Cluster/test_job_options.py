@@ -364,21 +364,6 @@ def test_a_copy_goes_without_the_options_that_the_user_removes(walk, page):
     assert run_copy(walk, page) == walk.stored(["limit", "priority"])
 
 
-def test_a_copy_after_a_failover_to_a_node_without_the_table(walk, page):
-    script = """
-        return import("/dashboard/connection.js").then(({connection}) => {
-          const call = connection.call.bind(connection);
-          connection.call = async (method, params) =>
-            method === "node.features" ? {...await call(method, params), job_options: undefined} : call(method, params);
-        })"""
-    page.browser.execute_script(script)
-    try:
-        page.go(f"#/new?copy={walk.submit(['limit', 'priority'])}")
-        assert run_copy(walk, page) == walk.stored(["limit", "priority"])
-    finally:
-        page.load()
-
-
 def test_the_dashboard_edits_a_schedule(walk, page):
     names = walk.names("schedule")
     before = walk.node.call("schedule.create", name="edited", cron=NEVER, job=BASE | walk.sent(names))["job"]
