@@ -65,9 +65,28 @@ class KeyTests(unittest.TestCase):
                 self.assertEqual(self.found("node", None, HERO_SECRET=text)[1], "key")
         self.assertEqual(self.found("node", "#key\n")[1], "#key")
 
+    def test_a_key_file_reads_the_same_however_an_editor_has_saved_it(self) -> None:
+        for encoding in "utf-8", "utf-16-le", "utf-16-be", "utf-32-le":
+            for text in "\ufeffcl\u00e9", "\ufeff# comment\r\ncl\u00e9\r\n", "cl\u00e9\r\nother\r\n":
+                with self.subTest(encoding=encoding, text=text):
+                    self.assertEqual(self.found_in_file(text.encode(encoding)), "cl\u00e9")
+
+    def test_invalid_text_is_refused_with_its_cause_and_without_the_key(self) -> None:
+        causes = {
+            b"TOPSECRET\xff": "is not valid UTF-8 (invalid start byte)",
+            "\ufeffTOPSECRET".encode("utf-16-le")[:-1]: "is not valid UTF-16-LE (truncated data)",
+            b"TOPSECRET\0": "contains a NUL character",
+        }
+        for data, cause in causes.items():
+            with self.subTest(cause):
+                with self.assertRaises(ValueError) as refusal:
+                    self.found_in_file(data)
+                expected = f"{self.directory}/admin.secret {cause}; save it as UTF-8 text"
+                self.assertEqual(str(refusal.exception), expected)
+
     def test_a_source_without_a_key_is_an_error(self) -> None:
-        for data, message in [(b"# a\n", "no key"), (b"", "no key"), (b"\xff", "not UTF-8"), (b"k\0", "not UTF-8")]:
-            with self.subTest(data), self.assertRaisesRegex(ValueError, f"admin.secret .*{message}"):
+        for data in b"# a\n", b"":
+            with self.subTest(data), self.assertRaisesRegex(ValueError, "admin.secret contains no key"):
                 self.found_in_file(data)
         with self.assertRaisesRegex(ValueError, "HERO_SECRET contains no key"):
             self.found("node", None, HERO_SECRET=" \n")

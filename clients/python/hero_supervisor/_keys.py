@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import codecs
+import json
 import logging
 import re
 from typing import Optional
@@ -24,11 +24,12 @@ def from_file(path: str) -> Optional[str]:
     if len(data) > _MAX_FILE_BYTES:
         raise ValueError(f"{path} is too large for a key file")
     try:
-        text = data.decode("utf-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8")
-    except UnicodeError:
-        raise ValueError(f"{path} is not UTF-8 or UTF-16 text") from None
+        text = data.decode(json.detect_encoding(data))
+    except UnicodeDecodeError as error:
+        cause = f"is not valid {error.encoding.upper()} ({error.reason})"
+        raise ValueError(f"{path} {cause}; save it as UTF-8 text") from None
     if "\0" in text:
-        raise ValueError(f"{path} is not UTF-8 or UTF-16 text")
+        raise ValueError(f"{path} contains a NUL character; save it as UTF-8 text")
     return _first_key(_lines(text), path)
 
 
