@@ -70,11 +70,12 @@ class RPCError(HeroError):
     """An error response (JSON-RPC 2.0, section 5.1). Each error code of the API has a subclass."""
 
     def __init__(self, code: int, message: str, data: Any = None) -> None:
-        super().__init__(f"{message} ({code})")
         self.code = code
         self.message = message
         #: Additional details; docs/reference/protocol.md lists them for each code.
         self.data: dict[str, Any] = data if isinstance(data, dict) else {}
+        is_unknown = code == -32601 or self.cause == "unknown_parameter"
+        super().__init__(f"{message} ({code}){'; the node may be older than this program' if is_unknown else ''}")
 
     @property
     def cause(self) -> Optional[str]:
