@@ -121,10 +121,9 @@ class LeasingNode(FakeNode):
             jobs.append(self._waiting.get(timeout=min(params["wait_seconds"], 0.1)))
             while len(jobs) < params["max"]:
                 jobs.append(self._waiting.get_nowait())
-        return [
-            {"job": self._job(job), "attempt": 1, "lease": f"lease of {job}", "lease_seconds": self.lease_seconds}
-            for job in jobs
-        ]
+        terms = {"attempt": 1, "max_attempts": 3, "lease_seconds": self.lease_seconds}
+        limits = {"max_output_bytes": 1 << 20, "max_inline_output_bytes": 0}
+        return [{"job": self._job(job), "lease": f"lease of {job}", **terms, **limits} for job in jobs]
 
     def _job(self, name: str) -> dict[str, Any]:
         text = dict.fromkeys(["caller_id", "context_id", "payload", "runner", "created_at", "updated_at"], "")
@@ -151,6 +150,7 @@ class LeasingNode(FakeNode):
         job = params.pop("lease").split()[-1]
         if job in self.ends:
             raise WrongState(-32003, "the lease is over")
+        params.pop("output_times", None)  # Whether a report has them depends on how long the job took.
         self.ends[job] = params
 
     def _fail(self, method: str) -> None:

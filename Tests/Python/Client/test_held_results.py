@@ -12,7 +12,7 @@ from unittest import mock
 from cluster import PACKAGE, eventually
 from fake import Clock, LeasingNode
 
-from hero_supervisor import InvalidParams, Unavailable, Worker
+from hero_supervisor import Unavailable, Worker
 
 REPORTS = ("work.output", "work.finish", "work.release")
 LEASE = 1
@@ -152,17 +152,6 @@ class HeldResultTests(unittest.TestCase):
         self.recover()
         self.assertEqual(node.ends, {"obey-1": {"fenced": True, "released": True}})
         self.assertEqual(node.outputs, {"obey-1": {0: "log"}})
-
-    def test_an_older_node_gets_no_plain_release_instead(self):
-        def release(params):
-            raise InvalidParams(-32602, "unknown field fenced")
-
-        node = self.start()
-        self.hold("obey-1")
-        node.methods["work.release"] = release
-        node.down = set()
-        eventually(lambda: not self.worker._jobs, "the worker forgets the job")
-        self.assertEqual([params for name, params in node.calls if name == "work.release"][-1]["fenced"], True)
 
     def test_a_function_that_ignores_the_cancellation_keeps_its_slot_and_result(self):
         node = self.start()

@@ -15,11 +15,10 @@ from hero_supervisor._output import Output
 class InliningNode(LeasingNode):
     def __init__(self, **fields):
         super().__init__()
-        self.fields = {"max_output_bytes": 1 << 20, "max_inline_output_bytes": 20, **fields}
+        self.fields = {"max_inline_output_bytes": 20, **fields}
 
     def fetch(self, params):
-        fields = {name: value for name, value in self.fields.items() if value is not None}
-        return [{**item, **fields} for item in super().fetch(params)]
+        return [{**item, **self.fields} for item in super().fetch(params)]
 
 
 def greet(job):
@@ -69,13 +68,13 @@ class InlineOutputTests(unittest.TestCase):
             greet(job)
             raise JobFailed("no")
 
-        for reason, function, limit in [("older node", greet, None), ("too long", greet, 13), ("failed", fail, 9999)]:
+        for reason, function, limit in [("too long", greet, 13), ("failed", fail, 9999)]:
             with self.subTest(reason):
                 report, uploads = self.run_job(InliningNode(max_inline_output_bytes=limit), function)
                 self.assertEqual((report.get("output"), uploads[0]), (None, "hello hunter2\n"))
 
     def test_a_refused_report_loses_neither_output_nor_counts(self):
-        for error in InvalidParams(-32602, "unknown field output"), RequestTooBig(-32007, "too big"):
+        for error in InvalidParams(-32602, "output: expected at most 9 bytes"), RequestTooBig(-32007, "too big"):
             with self.subTest(error.message):
                 node = InliningNode(secrets={"P": "hunter2"})
 

@@ -15,7 +15,7 @@ log = logging.getLogger("hero_supervisor.worker")
 
 Outcome = dict[str, Any]
 
-#: The parameters with which a worker decides what follows a failure. Nodes before 0.3.0 reject them.
+#: The parameters with which a worker decides what follows a failure. A report cannot have both these and `next`.
 ADVICE = frozenset({"retry", "retry_after_seconds", "decline_seconds"})
 
 #: The longest error text, in characters. Job details, events and webhooks all repeat it.
@@ -93,14 +93,6 @@ def fallback(outcome: Outcome, rejection: HeroError) -> Optional[Outcome]:
     if len(outcome.get("error", "")) > 2 * _SHORT_ERROR:
         return {**outcome, "error": _shortened(outcome["error"], _SHORT_ERROR)}
     return None
-
-
-def without_advice(outcome: Outcome) -> Outcome:
-    """Returns the report for an older node, which applies only the job's retry policy."""
-    plain = {name: value for name, value in outcome.items() if name not in ADVICE}
-    if outcome.get("retry") or "retry_after_seconds" in outcome:
-        plain["error"] += " (this node applies only retry_on and backoff; Retry needs release 0.3.0)"
-    return plain
 
 
 def _reason(error: BaseException) -> str:

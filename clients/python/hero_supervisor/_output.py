@@ -10,8 +10,8 @@ from typing import Any, Optional
 from ._masking import Mask, MaskedStream
 from ._output_times import OutputClock
 
-#: The default of `jobs.max_output_bytes`, for nodes that do not send their value.
-DEFAULT_LIMIT = 1 << 20
+#: The default of `jobs.max_output_bytes`, for a `LeasedJob` that no node has sent.
+_DEFAULT_LIMIT = 1 << 20
 #: The most bytes of one stream in a chunk. It keeps a request below the 1 MiB that proxies commonly allow.
 _CHUNK_BYTES = 256 << 10
 #: The number of the chunk with the end of each stream. It sorts last, and each upload replaces it.
@@ -49,7 +49,7 @@ class _Stream:
 class Output:
     """The output of one attempt. Any thread may write; one task uploads."""
 
-    def __init__(self, limit: int = DEFAULT_LIMIT, mask: Optional[Mask] = None) -> None:
+    def __init__(self, limit: int = _DEFAULT_LIMIT, mask: Optional[Mask] = None) -> None:
         self.mask = mask or Mask()
         self.mask_streams_with(self.mask)
         self._streams = {"stdout": _Stream(limit), "stderr": _Stream(limit)}

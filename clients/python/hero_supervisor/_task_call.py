@@ -9,7 +9,6 @@ import asyncio
 import builtins
 import contextlib
 import dataclasses
-import functools
 import inspect
 import json
 import os
@@ -23,14 +22,12 @@ from ._execution import _exit_child
 from ._outcome import Outcome
 from ._task_names import qualified_name
 from ._task_schedules import EXPIRY_VARIABLE
-from .errors import HeroError, JobFailed
+from .errors import JobFailed
 from .task_context import CURRENT, Resolver, Retry, TaskContext, TaskFailure
 from .task_options import RETRY_STATUS, RETRY_VARIABLE, lacks_retry_on
 from .tasks import App, Task
 from .types import Job
 
-#: A runner's default.
-DEFAULT_MAX_ATTEMPTS = 3
 _NO_HOOKS = contextlib.nullcontext()
 
 
@@ -54,18 +51,6 @@ def run_start_hooks(app: App, resolve: Resolver) -> None:
     for hook in app._start_hooks:
         if inspect.isawaitable(value := hook()):
             resolve(value)
-
-
-def _max_attempts(app: App, request: Mapping[str, Any], name: str) -> int:
-    if known := request["max_attempts"]:
-        return int(known)
-    # Nodes before 0.4.0 do not send it with the job, and a `worker` key may not ask them.
-    identity = request["identity"]
-    try:
-        job = app.client.call("job.get", {"job_id": identity["HERO_JOB_ID"]})
-        return int(job.get("max_attempts") or app.client.runner_settings(identity["HERO_RUNNER"])["max_attempts"])
-    except HeroError:
-        return int(app.tasks[name]._options.get("max_attempts") or DEFAULT_MAX_ATTEMPTS)
 
 
 def _drop_tracebacks(error: BaseException) -> None:
@@ -199,7 +184,7 @@ class Call:
             args=args,
             kwargs=kwargs,
             _resolve=self._resolve,
-            _find_max_attempts=functools.partial(_max_attempts, self._app, request, name),
+            _max_attempts=request["max_attempts"],
         )
 
     def _check_expiry(self, context: TaskContext) -> None:

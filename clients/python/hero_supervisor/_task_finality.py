@@ -7,7 +7,6 @@ from collections.abc import Collection, Mapping
 from typing import Any, Optional
 
 from ._outcome import Outcome, is_retryable
-from ._task_call import DEFAULT_MAX_ATTEMPTS
 from .task_options import RETRY_STATUS
 from .tasks import App
 
@@ -25,7 +24,7 @@ class Finality:
         """Returns `cause` and `is_final`. It may block on calls to a node."""
         cause = outcome.get("cause") or ("exit" if "exit_status" in outcome else "error")
         options = self._app.tasks[name]._options if name in self._app.tasks else {}
-        limit = request["max_attempts"] or options.get("max_attempts") or DEFAULT_MAX_ATTEMPTS
+        limit = request["max_attempts"]
         if cause == "interrupted":
             is_final = limit == 1
         elif cause == "stopped" or int(request["identity"]["HERO_ATTEMPT"]) >= limit:

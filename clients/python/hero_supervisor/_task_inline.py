@@ -15,12 +15,14 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Optional
 
 from ._outcome import Outcome
-from ._task_call import DEFAULT_MAX_ATTEMPTS, Call, make_request, run_start_hooks
+from ._task_call import Call, make_request, run_start_hooks
 from ._task_leftovers import cancel_abandoned
 from .errors import Unsupported
 from .tasks import App
 from .types import Job
 
+#: A runner's default.
+DEFAULT_MAX_ATTEMPTS = 3
 WORKER = "test"
 _CLEANUP_SECONDS = 5
 

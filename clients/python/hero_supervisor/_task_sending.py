@@ -114,7 +114,7 @@ def _send(client: Client, units: Sequence[Unit], offsets: Mapping[str, timedelta
     earlier = [
         (
             _task_repeats.with_stored_times(client, call, offsets) if call.id in taken else call,
-            # Release 0.4.0 may have submitted the same call, with a dependent that did not inherit its priority.
+            # A repeated call must equal the stored one, and dependents that release 0.4.0 stored have no priority.
             *(_without_priority(job) if job.id in taken else job for job in rest),
         )
         for call, *rest in units

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import functools
 import logging
 import threading
 from collections.abc import Awaitable, Iterator
@@ -80,14 +79,14 @@ class TaskContext:
     _has_bad_result: bool = field(default=False, repr=False)
     #: An exception that a framework has logged, and the name of its logger.
     _logged: Optional[tuple[BaseException, str]] = field(default=None, repr=False)
-    _find_max_attempts: Callable[[], int] = field(default=lambda: 1, repr=False, compare=False)
+    _max_attempts: int = field(default=1, repr=False, compare=False)
     #: What the function has returned, for the code after a hook's `yield`.
     result: Any = field(default=None, init=False, repr=False, compare=False)
 
-    @functools.cached_property
+    @property
     def max_attempts(self) -> int:
         """The number of the last attempt that the job can get."""
-        return max(self._find_max_attempts(), self.attempt)
+        return max(self._max_attempts, self.attempt)
 
     @property
     def is_last_attempt(self) -> bool:

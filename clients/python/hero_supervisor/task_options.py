@@ -289,7 +289,7 @@ def job_fields(options: Mapping[str, Any]) -> dict[str, Any]:
     if classes:
         fields["retry_on"] = [item for item in fields["retry_on"] if item not in (*classes, RETRY_STATUS)]
         fields["retry_on"].append(RETRY_STATUS)
-    # With an ID, the job must equal the one that release 0.2.0 submits for the same call.
+    # With an ID, the job must equal the one that release 0.2.0 stored for the same call.
     if classes or lacks_retry_on(fields) and "id" not in fields:
         names = ",".join(sorted(map(qualified_name, classes)))
         fields["env_vars"] = {**fields.get("env_vars", {}), RETRY_VARIABLE: names}

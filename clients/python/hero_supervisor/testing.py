@@ -19,8 +19,7 @@ from typing import Any, Callable, Optional
 
 from . import _task_failures
 from ._outcome import Outcome, is_retryable
-from ._task_call import DEFAULT_MAX_ATTEMPTS
-from ._task_inline import WORKER, InlineWorker
+from ._task_inline import DEFAULT_MAX_ATTEMPTS, WORKER, InlineWorker
 from .errors import JobFailed, Unsupported, rpc_error
 from .task_results import TaskGroup, TaskResult
 from .tasks import App, Task, _test_modes

@@ -22,11 +22,11 @@ from ._cancelling import cancel
 from ._execution import Execution
 from ._isolation import STOP_SIGNALS, Threads, detached_forks, run_loop
 from ._masking import Mask, SecretVariables
-from ._output import DEFAULT_LIMIT, Output
+from ._output import Output
 from ._reports import MAX_REPORTS, Reports
 from ._rotation import Rotation
 from ._workspace import Workspace
-from .errors import HeroError, InvalidParams, NotFound, OwnerUnreachable, RPCError, WrongState, is_permanent
+from .errors import HeroError, NotFound, OwnerUnreachable, RPCError, WrongState, is_permanent
 from .types import LeasedJob
 
 log = logging.getLogger("hero_supervisor.worker")
@@ -310,18 +310,15 @@ class Worker:
         return list(self._executors)
 
     def _request(self, runner: str) -> dict[str, Any]:
-        return {"runner": runner, "worker": self._name, "executors": self._executor_names()}
+        return {"runner": runner, "worker": self._name, "executors": self._executor_names(), "features": _FEATURES}
 
     def _next_request(self) -> dict[str, Any]:
         runner = self._rotation.next_runner() if self._rotation else self._runners[0]
-        return {} if self._is_stopping or runner is None else {"next": {**self._request(runner), "features": _FEATURES}}
+        return {} if self._is_stopping or runner is None else {"next": self._request(runner)}
 
     async def _fetch_from(self, calls: AsyncCalls, runner: str, count: int, wait: int) -> list[Mapping[str, Any]]:
         params = {**self._request(runner), "max": min(count, _MAX_FETCH), "wait_seconds": wait}
-        try:
-            return list((await calls.answer("work.fetch", {**params, "features": _FEATURES})).value)
-        except InvalidParams:  # Release 0.1.0 does not know the field.
-            return list((await calls.answer("work.fetch", params)).value)
+        return list((await calls.answer("work.fetch", params)).value)
 
     async def _fetch(self, count: int) -> list[Mapping[str, Any]]:
         has_warned = False
@@ -385,18 +382,15 @@ class _Work:
         self.received = time.monotonic()
         self._reports = reports
         secrets = item.get("secrets", {})
-        self._output = Output(item.get("max_output_bytes", DEFAULT_LIMIT), Mask(secrets.values()))
-        #: Nodes that send their cap also count the bytes of a chunk that they do not store.
-        self._node_counts_drops = "max_output_bytes" in item
-        self._inline_limit: int = item.get("max_inline_output_bytes", 0)
+        self._output = Output(item["max_output_bytes"], Mask(secrets.values()))
+        self._inline_limit: int = item["max_inline_output_bytes"]
         #: The output that goes with the report, which saves a call and its commit.
         self._inline_output: Optional[dict[str, str]] = None
         job = {**item["job"], "attempt": item["attempt"], "_written": self._output}
+        job["max_attempts"] = item["max_attempts"]
         if secrets:
             job["env_vars"] = SecretVariables(job["env_vars"])
             job["env_vars"].add_secrets(secrets)
-        if "max_attempts" in item:
-            job["max_attempts"] = item["max_attempts"]
         self.job = LeasedJob.read({"traceparent": job["env_vars"].get("TRACEPARENT"), **job})
         self._execution = execution
         self._next_request = next_request
@@ -441,9 +435,7 @@ class _Work:
                 self._inline_output = self._output.inline(self._inline_limit)
             if not self._inline_output:
                 await self._send_remaining_output()
-            if outcome and self._node_counts_drops:  # Older nodes would certainly refuse them.
-                outcome = self._output.with_times(outcome)
-            await self._report(outcome and self._output.with_counts(outcome))
+            await self._report(outcome and self._output.with_counts(self._output.with_times(outcome)))
         finally:
             self._timer.cancel()
             for task in self._renewer, self._uploader:
@@ -571,14 +563,12 @@ class _Work:
         if not chunk or self._is_lost:
             return False
         try:
-            is_handled = await self._call("work.output", chunk) or self._node_counts_drops
+            await self._call("work.output", chunk)
         except HeroError as error:
             log.warning("the node rejected output of job %s: %s", self.job.id, error)
-            is_handled = False
-        if is_handled:
-            self._output.accepted()
-        else:
             self._output.rejected()
+        else:
+            self._output.accepted()
         return True
 
     async def _renew(self) -> None:
@@ -629,19 +619,13 @@ class _Work:
                 await self._report({**smaller, **(self._execution.never_retry if "success" in outcome else {})})
 
     async def _finish(self, outcome: _outcome.Outcome) -> None:
-        if not _outcome.ADVICE.isdisjoint(outcome):
-            with contextlib.suppress(InvalidParams):
-                await self._call_finish(outcome)
-                return
-            outcome = _outcome.without_advice(outcome)
-        usage = _outcome.usage(outcome)
         wants_next = self._execution.wants_next and not self._following and not self._is_held
-        extras = {**usage, **(self._next_request() if wants_next else {})}
+        report = {**outcome, **(self._next_request() if wants_next and _outcome.ADVICE.isdisjoint(outcome) else {})}
         since = time.monotonic()
-        if "next" in extras:
-            self.next_runner = extras["next"]["runner"]
+        if "next" in report:
+            self.next_runner = report["next"]["runner"]
         if not self._is_lost:
-            params = {"lease": self._lease.text, **outcome, **extras}
+            params = {"lease": self._lease.text, **report}
             if self._inline_output:
                 params["output"] = self._inline_output
             is_recorded, leased = await self._reports.finish(params, self.job.payload, since - self.received)
@@ -649,15 +633,9 @@ class _Work:
                 self._following = leased[0], since
             if is_recorded:
                 return
-        try:
-            leased = await self._call_finish({**outcome, **extras})
-            if "next" in extras and leased:
-                self._following = leased[0], since
-        except InvalidParams:
-            if not extras:
-                raise
-            # Older releases do not know all of these fields.
-            await self._call_finish({name: value for name, value in outcome.items() if name not in extras})
+        leased = await self._call_finish(report)
+        if "next" in report and leased:
+            self._following = leased[0], since
 
     async def _call_finish(self, params: Mapping[str, Any]) -> Any:
         if self._inline_output:
@@ -666,7 +644,7 @@ class _Work:
             except WrongState:
                 raise
             except HeroError:
-                # A 0.4.0 node behind the same address does not know the field, and an error report cannot carry it.
+                # The output may have made the request too large, and an error report cannot carry it.
                 self._inline_output = None
                 await self._send_remaining_output()
         try:
@@ -674,19 +652,13 @@ class _Work:
         except HeroError as error:
             if isinstance(error, WrongState) or "output_times" not in params:
                 raise
-        # Release 0.3.0 does not know the times, and they may have made the request too large.
+        # The times may have made the request too large.
         return await self._call("work.finish", {name: value for name, value in params.items() if name != "output_times"})
 
     async def _release(self) -> None:
         """Gives the job back. If it has partly run and must not start twice, the node fails it."""
-        if self._is_fenced and self._execution.has_started:
-            with contextlib.suppress(InvalidParams):  # Before 0.4.0, the lease expires and the attempt counts as lost.
-                await self._call("work.release", {"fenced": True})
-            return
-        try:
-            await self._call("work.release", {"started": True} if self._execution.has_started else {})
-        except InvalidParams:  # Release 0.1.0 does not know the field.
-            await self._call("work.release", {})
+        reason = "fenced" if self._is_fenced else "started"
+        await self._call("work.release", {reason: True} if self._execution.has_started else {})
 
     async def _call(self, method: str, params: Mapping[str, Any]) -> Any:
         """Makes a call for this lease, retrying temporary failures. Returns `None` once the lease is lost."""
