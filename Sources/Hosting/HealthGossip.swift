@@ -74,8 +74,7 @@ package actor HealthGossip: NodeActor {
 
   private func update() async {
     var fault = await disk.fault
-    // With a shared store, the leases tell which nodes can write to it.
-    if fault == nil, case .embedded = services.store.kind { fault = await services.store.unavailability() }
+    if fault == nil { fault = await services.store.diskFault() }
     writeFault = fault
     await publish()
   }

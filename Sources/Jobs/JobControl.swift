@@ -114,7 +114,7 @@ package actor JobControl: NodeActor {
     guard details.record.attempt > 0 else { return false }
     let id = details.record.job.id
     do throws(SupervisorError) {
-      let part = try await router.ask(routing.storeHasAllJobs ? node : details.node, "job \(id)") {
+      let part = try await router.ask(routing.reader(of: details.node), "job \(id)") {
         try await $0.call(Calls.output, (id, of: .all, OutputRequest(stdout: 0, limit: 1)))
       }
       return part.stdout.dropped > 0

@@ -11,9 +11,8 @@ package final class LeaseholderCache: Sendable {
 
   /// Returns none if the store is not shared or cannot be read.
   package func all(in store: any FullJobStore) async -> Set<NodeName> {
-    guard case .shared(let shared) = store.kind else { return [] }
     if let known = latest.withLock({ $0 }), known.until > .now { return known.nodes }
-    let nodes = (try? await shared.leaseholders()) ?? []
+    let nodes = (try? await store.leaseholders()) ?? []
     latest.withLock { $0 = (nodes, ContinuousClock.now + .milliseconds(400)) }
     return nodes
   }

@@ -120,10 +120,9 @@ public actor RunnerRegistry {
     let code = CodeKeeper(services)
     calls.serveReleases(deployments, code)
     router = Router(services, placement, calls, isClustered: isClustered)
-    if case .shared(let store) = context.store.kind {
-      routing = SharedRouting(services, store, placement, router, jobs)
-    } else {
-      routing = EmbeddedRouting(services, router, jobs)
+    switch context.store.kind {
+    case .shared(let store): routing = SharedRouting(services, store, placement, router, jobs)
+    case .embedded: routing = EmbeddedRouting(services, router, jobs)
     }
     files = ClusterFiles(router, routing, limits: context.settings.fileLimits)
     membership = Membership(services, router, placement, ownership, faultReports)

@@ -44,7 +44,7 @@ package actor ServiceControl: NodeActor {
     let hints = Dictionary(grouping: answers.values.flatMap(\.hints), by: { $0.service })
     let warnings = Dictionary(answers.values.flatMap { zip(workers, $0.warnings) }, uniquingKeysWith: +)
     let unreachable = (answers.unreachable + ownership.failedMembers).sorted()
-    let isDatabaseDown = await local.store.asShared != nil ? self.services.store.unavailability() != nil : false
+    let isDatabaseDown = await local.store.outage() != nil
     var statuses: [ServiceStatus] = []
     for service in services {
       statuses.append(

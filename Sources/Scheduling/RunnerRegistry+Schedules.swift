@@ -6,6 +6,11 @@ extension RunnerRegistry {
   /// Whether this node owns a runner, as far as it knows.
   nonisolated func isOwner(of name: RunnerName) -> Bool { view.claim(of: name)?.owner == node.member }
 
+  /// Whether this node can find the jobs that a member has stored.
+  nonisolated func reachesStore(of member: MemberName?) -> Bool {
+    member.map { view.isPresent(routing.reader(of: $0.nodeName).member) } ?? store.isRemote
+  }
+
   /// For how many schedules a background task reads at a time. Their reads share the round trips to a shared store.
   nonisolated var concurrentLookups: Int { store.isRemote ? 128 : 16 }
 

@@ -96,7 +96,6 @@ public actor Scheduler {
     let taken = changes.take(from: registry)
     let changed = quiet.contains(second) ? taken : nil
     var next = changed == nil ? second + Self.longestQuietSeconds : quiet.upperBound
-    let isStoreShared = if case .shared = registry.store.kind { true } else { false }
     if changed == nil { nextDue = nextDue.filter { directory[$0.key] != nil } }
     let entries = changed?.sorted().compactMap { directory[$0] } ?? directory.all
     for entry in entries where firingTasks[entry.schedule.name] == nil {
@@ -107,7 +106,7 @@ public actor Scheduler {
       // The runner's owner may too if it can find that node's job, because a second job with the same id is rejected.
       let mayFinish =
         entry.author == registry.node.member
-        || isOwner && (isStoreShared || entry.author.map(registry.view.isPresent) == true)
+        || isOwner && registry.reachesStore(of: entry.author)
       if let owed = entry.last?.owed.first(where: { $0.node.isExactly(registry.node.rawValue) }) {
         fireOwed(owed, schedule)
       } else if let last = entry.last, !last.isDone, mayFinish {

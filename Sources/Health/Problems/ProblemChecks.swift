@@ -132,7 +132,7 @@ package actor ProblemChecks: NodeActor {
 
   /// All nodes use one subject, so that an outage is one problem.
   private func databaseProblems() async -> [Problem] {
-    guard local.store.asShared != nil, let cause = await services.store.unavailability() else { return [] }
+    guard let cause = await services.store.outage() else { return [] }
     let remedy = "repair the PostgreSQL server or the network to it; nodes reconnect by themselves"
     return [Problem(.databaseUnavailable, subject: "database", cause: cause, remedy: remedy)]
   }

@@ -15,12 +15,12 @@ package actor NameReservations: NodeActor {
   package static let patience = Duration.seconds(3)
 
   package nonisolated let services: NodeServices
-  private let store: (any JobNameStore)?
+  private let store: any JobNameStore
   private let staged: StagedJobs
   private let rounds: InquiryRounds
   private var ledger: NameLedger
 
-  init(_ services: NodeServices, _ store: (any JobNameStore)?, _ staged: StagedJobs) {
+  init(_ services: NodeServices, _ store: any JobNameStore, _ staged: StagedJobs) {
     self.services = services
     self.store = store
     self.staged = staged
@@ -91,7 +91,6 @@ package actor NameReservations: NodeActor {
   /// Looks for the names in the order in which a job passes through a node, so that it cannot be missed between two
   /// steps: pending or staged, then stored, then departed.
   func answer(_ inquiry: NameInquiry) async throws(SupervisorError) -> NameReply {
-    guard let store else { throw .nodeUnavailable(node, "its store cannot look up job ids for peers") }
     let claims = inquiry.claims
     var obstacles = stagedObstacles(to: claims)
     if ledger.hasReservations {

@@ -11,6 +11,8 @@ package protocol RunnerOwnership: Sendable {
   /// Kills the processes of the node's previous run and recovers its state. No job starts yet.
   /// - Parameter isStandalone: whether the node has no cluster, so that nobody else can own the configured runners.
   func recover(isStandalone: Bool, adopting adopted: AdoptedAttempts?) async throws(SupervisorError)
+  /// What saves the members and claims across restarts; `nil` if the store knows all runners itself.
+  func membershipKeeper(of cluster: ClusterNode) async -> MembershipKeeper?
   /// Adds the runners that only the store knows to the view. An open node reports any others as nonexistent.
   func learnRunners() async throws(SupervisorError)
   /// Returns the placement actions to carry out when the node opens, before its runners start taking jobs.

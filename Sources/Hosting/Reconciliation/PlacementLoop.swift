@@ -68,9 +68,7 @@ package actor PlacementLoop: NodeActor {
   /// Joins a cluster. Returns once this node knows what it owns and its runners accept jobs.
   package func join(_ cluster: ClusterNode) async {
     view.attach(cluster)
-    // A shared store knows all runners itself.
-    var keeper: MembershipKeeper?
-    if case .embedded = services.store.kind { keeper = await cluster.membershipKeeper }
+    let keeper = await ownership.membershipKeeper(of: cluster)
     view.setExpected(await keeper?.load() ?? [])
     await cluster.join()
     // Starting alone beside live members of another version would make two clusters.

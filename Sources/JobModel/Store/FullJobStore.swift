@@ -1,13 +1,22 @@
 /// All that a node needs from either kind of store.
 package protocol FullJobStore: AtomicJobStore, JobSurveyStore, PagedOutputStore, RatedStartStore, FileStore, SizedStore
 {
-  /// For the code that wires a node. All other code calls the store without asking what it is.
+  /// For the code that wires a node, and for the few steps that exist for only one kind.
   var kind: StoreKind { get }
 
   /// Like `JobStore.transition`, and records `ending` with the step's event.
   func transition(
     _ id: JobID, _ step: JobTransition, ending: EndDetails?, accepted: (@Sendable () -> Void)?
   ) async throws(JobStoreError) -> JobRecord
+
+  /// Why the database is down for all nodes. Work waits for it. An embedded store has no such outage.
+  func outage() async -> String?
+  /// Why this node's own disk refuses the store's writes. With a shared store, the leases tell who can write.
+  func diskFault() async -> String?
+  /// Looks up jobs for a peer. A shared store returns nothing, since peers read it themselves.
+  func summaries(_ ids: [JobID]) async -> [JobSummary?]
+  /// The nodes that hold a lease on the store. An embedded store has none.
+  func leaseholders() async throws(JobStoreError) -> Set<NodeName>
 }
 
 /// All that a node needs from a store of its own. `ClusterStore` is the counterpart for a shared one.
@@ -26,10 +35,16 @@ package enum StoreKind: Sendable {
 
 extension FullEmbeddedStore {
   package var kind: StoreKind { .embedded(self) }
+  package func outage() async -> String? { nil }
+  package func diskFault() async -> String? { await unavailability() }
+  package func leaseholders() async throws(JobStoreError) -> Set<NodeName> { [] }
 }
 
 extension ClusterStore {
   package var kind: StoreKind { .shared(self) }
+  package func outage() async -> String? { await unavailability() }
+  package func diskFault() async -> String? { nil }
+  package func summaries(_ ids: [JobID]) async -> [JobSummary?] { [] }
 }
 
 extension FullJobStore {

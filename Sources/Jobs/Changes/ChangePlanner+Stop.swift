@@ -23,7 +23,7 @@ extension ChangePlanner {
     case .filter(let filter):
       var unstarted: [JobID] = []
       // A job can change stores between the reads of its receiver and its giver. A second search then finds it.
-      let hasOtherStores = !runs.routing.storeHasAllJobs && runs.router.isClustered
+      let hasOtherStores = !runs.routing.storeHasAllJobs
       for round in 0..<(hasOtherStores ? 2 : 1) where round == 0 || !selection.plan.hasMore {
         if round == 1 { selection.plan.unreachable.formUnion(await runs.lists.awaitArrivals(of: filter.query.runner)) }
         if filter.statuses == nil { unstarted = try await addWaitingRuns(matching: filter, to: &selection) }

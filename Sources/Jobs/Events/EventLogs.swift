@@ -62,10 +62,10 @@ package actor EventLogs: NodeActor {
     if positions.start == nil { positions.start = services.store.time.now }
     // Each pair is the node to ask and the node whose log it reads.
     var requests = present.map { ($0, $0) }
-    // With a shared store, this node can read the logs of the nodes that are gone.
-    if routing.storeHasAllJobs { requests += absent.map { (node, $0) } }
+    // This node may be able to read the logs of the nodes that are gone.
+    requests += absent.filter { routing.reader(of: $0) == node }.map { (node, $0) }
     var events: [LoggedEvent] = []
-    var missing = routing.storeHasAllJobs ? [] : absent
+    var missing = absent.filter { routing.reader(of: $0) != node }
     do {
       requests += try await formerMembers(besides: present + absent, &positions).map { (node, $0) }
     } catch {
@@ -131,7 +131,8 @@ package actor EventLogs: NodeActor {
     {
       return page
     }
-    return routing.storeHasAllJobs && reader != node ? await read(request, at: node) : nil
+    let substitute = routing.reader(of: reader)
+    return substitute == reader ? nil : await read(request, at: substitute)
   }
 
   /// The timeout of one long poll for a node's events.

@@ -23,14 +23,16 @@ package final class ClusterFiles: Sendable {
     let runner: RunnerName
 
     func put(_ chunks: [[UInt8]]) async throws {
-      try await files.askStore(of: runner) {
+      try await files.routing.askStore(ofFilesFor: runner, within: ClusterSystem.defaultLimit) {
         try await $0.call(Calls.putChunks, (chunks.map { WireBytes($0) }, for: runner))
       }
     }
 
     func commit(_ tree: FileTree) async throws -> FileCommit {
       let set = await SideThreads.files.run { [runner] in FileSet(tree, of: runner) }
-      let missing = try await files.askStore(of: runner) { try await $0.call(Calls.commitFiles, set) }
+      let missing = try await files.routing.askStore(ofFilesFor: runner, within: ClusterSystem.defaultLimit) {
+        try await $0.call(Calls.commitFiles, set)
+      }
       return missing.isEmpty ? .stored(id: set.id) : .missing(missing)
     }
   }
@@ -39,7 +41,7 @@ package final class ClusterFiles: Sendable {
   package func checkUploads(of job: Job) async throws(SupervisorError) {
     var all: [FileEntry] = []
     for case (let field, let id?) in [("stdin", job.attachments.stdin), ("inputs", job.attachments.inputs)] {
-      let set = try await askStore(of: job.runner, within: nil) {
+      let set = try await routing.askStore(ofFilesFor: job.runner, within: nil) {
         try await $0.call(Calls.gatherFiles, (id, of: job.runner))
       }
       guard let set else {
@@ -54,15 +56,6 @@ package final class ClusterFiles: Sendable {
         throw .invalidJob(field: field, reason: "is too large: \(error)")
       }
     }
-  }
-
-  private func askStore<Value: Sendable>(
-    of runner: RunnerName, within limit: Duration? = ClusterSystem.defaultLimit,
-    _ body: @Sendable (Peer) async throws -> Value
-  ) async throws(SupervisorError) -> Value {
-    guard routing.storeHasAllJobs else { return try await router.askOwner(of: runner, within: limit, body) }
-    _ = try router.owner(of: runner)
-    return try await router.ask(router.node, "files", body)
   }
 
   // MARK: Jobs
@@ -89,8 +82,8 @@ package final class ClusterFiles: Sendable {
   }
 
   func state(of id: JobID, _ scope: JobScope, isLocal: Bool = false) async throws(SupervisorError) -> JobFileState {
-    guard isLocal || routing.storeHasAllJobs else {
-      return try await routing.askHolder(of: id) { try await $0.call(Calls.fileState, (id, of: scope)) }
+    guard isLocal else {
+      return try await routing.askStore(having: id) { try await $0.call(Calls.fileState, (id, of: scope)) }
     }
     return try await router.ask(router.node, "job \(id)") { try await $0.call(Calls.fileState, (id, of: scope)) }
   }

@@ -255,12 +255,9 @@ package final class RoutedAttemptFiles: AttemptFiles {
   }
 
   private func output(of id: JobID, _ scope: JobScope, from offset: Int, limit: Int) async throws -> OutputPart {
-    let read: @Sendable (Peer) async throws -> OutputPart = {
+    try await files.routing.askStore(having: id) {
       try await $0.call(Calls.output, (id, of: scope, OutputRequest(stdout: offset, limit: limit)))
     }
-    // Any node can read the output of a job that has ended in a shared store.
-    if isStoreShared { return try await files.router.ask(files.router.node, "job \(id)", read) }
-    return try await files.routing.askHolder(of: id, read)
   }
 }
 

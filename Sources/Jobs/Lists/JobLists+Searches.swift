@@ -36,8 +36,7 @@ extension JobLists {
   package func askStores<Value: Sendable>(_ body: @escaping @Sendable (Peer) async throws -> Value)
     async throws(SupervisorError) -> Router.Answers<Value>
   {
-    guard routing.storeHasAllJobs else { return await router.askMembers(within: Self.patience, body) }
-    return Router.Answers(values: [try await router.ask(node, "jobs", body)])
+    try await routing.askStores(within: Self.patience, body)
   }
 
   /// Waits for the jobs that are between two stores, and returns the nodes at which some may not have arrived.
@@ -98,9 +97,9 @@ extension JobLists {
     let answers = await router.askMembers(within: .milliseconds(500)) {
       try await $0.call(Calls.dependents, (id, limit))
     }
-    // With a shared store, a node watches jobs only while it owns their runner.
+    // A node without a store of its own watches jobs only while it owns their runner.
     let unreachable = answers.unreachable.filter { node in
-      !routing.storeHasAllJobs || view.ownership.claims.values.contains { $0.owner == node.member }
+      routing.reader(of: node) == node || view.ownership.claims.values.contains { $0.owner == node.member }
     }
     return (Array(answers.values.flatMap(\.self).sorted { $0.id < $1.id }.prefix(limit)), unreachable)
   }

@@ -145,10 +145,9 @@ package actor LocalJobs: NodeActor {
 
   func summary(_ id: JobID) async throws(SupervisorError) -> JobSummary { JobSummary(try await record(id)) }
 
-  /// Looks up several jobs for a peer. With a shared store it returns nothing, since peers read that store themselves.
+  /// Looks up several jobs for a peer.
   func summaries(_ ids: [JobID]) async -> [JobSummary?] {
-    guard case .embedded(let store) = services.store.kind else { return [] }
-    return await store.summaries(ids).map { $0.flatMap { isHidden($0.id) ? nil : $0 } }
+    await services.store.summaries(ids).map { $0.flatMap { isHidden($0.id) ? nil : $0 } }
   }
 
   /// Whether the local job with this id has lost it to a job on another node.

@@ -37,6 +37,12 @@ package actor EmbeddedRouting: NodeActor, JobRouting {
     cacheLocation(of: job)
   }
 
+  package func askRecipient<Value: Sendable>(
+    of lease: WorkLease, isRepeatable: Bool, _ body: @Sendable (Peer) async throws -> Value
+  ) async throws(SupervisorError) -> Value {
+    try await askHolder(of: lease.job, body)
+  }
+
   package func askRecipient<Value: Sendable>(of lease: WorkLease, _ body: @Sendable (Peer) async throws -> Value)
     async throws(SupervisorError) -> Value
   {
@@ -81,8 +87,10 @@ package actor EmbeddedRouting: NodeActor, JobRouting {
     try await askHolder(of: id) { try await $0.call(Calls.start, (id, of: scope)) }
   }
 
-  package func retry(_ id: JobID, of scope: JobScope, timeout: Double?) async throws(SupervisorError) {
-    try await askHolder(of: id) { try await $0.retry(id, of: scope, timeout: timeout) }
+  package func askToRetry(_ id: JobID, of runner: RunnerName?, _ body: @Sendable (Peer) async throws -> Void)
+    async throws(SupervisorError)
+  {
+    try await askHolder(of: id, body)
   }
 
   package func summary(_ id: JobID) async throws(SupervisorError) -> JobSummary {
@@ -146,6 +154,28 @@ package actor EmbeddedRouting: NodeActor, JobRouting {
   ) async throws(SupervisorError) -> Value {
     try await router.askOwner(of: job.runner, waits: false, body)
   }
+
+  package func askStore<Value: Sendable>(having id: JobID, _ body: @Sendable (Peer) async throws -> Value)
+    async throws(SupervisorError) -> Value
+  {
+    try await askHolder(of: id, body)
+  }
+
+  package func askStore<Value: Sendable>(
+    ofFilesFor runner: RunnerName, within limit: Duration?, _ body: @Sendable (Peer) async throws -> Value
+  ) async throws(SupervisorError) -> Value {
+    try await router.askOwner(of: runner, within: limit, body)
+  }
+
+  package func askStores<Value: Sendable>(
+    within limit: Duration, _ body: @escaping @Sendable (Peer) async throws -> Value
+  ) async throws(SupervisorError) -> Router.Answers<Value> {
+    guard router.isClustered else { return Router.Answers(values: [try await router.ask(node, "jobs", body)]) }
+    return await router.askMembers(within: limit, body)
+  }
+
+  package nonisolated func reader(of member: NodeName) -> NodeName { member }
+  package nonisolated func batchesPerCall(ofNewJobs: Bool) -> Int { !router.isClustered ? 8 : ofNewJobs ? 4 : 1 }
 
   /// Counts the runners' ended jobs on nodes other than their owners. A job stays on the node where it ended, so all
   /// nodes are asked. A short timeout keeps an unresponsive node from holding up a status request.

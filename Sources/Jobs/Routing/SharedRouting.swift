@@ -8,7 +8,7 @@ import Logging
 /// If the owner is unreachable, this node writes a new job to the store itself, and the store notifies the owner.
 package actor SharedRouting: NodeActor, JobRouting {
   package nonisolated let services: NodeServices
-  private let shared: any SharedJobStore
+  private let shared: any ClusterStore
   private let placement: PlacementLoop
   private let router: Router
   private let jobs: LocalJobs
@@ -16,7 +16,7 @@ package actor SharedRouting: NodeActor, JobRouting {
   private var formerOwners = LocationCache()
 
   package init(
-    _ services: NodeServices, _ shared: any SharedJobStore, _ placement: PlacementLoop, _ router: Router,
+    _ services: NodeServices, _ shared: any ClusterStore, _ placement: PlacementLoop, _ router: Router,
     _ jobs: LocalJobs
   ) {
     self.services = services
@@ -80,9 +80,11 @@ package actor SharedRouting: NodeActor, JobRouting {
     }
   }
 
-  package func retry(_ id: JobID, of scope: JobScope, timeout: Double?) async throws(SupervisorError) {
-    let runner = try await mappingStoreErrors(await shared.place(id)).runner
-    try await router.askOwner(of: runner) { try await $0.retry(id, of: scope, timeout: timeout) }
+  package func askToRetry(_ id: JobID, of runner: RunnerName?, _ body: @Sendable (Peer) async throws -> Void)
+    async throws(SupervisorError)
+  {
+    let runner = if let runner { runner } else { try await mappingStoreErrors(await shared.place(id)).runner }
+    try await router.askOwner(of: runner, body)
   }
 
   package func summary(_ id: JobID) async throws(SupervisorError) -> JobSummary { try await jobs.summary(id) }
@@ -113,6 +115,22 @@ package actor SharedRouting: NodeActor, JobRouting {
     of id: JobID, within limit: Duration?, _ body: @Sendable (Peer) async throws -> Value
   ) async throws(SupervisorError) -> Value {
     try await askHolder(of: id, within: limit, waits: true, body)
+  }
+
+  /// The store knows the node, but asking it costs a round trip. A node that lacks the lease changes nothing.
+  package func askRecipient<Value: Sendable>(
+    of lease: WorkLease, isRepeatable: Bool, _ body: @Sendable (Peer) async throws -> Value
+  ) async throws(SupervisorError) -> Value {
+    if await local.held.contains(lease.job) {
+      do throws(SupervisorError) { return try await router.ask(node, "job \(lease.job)", body) } catch {
+        guard error.awaitsHolder || error == .leaseOver(lease.job) else { throw error }
+      }
+    } else if isRepeatable, let owner = view.claim(of: lease.runner)?.ownerName, owner != node,
+      view.isPresent(owner.member), let value = try? await router.ask(owner, "job \(lease.job)", body)
+    {
+      return value
+    }
+    return try await askRecipient(of: lease, body)
   }
 
   package func askRecipient<Value: Sendable>(of lease: WorkLease, _ body: @Sendable (Peer) async throws -> Value)
@@ -180,14 +198,14 @@ package actor SharedRouting: NodeActor, JobRouting {
 
   /// The store logs its own failures, and the lease's holder logs the owner's.
   private func recordRenewal(of lease: WorkLease) async -> Bool {
-    (try? await services.store.asShared?.recordRenewal(of: lease)) == true
+    (try? await shared.recordRenewal(of: lease)) == true
   }
 
   package func stop(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
     let stop: @Sendable (Peer) async throws -> Void = { try await $0.call(Calls.stop, (id, of: scope)) }
     do throws(SupervisorError) { return try await askHolder(of: id, within: nil, stop) } catch {
-      guard error.deniesHolding, let store = services.store.asShared,
-        let row = try await mappingStoreErrors(await store.runningRow(id)), let named = row.node
+      guard error.deniesHolding,
+        let row = try await mappingStoreErrors(await shared.runningRow(id)), let named = row.node
       else { throw error }
       // The node lacks a job whose row names it, and has not noticed yet. Its second denial is about this very row.
       do throws(SupervisorError) { return try await router.ask(named, within: nil, "job \(id)", stop) } catch {
@@ -196,7 +214,7 @@ package actor SharedRouting: NodeActor, JobRouting {
             != .unknown
         else { throw error }
       }
-      try await mappingStoreErrors(await store.disown([row]))
+      try await mappingStoreErrors(await shared.disown([row]))
     }
     try await askHolder(of: id, within: nil, stop)
   }
@@ -206,6 +224,28 @@ package actor SharedRouting: NodeActor, JobRouting {
   ) async throws(SupervisorError) -> Value {
     try await router.ask(node, "job \(job.id)", body)
   }
+
+  package func askStore<Value: Sendable>(having id: JobID, _ body: @Sendable (Peer) async throws -> Value)
+    async throws(SupervisorError) -> Value
+  {
+    try await router.ask(node, "job \(id)", body)
+  }
+
+  package func askStore<Value: Sendable>(
+    ofFilesFor runner: RunnerName, within limit: Duration?, _ body: @Sendable (Peer) async throws -> Value
+  ) async throws(SupervisorError) -> Value {
+    _ = try router.owner(of: runner)
+    return try await router.ask(node, "files", body)
+  }
+
+  package func askStores<Value: Sendable>(
+    within limit: Duration, _ body: @escaping @Sendable (Peer) async throws -> Value
+  ) async throws(SupervisorError) -> Router.Answers<Value> {
+    Router.Answers(values: [try await router.ask(node, "jobs", body)])
+  }
+
+  package nonisolated func reader(of member: NodeName) -> NodeName { node }
+  package nonisolated func batchesPerCall(ofNewJobs: Bool) -> Int { 8 }
 
   /// Counts the ended jobs of unavailable runners only. The status from a reachable owner already includes all of the
   /// runner's jobs, because the owner counts them in the shared store.

@@ -186,15 +186,11 @@ package struct RunControl: Sendable {
 
   package func change(_ closing: Job, _ change: ClosingChange) async throws(SupervisorError) {
     let id = closing.id
-    if change == .retry, routing.storeHasAllJobs {
-      try await router.askOwner(of: closing.runner) {
-        try await $0.call(Calls.changeClosingJob, (closingJob: id, change))
-      }
-    } else {
-      try await routing.askHolder(of: id) {
-        try await $0.call(Calls.changeClosingJob, (closingJob: id, change))
-      }
+    let call: @Sendable (Peer) async throws -> Void = {
+      try await $0.call(Calls.changeClosingJob, (closingJob: id, change))
     }
+    guard change == .retry else { return try await routing.askHolder(of: id, call) }
+    try await routing.askToRetry(id, of: closing.runner, call)
   }
 
   /// Passes over the steps that were deleted meanwhile.

@@ -147,8 +147,7 @@ package actor JobSubmitter: NodeActor {
   ) async -> [(Int, SupervisorError?)] {
     var answers: [(Int, SupervisorError?)] = []
     var rest = indices[...]
-    // The batches of a call share the round trips to a shared store, or to the peers with which the owner checks ids.
-    let batches = routing.storeHasAllJobs ? 8 : operation == .start ? 1 : 4
+    let batches = routing.batchesPerCall(ofNewJobs: operation != .start)
     while !rest.isEmpty {
       var bytes = 0
       let part = rest.prefix(batches * Self.batchJobs).prefix { index in

@@ -72,8 +72,8 @@ extension LocalJobs {
         throw error
       }
     }
-    // A shared store may be far away, so the next batch does not wait for the commit of the last.
-    if jobs.count > Self.batchJobs, services.store.asShared != nil {
+    // A round trip may take long, so the next batch does not wait for the commit of the last.
+    if jobs.count > Self.batchJobs, services.store.isRemote {
       return await BatchTurn.failures(of: Array(jobs.indices), on: services.loop, yieldingEvery: Self.batchJobs, write)
     }
     var errors: [SupervisorError?] = []

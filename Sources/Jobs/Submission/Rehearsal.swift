@@ -25,9 +25,8 @@ extension JobSubmitter {
         errors[index] = .duplicate(of: holder)
       }
     }
-    let isShared = routing.storeHasAllJobs
-    for member in isShared ? [node] : [node] + view.ownership.peers {
-      let owned = Set(jobs.map(\.runner)).filter { isShared || view.claim(of: $0)?.owner == member.member }
+    for member in [node] + view.ownership.peers.filter({ routing.reader(of: $0) == $0 }) {
+      let owned = Set(jobs.map(\.runner)).filter { routing.reader(of: view.claim(of: $0)?.ownerName ?? node) == member }
       let indices = new.filter { owned.contains(jobs[$0].runner) || jobs[$0].options?.unique != nil }
       if indices.isEmpty { continue }
       let sent = indices.map { jobs[$0] }

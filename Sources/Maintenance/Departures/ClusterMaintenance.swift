@@ -78,7 +78,8 @@ package actor ClusterMaintenance: NodeActor {
     guard let member = try await memberUnlessDecommissioned(target) else { return .decommissioned(target) }
     var status = NodeStatus(node: target, state: "\(member.state)", isDraining: member.profile.isDraining)
     if !member.isPresent {
-      status.holdings = routing.storeHasAllJobs ? NodeHoldings() : await view.cluster?.departure(of: target)?.holdings
+      status.holdings =
+        routing.reader(of: target) == target ? await view.cluster?.departure(of: target)?.holdings : NodeHoldings()
     } else {
       status.holdings = try await router.ask(target, "status of node \(target)") { try await $0.call(Calls.holdings) }
       status.obstacle = await obstacle(at: target, status.holdings)
@@ -122,7 +123,7 @@ package actor ClusterMaintenance: NodeActor {
   private func decommission(absent member: Member, _ cluster: ClusterNode) async throws(SupervisorError) -> NodeStatus {
     let target = member.nodeName
     if await cluster.departure(of: target)?.isDecommissioned != true {
-      guard routing.storeHasAllJobs else {
+      guard routing.reader(of: target) != target else {
         throw .nodeUnavailable(nil, "node \(target) is down; start it to hand over its jobs, or forget it to lose them")
       }
       let departure = Departure(

@@ -8,7 +8,7 @@ import EventLoop
 actor JobHandover: NodeActor {
   nonisolated let services: NodeServices
   private let ownership: GossipOwnership
-  private let store: any EmbeddedJobStore
+  private let store: any FullEmbeddedStore
   private var isSending = false
   /// The calls that are in `changing`.
   private var changes = 0
@@ -17,7 +17,7 @@ actor JobHandover: NodeActor {
   private static var pageJobs: Int { 256 }
   private static var pageBytes: Int { 4 << 20 }
 
-  init(_ services: NodeServices, _ ownership: GossipOwnership, _ store: any EmbeddedJobStore) {
+  init(_ services: NodeServices, _ ownership: GossipOwnership, _ store: any FullEmbeddedStore) {
     self.services = services
     self.ownership = ownership
     self.store = store
@@ -48,8 +48,8 @@ actor JobHandover: NodeActor {
     if found.isEmpty, await ownership.giver.entries.isEmpty { found = try await firstPage(of: .created) }
     if found.isEmpty { return false }
     found = try await files.using { [found] in try await $0.addingArtifacts(to: found) }
-    let (jobs, whole) = (found, try wholeJobStore())
-    let ages = try await mappingStoreErrors(await whole.ages(ofFinished: jobs.map(\.record.job.id)))
+    let jobs = found
+    let ages = try await mappingStoreErrors(await store.ages(ofFinished: jobs.map(\.record.job.id)))
     try await ownership.names.handOver(
       jobs.map(\.record.job), to: receiver,
       copy: { () async throws(SupervisorError) in
@@ -67,20 +67,18 @@ actor JobHandover: NodeActor {
   /// Stores a peer's page durably. The jobs keep their ages, or retention would delete newer jobs in their place.
   /// - Returns: the ids that they have here.
   func receive(_ jobs: [WholeJob], ages: [Int]) async throws(SupervisorError) -> [JobID] {
-    let whole = try wholeJobStore()
     try await files.gather(for: jobs)
-    let ids = try await zip(jobs, mappingStoreErrors(await whole.adopt(jobs))).map { $1.id(of: $0) }
-    try await mappingStoreErrors(await whole.setAges(ages, ofFinished: ids))
+    let ids = try await zip(jobs, mappingStoreErrors(await store.adopt(jobs))).map { $1.id(of: $0) }
+    try await mappingStoreErrors(await store.setAges(ages, ofFinished: ids))
     return ids
   }
 
   private func sendOutput(of id: JobID, as adopted: JobID, to receiver: NodeName) async throws(SupervisorError) {
-    let whole = try wholeJobStore()
     var next: PiecePlace? = .start
     while let place = next {
-      let page = try await mappingStoreErrors(await whole.outputPage(of: id, from: place, bytes: OutputPage.bytes))
+      let page = try await mappingStoreErrors(await store.outputPage(of: id, from: place, bytes: OutputPage.bytes))
       // If retention has deleted the job meanwhile, the copy must not pass for complete.
-      if page.completes { _ = try await mappingStoreErrors(await whole.record(id)) }
+      if page.completes { _ = try await mappingStoreErrors(await store.record(id)) }
       try await peers.ask(receiver, "the output of job \(id)") {
         try await $0.call(Calls.adoptOutput, (page, of: adopted))
       }
@@ -89,17 +87,9 @@ actor JobHandover: NodeActor {
   }
 
   private func firstPage(of part: ExportPart) async throws(SupervisorError) -> [WholeJob] {
-    let whole = try wholeJobStore()
     return try await mappingStoreErrors(
-      await whole.wholeJobs(from: ExportPosition(part), limit: Self.pageJobs, maximumBytes: Self.pageBytes)
+      await store.wholeJobs(from: ExportPosition(part), limit: Self.pageJobs, maximumBytes: Self.pageBytes)
     ).jobs
-  }
-
-  private func wholeJobStore() throws(SupervisorError) -> any FinishedJobStore {
-    guard let whole = services.store.asEmbedded else {
-      throw .nodeUnavailable(nil, "the store of node \(node) cannot hand over jobs")
-    }
-    return whole
   }
 
   /// Deletes jobs as moved, which logs no `job.deleted` event.

@@ -61,7 +61,7 @@ package actor NodeMaintenance: NodeActor {
       let partners = transfers.incoming.map(\.giver) + transfers.moved.map(\.receiver)
       holdings.inDoubt = partners.count { members[$0.member] != nil }
       holdings.queued = try await store.countWaiting().values.reduce(0, +)
-      holdings.finished = try await services.store.asEmbedded?.countFinished() ?? 0
+      holdings.finished = try await store.countFinished()
     } catch {
       throw .store(error)
     }

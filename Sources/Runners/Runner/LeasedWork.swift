@@ -129,7 +129,7 @@ package actor LeasedWork {
   // MARK: The worker
 
   package func renew(_ lease: WorkLease) async -> RenewalState {
-    if store.asShared != nil, await store.unavailability() != nil { hold.postponeTimeout(at: .now) }
+    if await store.outage() != nil { hold.postponeTimeout(at: .now) }
     return hold.renew(lease.number, at: .now)
   }
 

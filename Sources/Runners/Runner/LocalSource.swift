@@ -14,8 +14,8 @@ final class LocalSource: WorkSource {
   func noteRunning(_ pid: Int32) async { await runner.recordProcess(pid, of: ticket.id) }
 
   func expectedPayload() async -> String? {
-    // An embedded store loads the record for the start anyway. Any other would need a further query.
-    guard case .embedded = runner.store.kind else { return nil }
+    // A local store loads the record for the start anyway. Any other would need a further query.
+    guard !runner.store.isRemote else { return nil }
     return try? await runner.store.record(ticket.id).job.payload
   }
 

@@ -16,11 +16,11 @@ extension Runner {
     let id = record.job.id
     guard !isSuperseded(id) else { return }
     while true {
-      while store.asShared != nil, await store.unavailability() != nil {
+      while await store.outage() != nil {
         guard await pauseForStore(id) else { return }
       }
       do throws(JobStoreError) { return try await store.keep(pieces, of: id, attempt: record.attempt) } catch {
-        if store.asShared != nil, await store.unavailability() != nil { continue }
+        if await store.outage() != nil { continue }
         return logger.warning("cannot store a job's output", metadata: ["job": "\(id)", "reason": "\(error)"])
       }
     }

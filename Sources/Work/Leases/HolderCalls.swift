@@ -52,17 +52,7 @@ package struct HolderCalls: NodeComponent, LeaseRecipient {
   private func askHolder<Value: Sendable>(
     of lease: WorkLease, isRepeatable: Bool = true, _ body: @Sendable (Peer) async throws -> Value
   ) async throws(SupervisorError) -> Value {
-    // A shared store knows the holder, but asking it costs a round trip. A node that lacks the lease changes nothing.
-    if routing.storeHasAllJobs, await local.held.contains(lease.job) {
-      do throws(SupervisorError) { return try await router.ask(node, "job \(lease.job)", body) } catch {
-        guard error.awaitsHolder || error == .leaseOver(lease.job) else { throw error }
-      }
-    } else if routing.storeHasAllJobs, isRepeatable, let owner = view.claim(of: lease.runner)?.ownerName, owner != node,
-      view.isPresent(owner.member), let value = try? await router.ask(owner, "job \(lease.job)", body)
-    {
-      return value
-    }
-    do { return try await routing.askRecipient(of: lease, body) } catch .store(.notFound) {
+    do { return try await routing.askRecipient(of: lease, isRepeatable: isRepeatable, body) } catch .store(.notFound) {
       throw .leaseOver(lease.job)
     }
   }

@@ -4,7 +4,7 @@ import Logging
 /// Recovers a node's own store after a restart: kills the processes of the previous run, then restores every
 /// acknowledged job to a legal state. No job starts before `LocalNode.open`.
 struct CrashRecovery {
-  let store: any EmbeddedJobStore
+  let store: any FullEmbeddedStore
   let local: LocalNode
   let logger: Logger
   /// Set after a restart in place, when no process is an orphan.

@@ -22,15 +22,15 @@ struct DetachedJobs: NodeComponent {
   }
 
   /// Reads what moves with a job; `nil` if it has ended meanwhile.
-  func offer(_ id: JobID, in store: any EmbeddedJobStore) async throws(JobStoreError) -> LeasedOffer? {
+  func offer(_ id: JobID, in store: any FullEmbeddedStore) async throws(JobStoreError) -> LeasedOffer? {
     let record = try await store.record(id)
     guard await contains(record) else { return nil }
     var pieces: [AttemptPiece] = [.placeholder(for: record)]
-    if try await services.store.asEmbedded?.needsPages(id) != true {
+    if try await !store.needsPages(id) {
       pieces = try await store.pieces(of: id, atMost: .max)
     }
     let histories = try await store.histories([id])
-    let artifacts = try await services.store.artifacts(of: id, attempt: record.attempt)
+    let artifacts = try await store.artifacts(of: id, attempt: record.attempt)
     let now = store.time.now
     return LeasedOffer(
       transfer: .random(), record: record, history: histories[0] ?? "", pieces: pieces, artifacts: artifacts,

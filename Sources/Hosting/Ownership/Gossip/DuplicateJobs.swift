@@ -16,7 +16,7 @@ package actor DuplicateJobs: NodeActor {
 
   package nonisolated let services: NodeServices
   package nonisolated let resolver: DuplicateResolver
-  private let store: (any JobNameStore)?
+  private let store: any JobNameStore
   /// The live peers, to tell a return or a restart from other changes.
   private var met: [MemberName: MemberProfile] = [:]
   /// The peers with a comparison in progress, and whether another must follow.
@@ -25,7 +25,7 @@ package actor DuplicateJobs: NodeActor {
   private var suspects: Set<JobID> = []
   private var isChecking = false
 
-  init(_ services: NodeServices, _ store: (any JobNameStore)?, _ names: NameReservations) {
+  init(_ services: NodeServices, _ store: any JobNameStore, _ names: NameReservations) {
     self.services = services
     self.store = store
     resolver = DuplicateResolver(services, store, names)
@@ -41,11 +41,11 @@ package actor DuplicateJobs: NodeActor {
 
   /// Starts a comparison with a live peer. With an absent one it starts when that returns.
   package func compare(with peer: NodeName) {
-    guard let store, view.isPresent(peer.member), comparisons.updateValue(true, forKey: peer) == nil else { return }
-    services.tasks.start { await self.compare(store, with: peer) }
+    guard view.isPresent(peer.member), comparisons.updateValue(true, forKey: peer) == nil else { return }
+    services.tasks.start { await self.compare(with: peer) }
   }
 
-  private func compare(_ store: any JobNameStore, with peer: NodeName) async {
+  private func compare(with peer: NodeName) async {
     defer { comparisons[peer] = nil }
     var cursor: Int64?
     while view.isPresent(peer.member), services.lifecycle.phase < .leaving {
@@ -77,7 +77,7 @@ package actor DuplicateJobs: NodeActor {
   /// Call this before waiting for a job's end. Another node may have started its own copy of a created job, and the
   /// wait would then never end.
   func checkIfUnstarted(_ id: JobID) async {
-    if view.cluster != nil, (try? await store?.record(id))?.status == .created { check(id) }
+    if view.cluster != nil, (try? await store.record(id))?.status == .created { check(id) }
   }
 
   private func checkSuspects() async {

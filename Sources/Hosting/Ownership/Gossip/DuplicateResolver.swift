@@ -11,7 +11,7 @@ import Queueing
 /// therefore never both give way, even if the jobs change meanwhile.
 package actor DuplicateResolver: NodeActor {
   package nonisolated let services: NodeServices
-  private let store: (any JobNameStore)?
+  private let store: any JobNameStore
   private let names: NameReservations
   private var unsettled: Set<JobID> = []
   private var isWorking = false
@@ -22,7 +22,7 @@ package actor DuplicateResolver: NodeActor {
   /// them, and so go to the winner.
   private var hidden: Set<JobID> = []
 
-  init(_ services: NodeServices, _ store: (any JobNameStore)?, _ names: NameReservations) {
+  init(_ services: NodeServices, _ store: any JobNameStore, _ names: NameReservations) {
     self.services = services
     self.store = store
     self.names = names
@@ -34,23 +34,23 @@ package actor DuplicateResolver: NodeActor {
 
   /// Settles these ids in the background.
   func settle(_ ids: [JobID]) {
-    guard let store, !ids.isEmpty else { return }
+    guard !ids.isEmpty else { return }
     unsettled.formUnion(ids)
-    if !exchange(&isWorking, with: true) { services.tasks.start { await self.settleAll(in: store) } }
+    if !exchange(&isWorking, with: true) { services.tasks.start { await self.settleAll() } }
   }
 
-  private func settleAll(in store: any JobNameStore) async {
+  private func settleAll() async {
     defer { isWorking = false }
     while !unsettled.isEmpty, services.lifecycle.phase < .leaving {
       let ids = Array(exchange(&unsettled, with: []))
-      let areSettled = await ids.concurrentMap(atOnce: 32) { (try? await self.settle($0, in: store)) == true }
+      let areSettled = await ids.concurrentMap(atOnce: 32) { (try? await self.settle($0)) == true }
       unsettled.formUnion(zip(ids, areSettled).filter { !$1 }.map(\.0))
       if !unsettled.isEmpty, (try? await services.loop.sleep(for: .milliseconds(250))) == nil { return }
     }
   }
 
   /// - Returns: `false` if the id must be looked at again.
-  private func settle(_ id: JobID, in store: any JobNameStore) async throws -> Bool {
+  private func settle(_ id: JobID) async throws -> Bool {
     guard services.lifecycle.phase == .open else { return false }
     if hidden.contains(id), try await find(id)?.status == .running { return false }
     let reservation = await names.reserve([NameClaim(id: id)])
@@ -79,7 +79,7 @@ package actor DuplicateResolver: NodeActor {
           let page = try await peers.ask(peer, "job \(id)") { try await $0.call(Calls.outputPage, (of: id, from: end)) }
           if !page.completes { continue }
         }
-        return try await giveWay(own, to: other, sets, at: peer, in: store)
+        return try await giveWay(own, to: other, sets, at: peer)
       }
       try await peers.ask(peer, "job \(id)") { try await $0.call(Calls.settle, [id]) }
     }
@@ -89,8 +89,7 @@ package actor DuplicateResolver: NodeActor {
 
   /// - Returns: `false` if the job is still running.
   private func giveWay(
-    _ own: JobRecord, to winner: JobRecord, _ sets: (loser: String?, winner: String?), at peer: NodeName,
-    in store: any JobNameStore
+    _ own: JobRecord, to winner: JobRecord, _ sets: (loser: String?, winner: String?), at peer: NodeName
   ) async throws(JobStoreError) -> Bool {
     let id = own.job.id
     guard own.status != .running else {
@@ -122,7 +121,7 @@ package actor DuplicateResolver: NodeActor {
   }
 
   /// Admits a transferred job, under a derived id if a different local job has its id.
-  func admit(_ job: IncomingJob, to target: any EmbeddedJobStore) async throws(JobStoreError) -> JobCreation {
+  func admit(_ job: IncomingJob, to target: any FullEmbeddedStore) async throws(JobStoreError) -> JobCreation {
     let original = job.record
     // The local job may be giving way to this very one.
     await decisions.wait(while: { deciding.contains(original.job.id) })
@@ -133,7 +132,7 @@ package actor DuplicateResolver: NodeActor {
     let renamed = IncomingJob(
       transfer: job.transfer, record: original.renamed, giver: job.giver, history: job.history + events.renamed.text())
     // First, because a crash in between repeats the whole admission.
-    try await store?.append(events.original, about: original.job)
+    try await store.append(events.original, about: original.job)
     let creation = try await admit(renamed, to: target)
     noteRenaming(of: original.job.id, to: renamed.record.job.id, peer: job.giver)
     return creation
@@ -152,7 +151,7 @@ package actor DuplicateResolver: NodeActor {
   }
 
   private func find(_ id: JobID) async throws(JobStoreError) -> JobRecord? {
-    do throws(JobStoreError) { return try await services.store.record(id) } catch .notFound { return nil }
+    do throws(JobStoreError) { return try await store.record(id) } catch .notFound { return nil }
   }
 }
 

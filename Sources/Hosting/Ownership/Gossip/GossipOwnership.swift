@@ -7,7 +7,7 @@ import Logging
 /// wins, and waiting jobs follow their runner by the two-phase protocol of `JobTransfer.swift`.
 package final class GossipOwnership: NodeComponent, RunnerOwnership {
   package let services: NodeServices
-  private let store: any EmbeddedJobStore
+  private let store: any FullEmbeddedStore
   private let staged: StagedJobs
   package let names: NameReservations
   package let duplicates: DuplicateJobs
@@ -15,13 +15,12 @@ package final class GossipOwnership: NodeComponent, RunnerOwnership {
   let receiver: JobReceiver
   var formerOwners: FormerOwners { FormerOwners(services: services, giver: giver) }
 
-  package init(_ services: NodeServices, _ store: any EmbeddedJobStore) {
+  package init(_ services: NodeServices, _ store: any FullEmbeddedStore) {
     self.services = services
     self.store = store
     staged = StagedJobs(store, on: services.loop)
-    let nameStore = services.store.asEmbedded
-    names = NameReservations(services, nameStore, staged)
-    duplicates = DuplicateJobs(services, nameStore, names)
+    names = NameReservations(services, store, staged)
+    duplicates = DuplicateJobs(services, store, names)
     giver = JobGiver(services, store, staged, names)
     receiver = JobReceiver(services, store, staged, giver, duplicates)
   }
@@ -39,6 +38,8 @@ package final class GossipOwnership: NodeComponent, RunnerOwnership {
     await giver.restore(transfers.moved)
     for runner in released { await giver.begin(runner) }
   }
+
+  package func membershipKeeper(of cluster: ClusterNode) async -> MembershipKeeper? { await cluster.membershipKeeper }
 
   /// Does nothing, because `recover` has hosted the runners of this node's store.
   package func learnRunners() {}
@@ -73,7 +74,7 @@ package final class GossipOwnership: NodeComponent, RunnerOwnership {
 
   package func handOver() async { await giver.handOver() }
 
-  package func abandonWrites() async { await services.store.asEmbedded?.abandonWrites() }
+  package func abandonWrites() async { await store.abandonWrites() }
 
   package func close() async {
     await receiver.close()

@@ -19,7 +19,7 @@ struct ReleasedRunner: Sendable {
 /// If it stops, the jobs that run on peers and remote workers move too.
 package actor JobGiver: NodeActor {
   package nonisolated let services: NodeServices
-  private let store: any EmbeddedJobStore
+  private let store: any FullEmbeddedStore
   private let staged: StagedJobs
   private let names: NameReservations
   private let retries: TransferRetries
@@ -43,7 +43,7 @@ package actor JobGiver: NodeActor {
     let progress: Waiters
   }
 
-  init(_ services: NodeServices, _ store: any EmbeddedJobStore, _ staged: StagedJobs, _ names: NameReservations) {
+  init(_ services: NodeServices, _ store: any FullEmbeddedStore, _ staged: StagedJobs, _ names: NameReservations) {
     self.services = services
     self.store = store
     self.staged = staged
@@ -417,9 +417,7 @@ package actor JobGiver: NodeActor {
     guard records.contains(where: { $0.attempt > 0 }) else { return [] }
     var pieces: [[AttemptPiece]] = []
     for record in records {
-      if record.attempt > 0, let store = services.store.asEmbedded,
-        (try? await store.needsPages(record.job.id)) != false
-      {
+      if record.attempt > 0, (try? await store.needsPages(record.job.id)) != false {
         pieces.append([.placeholder(for: record)])
         continue
       }

@@ -6,7 +6,7 @@ import Logging
 /// one that still waits there, and jobs that still run there occupy slots here.
 actor JobReceiver: NodeActor {
   nonisolated let services: NodeServices
-  private let store: any EmbeddedJobStore
+  private let store: any FullEmbeddedStore
   private let staged: StagedJobs
   /// Passes on jobs whose runner has left this node again.
   private let forwarder: JobGiver
@@ -19,7 +19,7 @@ actor JobReceiver: NodeActor {
   private var attempts: [TransferID: (artifacts: String?, start: Timestamp)] = [:]
 
   init(
-    _ services: NodeServices, _ store: any EmbeddedJobStore, _ staged: StagedJobs, _ forwarder: JobGiver,
+    _ services: NodeServices, _ store: any FullEmbeddedStore, _ staged: StagedJobs, _ forwarder: JobGiver,
     _ duplicates: DuplicateJobs
   ) {
     self.services = services
@@ -249,11 +249,7 @@ actor JobReceiver: NodeActor {
         let page = try await peers.ask(job.giver, "the output of job \(id)") {
           try await $0.call(Calls.outputPage, (of: id, from: place))
         }
-        if let store = services.store.asEmbedded {
-          try await mappingStoreErrors(await store.stage(page.pieces, of: job.transfer))
-        } else {
-          jobs[index].pieces += page.pieces
-        }
+        try await mappingStoreErrors(await store.stage(page.pieces, of: job.transfer))
         if page.completes { jobs[index].pieces.removeFirst() }
         next = page.next
       }

@@ -3,13 +3,13 @@ import EventLoop
 /// Jobs that a giver has offered and that this node has on disk, but may not run until the giver has decided.
 actor StagedJobs {
   private nonisolated let loop: EventLoop
-  private let store: any EmbeddedJobStore
+  private let store: any FullEmbeddedStore
   private(set) var incoming = IncomingTransfers()
   /// Calls that wait while another call resolves the same transfer.
   private let resolutions: Waiters
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
-  init(_ store: any EmbeddedJobStore, on loop: EventLoop) {
+  init(_ store: any FullEmbeddedStore, on loop: EventLoop) {
     self.loop = loop
     self.store = store
     resolutions = Waiters(on: loop)

@@ -26,15 +26,15 @@ extension LeasedOwnership {
   /// - Returns: `false` if the check has to be repeated.
   @discardableResult
   func checkHolders() async -> Bool {
-    guard mayHoldJobs, let store = services.store.asShared else { return false }
+    guard mayHoldJobs else { return false }
     do throws(JobStoreError) {
       var unheld: [RunningRow] = []
       var unrecorded: [JobID: JobRecord] = [:]
       for runner in await local.held.runners {
         for record in await runner.runningRecords { unrecorded[record.job.id] = record }
       }
-      for row in try await store.ownRunningRows() {
-        if row.session == store.session, unrecorded[row.id]?.lease?.number == row.lease?.number {
+      for row in try await shared.ownRunningRows() {
+        if row.session == shared.session, unrecorded[row.id]?.lease?.number == row.lease?.number {
           unrecorded[row.id] = nil
         }
         guard let holder = await local.held.holder(of: row.id) else {
@@ -44,8 +44,8 @@ extension LeasedOwnership {
         let work = await holder.running[row.id]?.lease
         if work?.lease.number == row.lease?.number { await work?.note(row.renewals) }
       }
-      try await discard(Array(unrecorded.values), in: store)
-      if !unheld.isEmpty { try await repair(unheld, in: store) }
+      try await discard(Array(unrecorded.values))
+      if !unheld.isEmpty { try await repair(unheld) }
       return true
     } catch {
       services.logger.debug("cannot check the running jobs, trying again", metadata: ["reason": "\(error)"])
@@ -58,7 +58,7 @@ extension LeasedOwnership {
 
   /// Ends the attempts that the store has lost, or whose ends another owner has taken.
   /// - Parameter suspects: most have merely ended since they were listed.
-  private func discard(_ suspects: [JobRecord], in store: any ClusterStore) async throws(JobStoreError) {
+  private func discard(_ suspects: [JobRecord]) async throws(JobStoreError) {
     var held: [(record: JobRecord, holder: Runner)] = []
     for record in suspects {
       if let holder = await local.held.holder(of: record.job.id), await holder.isRunning(record) {
@@ -66,10 +66,10 @@ extension LeasedOwnership {
       }
     }
     if held.isEmpty { return }
-    let rows = Dictionary(try await store.confirmedRows(of: held.map(\.record.job.id)).map { ($0.id, $0) }) { $1 }
+    let rows = Dictionary(try await shared.confirmedRows(of: held.map(\.record.job.id)).map { ($0.id, $0) }) { $1 }
     for (record, holder) in held {
       let row = rows[record.job.id].flatMap { $0.lease?.number == record.lease?.number ? $0 : nil }
-      guard row?.session != store.session, await holder.discard(record, hasOtherOwner: row != nil) else { continue }
+      guard row?.session != shared.session, await holder.discard(record, hasOtherOwner: row != nil) else { continue }
       services.tasks.start { [backlogs] in
         _ = try? await holder.attemptEndsJob(record.job.id)
         await backlogs.reloadPaced([record.job.runner])
@@ -78,10 +78,10 @@ extension LeasedOwnership {
   }
 
   /// - Parameter rows: most have merely ended since they were read.
-  private func repair(_ rows: [RunningRow], in store: any ClusterStore) async throws(JobStoreError) {
-    let records = try await store.confirm(rows)
+  private func repair(_ rows: [RunningRow]) async throws(JobStoreError) {
+    let records = try await shared.confirm(rows)
     if records.isEmpty { return }
-    let owners = Dictionary(try await store.ownedRunners().map { ($0.runner.name, $0) }) { $1 }
+    let owners = Dictionary(try await shared.ownedRunners().map { ($0.runner.name, $0) }) { $1 }
     var (dead, runnerless): (Set<JobID>, [JobRecord]) = ([], [])
     for record in records where await !local.held.contains(record.job.id) && mayHoldJobs {
       guard let owned = owners[record.job.runner] else {
@@ -92,12 +92,12 @@ extension LeasedOwnership {
         dead.insert(record.job.id)
         continue
       }
-      guard rows.contains(where: { $0.id == record.job.id && $0.session == store.session }) else { continue }
+      guard rows.contains(where: { $0.id == record.job.id && $0.session == shared.session }) else { continue }
       await hold(for: owned) { await $0.resume(Backlog.Ticket(started: record), record) }
     }
     if !dead.isEmpty {
       services.logger.warning("returning jobs without a process to their owners", metadata: ["jobs": "\(dead.count)"])
-      try await store.disown(rows.filter { dead.contains($0.id) })
+      try await shared.disown(rows.filter { dead.contains($0.id) })
     }
     _ = await runnerless.map(\.job).concurrentMap(atOnce: 64) { [local] job in
       await local.ends.fail(job.id, "its runner \(job.runner) was removed", .runnerRemoved)

@@ -8,7 +8,7 @@ import Synchronization
 /// while it holds a lease, and loses its runners when that lease ends or has gone unrenewed for a while.
 package actor LeasedOwnership: NodeActor, RunnerOwnership {
   package nonisolated let services: NodeServices
-  private let shared: any SharedJobStore
+  let shared: any ClusterStore
   let backlogs: SharedBacklogs
   package nonisolated let leases: PeerLeases
   /// Released runners, until their running jobs have finished here.
@@ -21,7 +21,7 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
   private var lastRenewal = ContinuousClock.now
   private let tasks: BackgroundTasks
 
-  package init(_ services: NodeServices, _ shared: any SharedJobStore) {
+  package init(_ services: NodeServices, _ shared: any ClusterStore) {
     self.services = services
     self.shared = shared
     backlogs = SharedBacklogs(services, shared)
@@ -324,8 +324,8 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
 
   package func adopt(ended lease: WorkLease) async throws(SupervisorError) {
     let silent = view.silentLeases.sessions
-    guard !silent.isEmpty, mayHoldJobs, let store = services.store.asShared,
-      let record = try await mappingStoreErrors(await store.adopt(ended: lease, from: silent))
+    guard !silent.isEmpty, mayHoldJobs,
+      let record = try await mappingStoreErrors(await shared.adopt(ended: lease, from: silent))
     else { return }
     // If the runner has just left, `checkHolders` finds the job.
     await local.runners[record.job.runner]?.resume(Backlog.Ticket(started: record), record)
@@ -335,6 +335,7 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
     try await leases.endLease(ofDead: name)
   }
 
+  package nonisolated func membershipKeeper(of cluster: ClusterNode) -> MembershipKeeper? { nil }
   package nonisolated func refuseIfMoving(_ id: JobID) {}
   package nonisolated func waitForArrivals(of runner: RunnerName?) -> Bool { true }
   package nonisolated func retryForOwner(_ job: Job, timeout: Double?) throws(SupervisorError) {

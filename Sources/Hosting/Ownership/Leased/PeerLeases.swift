@@ -9,13 +9,13 @@ import Logging
 /// renewed for a full lease period, or its process is certainly gone. A silent holder loses its runners earlier.
 package actor PeerLeases: NodeActor {
   package nonisolated let services: NodeServices
-  private let shared: any SharedJobStore
+  private let shared: any ClusterStore
   /// The peers that had a lease at the last poll.
   private(set) var holders: [NodeName] = []
   /// The members whose port a poll is probing.
   private var probed: Set<MemberName> = []
 
-  init(_ services: NodeServices, _ shared: any SharedJobStore) {
+  init(_ services: NodeServices, _ shared: any ClusterStore) {
     self.services = services
     self.shared = shared
   }
@@ -106,7 +106,7 @@ package actor PeerLeases: NodeActor {
     view.silentLeases = SilentLeases(leases, forfeiting: forfeiting, me: node, at: .now)
     for lease in forfeiting {
       do throws(JobStoreError) {
-        guard let count = try await services.store.asShared?.releaseRunners(of: lease), count > 0 else { continue }
+        guard case let count = try await shared.releaseRunners(of: lease), count > 0 else { continue }
         services.logger.notice(
           "a node does not renew its lease; its runners move, and its own jobs wait for the lease",
           metadata: ["node": "\(lease.node)", "runners": "\(count)"])

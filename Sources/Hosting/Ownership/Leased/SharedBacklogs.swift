@@ -4,13 +4,13 @@ import Logging
 /// Keeps the queues of this node's runners in step with a shared store, which other nodes write to as well.
 actor SharedBacklogs: NodeActor {
   nonisolated let services: NodeServices
-  private let shared: any SharedJobStore
+  private let shared: any ClusterStore
   /// One task for each job that runs on another node and occupies a slot here; it waits for the job to end.
   private var elsewhere: [JobID: Task<Void, Never>] = [:]
   /// The runners that `reloadPaced` has yet to reload; `nil` while no call of it is at work.
   private var requested: Set<RunnerName>?
 
-  init(_ services: NodeServices, _ shared: any SharedJobStore) {
+  init(_ services: NodeServices, _ shared: any ClusterStore) {
     self.services = services
     self.shared = shared
   }
